@@ -14,7 +14,7 @@ from citations import write_rules
 from declarations import to_typescript
 from grammars import to_cddl, to_json_schema, to_record_table, to_table
 
-from glasslog.audit.rules import RULES
+from glasslog.audit.report import RULES
 from glasslog.claims import CUSTODY_RULES, Severity
 from glasslog.predicates import values
 from glasslog.predicates.registry import PREDICATES

@@ -13,8 +13,8 @@ from glasslog.claims import assessment as assessing
 from glasslog.claims.attestations import Claims, identify
 from glasslog.claims.compliance_profiles import PROFILES
 from glasslog.claims.rule_engine import Outcome
-from glasslog.dating import Date
 from glasslog.predicates.values import TENSORS
+from glasslog.timestamps import Date
 from glasslog_api.auditing import date_findings, resolve_settings, run_audit
 from glasslog_api.calling import OnProgress, StrPath, optional_path, translate_errors
 from glasslog_api.identifying import read_roots

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from glasslog.gate.faults import Waive, read_waivers
-from glasslog.rules import NEWEST
+from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, encode_statement, to_json
 from glasslog_api.statement_lookup import Places
 from glasslog_host.errors import as_operating, refuse

@@ -10,10 +10,10 @@ from hashlib import sha256
 from pathlib import Path
 
 from glasslog.bundle.verifying import read_policy
-from glasslog.dating import show_time
-from glasslog.note import NOTE_BYTES_MAX
 from glasslog.report import ReportDocument, ReportInputs
 from glasslog.report.document import Software
+from glasslog.signed_note import NOTE_BYTES_MAX
+from glasslog.timestamps import format_timestamp
 from glasslog_api.assessing import read_claims
 from glasslog_api.comparing import require_distinct
 from glasslog_api.identifying import read_roots
@@ -73,7 +73,7 @@ def make_order(
         model=None,
         examiners=tuple(examiners),
         keys=() if keys is None else keys.public,
-        finished=show_time(int(1000 * time.time())),
+        finished=format_timestamp(int(1000 * time.time())),
         software=measure_software(),
         reply=reply_bytes,
     )

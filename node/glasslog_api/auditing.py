@@ -12,13 +12,13 @@ from pathlib import Path
 from typing import Any
 
 from glasslog.audit import Listener, Report, audit_against
-from glasslog.audit.listening import Since, Together
+from glasslog.audit.listeners import GrowthCounter, ListenerGroup
 from glasslog.checkpoint import Checkpoint
 from glasslog.claims import check_claims
 from glasslog.claims.verdicts import Judgement
-from glasslog.dating import Date
 from glasslog.errors import ProtocolError
-from glasslog.note import Note
+from glasslog.signed_note import Note
+from glasslog.timestamps import Date
 from glasslog_api.calling import (
     OneOrMany,
     OnProgress,
@@ -84,7 +84,7 @@ class AuditDetails:
     seconds: float
     judgement: Judgement | None
     dates: Mapping[int, Date]
-    since: Since | None
+    since: GrowthCounter | None
     policy: PolicyUsed
     value: dict[str, Any]
 
@@ -131,11 +131,11 @@ def audit(  # noqa: PLR0913  keyword arguments, one for each option of the comma
         target, trusted, used = resolve_settings(log, policy)
         with open_auditor(AuditOptions(processes, scheduler, optional_path(state)), log=target) as auditor:
             attestations = auditor.claims() if claims else None
-            growth = None if since is None else Since(_read_size(os.fspath(since)))
+            growth = None if since is None else GrowthCounter(_read_size(os.fspath(since)))
             listeners = [listener for listener in (attestations, growth) if listener is not None]
             report, seconds = run_audit(
                 target, trusted, [*list_values(against), *list_values(since)],
-                Together(listeners) if listeners else None, auditor=auditor, on_progress=on_progress,
+                ListenerGroup(listeners) if listeners else None, auditor=auditor, on_progress=on_progress,
             )  # fmt: skip
             files = None if evidence_out is None else write_evidence(report.comparisons, Path(evidence_out))
             return _make_result(
@@ -152,7 +152,7 @@ def _make_result(
     report: Report,
     seconds: float,
     judgement: Judgement | None,
-    since: Since | None,
+    since: GrowthCounter | None,
     policy: PolicyUsed,
     evidence: Sequence[Path] | None,
 ) -> AuditResult:

@@ -49,7 +49,7 @@ def list_files(folder: Path | None) -> list[Path]:
 
 def _read_stated(path: Path, policy: Policy | None) -> Iterator[Stated]:
     """Yield the attestations in a file. Other files, such as a challenge, yield nothing."""
-    from glasslog.bundle.form import BUNDLE_BYTES_MAX, BUNDLE_HEADS
+    from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, BUNDLE_HEADS
     from glasslog.detection.overlap.case import Stated, read_bundle
     from glasslog_reader.files import about_file
 

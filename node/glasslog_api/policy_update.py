@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from glasslog.errors import ProtocolError
-from glasslog.light.epochs import Epoch, follow_policy, judge_note
-from glasslog.light.refusals import LightError
+from glasslog.light.epoch_transitions import Epoch, follow_policy, verify_checkpoint
+from glasslog.light.errors import LightError
 from glasslog.policy import Policy, PolicyMember
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader.sources import Upstream, open_source
@@ -36,7 +36,7 @@ def _require_present(log: str, source: Upstream, epochs: list[Epoch]) -> None:
     refusals: list[LightError] = []
     for epoch in epochs[-2:]:  # the copy may have been made exactly at the end of an epoch
         try:
-            judge_note(note, epoch.policy)
+            verify_checkpoint(note, epoch.policy)
         except LightError as error:
             refusals.append(error)
         else:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from glasslog.block import decode_header_leaf
-from glasslog.bundle.making import make_bundle, make_dated_bundle
+from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.bundle.verifying import verify_bundle
 from glasslog.errors import ProtocolError
 from glasslog_host.commands import spell_command

@@ -19,7 +19,7 @@ from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.licences import check_licence
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
-from glasslog.rules import NEWEST
+from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, encode_statement, to_json
 from glasslog_api.calling import (
     NoteCollector,

@@ -12,7 +12,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from glasslog.bundle.form import Bundle
+from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.model_proof import BUNDLES_MAX, ModelProof
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.model import Model

@@ -123,7 +123,7 @@ def read_file(word: str) -> Sequence[Statement] | None:
 
 
 def _read_if_statements(path: Path) -> Sequence[Statement] | None:
-    from glasslog.bundle.form import BUNDLE_HEADS
+    from glasslog.bundle.encoding import BUNDLE_HEADS
 
     with path.open("rb") as file:
         head = file.read(_HEAD_BYTES)
@@ -220,7 +220,7 @@ def _read_logged(word: str, log: str, places: Places) -> Statement:
 
 def _open_bundle(data: bytes, where: str) -> Statement:
     """Return the statement in a proof bundle, without verifying the proof."""
-    from glasslog.bundle.form import Bundle
+    from glasslog.bundle.encoding import Bundle
     from glasslog.entry import StatementEntry, decode_leaf
 
     try:

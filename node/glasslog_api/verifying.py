@@ -10,10 +10,9 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, NoReturn
 
-from glasslog.bundle.form import Bundle
+from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_NAME, ModelProof
 from glasslog.bundle.verifying import verify_bundles
-from glasslog.dating import show_time
 from glasslog.entry import MembershipLeaf, StatementEntry, decode_leaf
 from glasslog.errors import MissingError, ProtocolError
 from glasslog.predicates.members import CompromiseNotice
@@ -22,6 +21,7 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.values import STATEMENT, TENSORS
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import to_json
+from glasslog.timestamps import format_timestamp
 from glasslog_api.calling import OneOrMany, OnProgress, StrPath, ignore_progress, list_values, translate_errors
 from glasslog_api.demands import Demands
 from glasslog_api.model_files import DOWNLOAD_AGAIN, ModelFiles
@@ -125,7 +125,7 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
     return VerifiedModel(
         path=location.path or location.text, release=released.summarize(evidence.entries),
         files=None if weights_only else len(files.entries), origin=evidence.origin, log_size=evidence.size,
-        as_of=show_time(evidence.time_ms), withdrawals_checked=log is not None, trust_policy=used,
+        as_of=format_timestamp(evidence.time_ms), withdrawals_checked=log is not None, trust_policy=used,
         notes=(*evidence.notes, *redone, *released.note_withdrawn_inputs(evidence.entries)),
         claims=claims, contested=contested, statements=_describe_entries(evidence),
     )  # fmt: skip
@@ -307,7 +307,7 @@ def _list_compromised(lookup: Lookup, candidates: Sequence[Released]) -> Iterato
         key = sha256(member.member.author_key or b"").digest()
         for _, notice in select(lookup.find([key], types=[CompromiseNotice], author=entry.author), CompromiseNotice):
             is_about_key = notice.use == "blocks" and read_digest(notice.key, "sha256") == key
-            if is_about_key and notice.covers(leaf.seq, show_time(lookup.time_of(entry.index))):
+            if is_about_key and notice.covers(leaf.seq, format_timestamp(lookup.time_of(entry.index))):
                 yield entry.index
 
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from glasslog.errors import ProtocolError
 from glasslog.predicates.values import STATEMENT
-from glasslog.rules import NEWEST
+from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, encode_statement
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_log, resolve_node, resolve_policy

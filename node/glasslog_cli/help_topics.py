@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from glasslog.audit.rules import RULES
+from glasslog.audit.report import RULES
 from glasslog.codes import Code, Family, list_families
 from glasslog_cli import output
 from glasslog_cli.help_format import format_rows

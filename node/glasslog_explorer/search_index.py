@@ -20,8 +20,16 @@ from glasslog.entry import SEALED_START, SIGNED_START
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.members import SearchIndex
-from glasslog.searching.lists import HEAD_BYTES_MAX, HEAD_PATH, Head, Listed, Stated, encode_list, list_path
-from glasslog.searching.shards import LARGE, SMALL, Range, cut_ranges, make_paths, make_rows, post_bundle
+from glasslog.search_index.range_lists import (
+    HEAD_BYTES_MAX,
+    HEAD_PATH,
+    IndexAttestation,
+    IndexHead,
+    RangeSummary,
+    encode_list,
+    list_path,
+)
+from glasslog.search_index.shards import LARGE, SMALL, Range, cut_ranges, make_paths, make_rows, post_bundle
 from glasslog.statement import Statement
 from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog_host.errors import StoreError
@@ -50,7 +58,7 @@ class IndexState:
 
     size: int
     digest: bytes
-    stated: tuple[Stated, ...] = ()
+    stated: tuple[IndexAttestation, ...] = ()
 
 
 def attest_index(indexed: IndexState, *further: Subject) -> Statement:
@@ -101,7 +109,9 @@ class _ShardBuffers:
             yield b"".join([*pieces, buffer])
 
 
-def _make_range(span: Range, read_bundle: ReadBundle, on_shard: Callable[[int, bytes], None] | None = None) -> Listed:
+def _make_range(
+    span: Range, read_bundle: ReadBundle, on_shard: Callable[[int, bytes], None] | None = None
+) -> RangeSummary:
     """Build the index of a range of leaves, and pass each shard's number and bytes to ``on_shard``."""
     sealed = signed = 0
     with SpooledTemporaryFile(1) as for_postings, SpooledTemporaryFile(1) as for_rows:
@@ -116,7 +126,7 @@ def _make_range(span: Range, read_bundle: ReadBundle, on_shard: Callable[[int, b
         if on_shard is not None:
             for shard, (path, content) in enumerate(zip(paths, rows, strict=True)):
                 on_shard(shard, path + content)
-    return Listed(root, sealed, signed)
+    return RangeSummary(root, sealed, signed)
 
 
 def _cut_to(size: int, read_bundle: ReadBundle) -> ReadBundle:
@@ -134,27 +144,27 @@ def _cut_to(size: int, read_bundle: ReadBundle) -> ReadBundle:
     return read
 
 
-def _advance(head: Head, size: int, read_bundle: ReadBundle) -> list[Stated]:
+def _advance(head: IndexHead, size: int, read_bundle: ReadBundle) -> list[IndexAttestation]:
     """Advance the index head to ``size``, and return the validators' index attestations in the new leaves."""
-    found: list[Stated] = []
+    found: list[IndexAttestation] = []
     while head.read < size:
         bundle, at = divmod(head.read, TILE_WIDTH)
         found += head.take(read_bundle(bundle)[at : at + size - head.read])
     return found
 
 
-def _read_head(read: ReadFile) -> Head | None:
+def _read_head(read: ReadFile) -> IndexHead | None:
     with suppress(DecodeError):
-        return Head.parse(read(HEAD_PATH, HEAD_BYTES_MAX) or b"")
+        return IndexHead.parse(read(HEAD_PATH, HEAD_BYTES_MAX) or b"")
     return None
 
 
-def _list_sizes(head: Head) -> set[int]:
+def _list_sizes(head: IndexHead) -> set[int]:
     """Return the sizes of the index lists that readers of this head need (J10)."""
     return {head.size, *(attested.size for attested in head.stated)}
 
 
-def _list_ranges(head: Head, make_list: Callable[[int], bytes]) -> set[Range]:
+def _list_ranges(head: IndexHead, make_list: Callable[[int], bytes]) -> set[Range]:
     """Return the ranges of the newest list and of the largest correctly attested list, which readers need (J10)."""
     correct = [
         attested.size for attested in head.stated if sha256(make_list(attested.size)).digest() == attested.digest
@@ -187,11 +197,11 @@ class _Writer:
         self._read_bundle = read_bundle
         self._before = self._find_head()
         self._vouched_for = {span for list_size in _list_sizes(self._before) for span in cut_ranges(list_size)}
-        self._listed: dict[Range, Listed] = {}
+        self._listed: dict[Range, RangeSummary] = {}
         self._lists: dict[int, bytes] = {}
 
     def update(self, progress: Progress | None) -> IndexState:
-        head = Head.parse(self._before.encode())
+        head = IndexHead.parse(self._before.encode())
         _advance(head, self._size, self._read_bundle)
         for span in cut_ranges(head.size):
             self._keep_range(span)
@@ -210,13 +220,13 @@ class _Writer:
             self._sweep(sizes | earlier[0], ranges | earlier[1])
         return IndexState(head.size, sha256(self._lists[head.size]).digest(), tuple(head.stated))
 
-    def _find_head(self) -> Head:
+    def _find_head(self) -> IndexHead:
         """Return the folder's index head if it belongs to this log, otherwise an empty head."""
         head = _read_head(self._folder.read)
         if head is None or not 0 < head.read <= self._size:
-            return Head()
+            return IndexHead()
         bundle, at = divmod(head.read - 1, TILE_WIDTH)
-        return head if merkle.hash_leaf(self._read_bundle(bundle)[at]) == head.last_hash else Head()
+        return head if merkle.hash_leaf(self._read_bundle(bundle)[at]) == head.last_hash else IndexHead()
 
     def _put(self, name: str, data: bytes) -> None:
         if self._folder.read(name, len(data)) != data:
@@ -238,7 +248,7 @@ class _Writer:
     def _make_list(self, size: int) -> bytes:
         return encode_list(size, map(self._keep_range, cut_ranges(size)))
 
-    def _keep_range(self, span: Range) -> Listed:
+    def _keep_range(self, span: Range) -> RangeSummary:
         if span not in self._listed:
             self._listed[span] = self._read_summary(span) or self._write_range(span)
         return self._listed[span]
@@ -249,17 +259,17 @@ class _Writer:
             state.update(merkle.hash_leaves(self._read_bundle(bundle)))
         return state.digest()
 
-    def _read_summary(self, span: Range) -> Listed | None:
+    def _read_summary(self, span: Range) -> RangeSummary | None:
         """Return a range's stored summary, or None if it is damaged or was built from another log's leaves."""
         data = self._folder.read(f"{span.folder}/{_SUMMARY}", _SUMMARY_BYTES_MAX) or b""
         check, summary = data[: merkle.HASH_BYTES], data[merkle.HASH_BYTES :]
         if check != sha256(span.folder.encode() + summary).digest():
             return None
         r = ArrayReader.parse(summary, "summary of a range", size_max=_SUMMARY_BYTES_MAX)
-        listed, leaves = Listed(r.bytes("root"), r.uint("sealed"), r.uint("signed")), r.bytes("leaves")
+        listed, leaves = RangeSummary(r.bytes("root"), r.uint("sealed"), r.uint("signed")), r.bytes("leaves")
         return listed if span in self._vouched_for or leaves == self._hash_range(span) else None
 
-    def _write_range(self, span: Range) -> Listed:
+    def _write_range(self, span: Range) -> RangeSummary:
         """Write a range into a temporary folder, sync it and rename it, so that the range appears atomically."""
         target = self._folder.path / span.folder
         self._remove(target)
@@ -322,8 +332,8 @@ class IndexCheck:
     files: int
     missing: tuple[str, ...]
     differing: tuple[str, ...]
-    true_statements: tuple[Stated, ...]
-    false_statements: tuple[Stated, ...]
+    true_statements: tuple[IndexAttestation, ...]
+    false_statements: tuple[IndexAttestation, ...]
 
     @property
     def is_sound(self) -> bool:
@@ -349,7 +359,7 @@ class _Comparer:
     def __init__(self, read: ReadFile, read_bundle: ReadBundle) -> None:
         self._read = read
         self._read_bundle = read_bundle
-        self._listed: dict[Range, Listed] = {}
+        self._listed: dict[Range, RangeSummary] = {}
         self._files = 0
         self._missing: list[str] = []
         self._differing: list[str] = []
@@ -357,7 +367,7 @@ class _Comparer:
     def check(self, size: int, progress: Progress | None) -> IndexCheck:
         served = self._read(HEAD_PATH, HEAD_BYTES_MAX)
         served_head = _read_head(lambda _path, _most: served)
-        head = Head()
+        head = IndexHead()
         statements = _advance(head, min(size, served_head.read) if served_head else size, self._read_bundle)
         is_ahead = served_head is not None and served_head.read > size
         if not is_ahead:

@@ -8,10 +8,10 @@ from typing import NamedTuple
 
 from glasslog.entry import Genesis
 from glasslog.errors import ProtocolError
-from glasslog.note import Note
 from glasslog.policy import make_policy
 from glasslog.predicates.base import Subject
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, list_signing
+from glasslog.signed_note import Note
 from glasslog.statement import Statement, decode_statement
 from glasslog_explorer.page import Copy, make_page
 from glasslog_explorer.search_index import IndexState, attest_index

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import ProtocolError
-from glasslog.note import NOTE_BYTES_MAX, Note
+from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog_host.errors import StoreError
 from glasslog_host.files import give_reason, hold_lock, sync_folder
 

@@ -12,7 +12,7 @@ from typing import Any
 
 from glasslog import codec
 from glasslog.cose import SIGNED_START, parse_signed_statement
-from glasslog.sealing.sealed import SEALED_ITEM
+from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog.statement import decode_statement, to_json
 
 AS_IS_ENDING = ".as-is"

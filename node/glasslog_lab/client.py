@@ -29,7 +29,7 @@ import tenacity
 from glasslog.errors import ProtocolError
 from glasslog.gate.check import GATE
 from glasslog.gate.faults import LISTED_MAX, Fault, GateError, Waive, format_query, format_waivers, read_waivers
-from glasslog.rules import FIRST, Rules
+from glasslog.rule_versions import FIRST, Rules
 from glasslog.statement import Statement, encode_statement
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, as_operating

@@ -32,8 +32,8 @@ from glasslog.cose import parse_signed_statement
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.gate.check import GATE
 from glasslog.gate.faults import Fault, read_waivers
-from glasslog.rules import FIRST, NEWEST, Rules
-from glasslog.sealing.sealed import SEALED_ITEM
+from glasslog.rule_versions import FIRST, NEWEST, Rules
+from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog.statement import decode_statement, encode_statement, from_json
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import give_reason, open_plain, sync_folder, write_durably

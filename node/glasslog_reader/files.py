@@ -6,13 +6,13 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from pathlib import Path
 
-from glasslog.bundle.form import BUNDLE_BYTES_MAX, BUNDLE_HEADS, Bundle
+from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, BUNDLE_HEADS, Bundle
 from glasslog.bundle.verifying import read_policy
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import MissingError, ProtocolError
-from glasslog.note import Note
 from glasslog.policy import POLICY_BYTES_MAX, Policy
-from glasslog.proof import FIRST_LINE, PROOF_BYTES_MAX, TlogProof
+from glasslog.signed_note import Note
+from glasslog.tlog_proof import FIRST_LINE, PROOF_BYTES_MAX, TlogProof
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.files import read_small
 from glasslog_host.texts import plain_lines

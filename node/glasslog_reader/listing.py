@@ -17,12 +17,11 @@ from itertools import chain
 from typing import TypeVar
 
 from glasslog import codec, merkle
-from glasslog.audit.trusted import TrustedTiles
+from glasslog.audit.tiles import TrustedTiles
 from glasslog.block import decode_header_leaf
-from glasslog.bundle.making import read_tenures
+from glasslog.bundle.builder import read_tenures
 from glasslog.claims.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
 from glasslog.cose import parse_signed_statement
-from glasslog.dating import Date, Followers, Said, Voting, read_said
 from glasslog.entry import (
     ENDING_START,
     HEADER_START,
@@ -44,6 +43,7 @@ from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.scitt.transparent import CWT_CLAIMS, SUB
 from glasslog.statement import Statement, decode_statement
 from glasslog.tiles import TILE_WIDTH, entries_path, split_entries, tile_width
+from glasslog.timestamps import ClockDeclaration, ClockRuleTracker, Date, Voting, read_clock_declaration
 from glasslog_reader.sources import Upstream
 from glasslog_reader.sources.entry_reader import SourceReader, read_published
 
@@ -187,17 +187,17 @@ class CheckedLog:
         """The log's epochs; none while it is in its first one."""
         return read_tenures(self._reader, self.size)
 
-    def followers(self) -> Followers | None:
+    def followers(self) -> ClockRuleTracker | None:
         """Return which validators had declared the clock rule (O5) at each log index; None if the source lacks that."""
         if self._source.dates() is None:
             return None
         validators = list_validators(leaf for _, leaf in self.read_on(0))
-        followers = Followers(validators, quorum_size(len(validators)))
-        changes: list[tuple[int, Said | Voting]] = [
+        followers = ClockRuleTracker(validators, quorum_size(len(validators)))
+        changes: list[tuple[int, ClockDeclaration | Voting]] = [
             (epoch_info.begins - 1, epoch_info.voting) for epoch_info in self.epoch_history[1:]
         ]
         for index, _ in self._reader.votes_said(self.size):
-            declaration = read_said(self.leaves(index // TILE_WIDTH)[index % TILE_WIDTH])
+            declaration = read_clock_declaration(self.leaves(index // TILE_WIDTH)[index % TILE_WIDTH])
             ending = None if declaration is None else self.find_ending(index)
             if declaration is not None and ending is not None:
                 changes.append((ending[0], declaration))
@@ -226,7 +226,7 @@ class CheckedLog:
         return found if self.by_tables else None
 
 
-def list_entries(log: CheckedLog, wanted: EntryFilter, followers: Followers | None) -> Iterator[ListedEntry]:
+def list_entries(log: CheckedLog, wanted: EntryFilter, followers: ClockRuleTracker | None) -> Iterator[ListedEntry]:
     """Yield the matching entries, newest first; ``followers`` determines which dates have a lower bound (O5).
 
     Raises:

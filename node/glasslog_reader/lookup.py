@@ -18,14 +18,14 @@ from pathlib import Path
 from string import ascii_lowercase, ascii_uppercase
 from typing import TYPE_CHECKING, TypeAlias, TypeVar
 
-from glasslog.bundle.making import DatedBundles
-from glasslog.dating import show_time
+from glasslog.bundle.builder import DatedBundles
 from glasslog.errors import DecodeError
-from glasslog.light.epochs import read_ending
+from glasslog.light.epoch_transitions import read_ending
 from glasslog.predicates.base import Predicate
-from glasslog.searching.lists import HEAD_BYTES_MAX, HEAD_PATH, Head
-from glasslog.searching.words import list_words
+from glasslog.search_index.keys import list_words
+from glasslog.search_index.range_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexHead
 from glasslog.tiles import TILE_WIDTH, tile_width
+from glasslog.timestamps import format_timestamp
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.log_folder import LogFolder
@@ -104,7 +104,7 @@ class Lookup:
             index = f"the search index attested by {names}" if names else "the log's own search index"
             how = f"{indexed:,} through {index} and {self.size - indexed:,} by reading them"
         trust = "; no trust policy was used" if self.trusted is None else ""
-        when = show_time(self.time_ms)
+        when = format_timestamp(self.time_ms)
         return f"Searched all {self.size:,} entries of {self.origin} as of {when}, {how}{trust}."
 
     def find(
@@ -246,7 +246,7 @@ class _OpenedLog:
     """A log source opened at one checkpoint, with a search index head that is not newer than it."""
 
     source: Upstream
-    head: Head | None
+    head: IndexHead | None
     read_index: ReadFile
 
     def __init__(self, target: str) -> None:
@@ -270,7 +270,7 @@ class _OpenedLog:
                 refuse("LOOKUP-04", fact)
             time.sleep(_POLL_SECONDS)
         try:
-            self.head = Head.parse(self.read_index(HEAD_PATH, HEAD_BYTES_MAX) or b"")
+            self.head = IndexHead.parse(self.read_index(HEAD_PATH, HEAD_BYTES_MAX) or b"")
         except DecodeError:
             self.head = None
         if self.head is not None and self.head.read > size and self._reopen(may_be_empty=False) < size:

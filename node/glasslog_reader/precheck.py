@@ -12,7 +12,7 @@ from glasslog.claims.claim_store import Height, MemoryClaimStore
 from glasslog.claims.rule_engine import Case, CustodyRule, RuleInstance
 from glasslog.entry import STATEMENT_START, number_entry, read_prefix
 from glasslog.predicates.training import TrainingSegment
-from glasslog.rules import NEWEST
+from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, decode_statement, encode_statement
 from glasslog_reader.searching.query import Entry
 from glasslog_reader.searching.related import RelatedEntries, find_related

@@ -15,9 +15,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from glasslog.checkpoint import Checkpoint
-from glasslog.dating import read_said
 from glasslog.entry import Genesis, decode_leaf
 from glasslog.tiles import TILE_WIDTH, entries_path, split_entries
+from glasslog.timestamps import read_clock_declaration
 from glasslog_host.errors import StoreError
 from glasslog_host.files import cannot_write, sync_folder
 from glasslog_host.log_folder import LogFolder
@@ -193,7 +193,7 @@ def _rewrite(store: Ledger, staging: Path, folder: Path, size: int) -> None:
             return body
         header, entries = schema.read_body(body)
         # Keep blocks that proofs of new entries need: the one after the founding members, and rule declarations (O5).
-        if key == first or any(map(read_said, split_entries(entries))):
+        if key == first or any(map(read_clock_declaration, split_entries(entries))):
             return body
         moved += len(entries)
         return schema.body_value(header, b"")

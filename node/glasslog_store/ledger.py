@@ -16,7 +16,7 @@ from functools import cached_property
 import lmdb
 
 from glasslog.block import Ref, decode_header_leaf
-from glasslog.bundle.making import read_tenures
+from glasslog.bundle.builder import read_tenures
 from glasslog.consensus.durable_state import Epoch
 from glasslog.consensus.effects import PublishedNote
 from glasslog.consensus.messages import (
@@ -30,13 +30,13 @@ from glasslog.consensus.messages import (
     VoteKind,
 )
 from glasslog.consensus.wire import decode_certificate, decode_proposal
-from glasslog.dating import DateList, read_said
 from glasslog.ledger import Tip
 from glasslog.limits import BLOCK_ENTRIES_MAX, MESSAGE_BYTES_MAX, RUN_HEIGHTS_MAX
 from glasslog.membership import list_validators
 from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.reconfiguration.messages import Decision
 from glasslog.tiles import TILE_WIDTH, Edge, HashReader, join_entries, split_entries
+from glasslog.timestamps import DateList, read_clock_declaration
 from glasslog_host.errors import StoreError
 from glasslog_store import schema
 from glasslog_store.archive_reader import Archive
@@ -388,7 +388,7 @@ class Ledger:
                 return
             entries = () if self.is_archived(index) else self.leaves(index, place.first_index + place.leaves - 1)
             for at, leaf in enumerate(entries, index):
-                if read_said(leaf) is not None:
+                if read_clock_declaration(leaf) is not None:
                     self._declarations[at] = leaf
             self._next_unscanned[author] = number + place.first_index + place.leaves - 1 - index
 

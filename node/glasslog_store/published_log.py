@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from glasslog.bundle.making import make_bundle, make_dated_bundle
+from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.errors import ProtocolError
-from glasslog.light.epochs import HandOver
+from glasslog.light.epoch_transitions import EpochTransitionProof
 from glasslog.tiles import TILE_WIDTH, TilePath, tile_width
 from glasslog_host.errors import RequestError
 from glasslog_store.ledger import Ledger
@@ -19,7 +19,7 @@ def make_transition_proof(store: Ledger, epoch: int) -> bytes | None:
     ending, at = store.entry(following.size - 1), following.size - 1
     assert ending is not None, "an epoch transition is finalized"
     path = tuple(store.hash_reader(following.size).inclusion_proof(at))
-    return HandOver(notes[epoch], notes[epoch + 1], ending, path, following.members.leaves()).encode()
+    return EpochTransitionProof(notes[epoch], notes[epoch + 1], ending, path, following.members.leaves()).encode()
 
 
 class PublishedLog:

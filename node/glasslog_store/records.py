@@ -38,10 +38,10 @@ from glasslog.consensus.wire import (
     encode_certificate,
     encode_message,
 )
-from glasslog.dating import day_of
 from glasslog.ledger import Tip
 from glasslog.membership import read_genesis
 from glasslog.tiles import Edge, Tile, join_entries, split_entries
+from glasslog.timestamps import day_of
 from glasslog_store import epochs, schema, spool
 from glasslog_store.environment import Database, Databases, Environment, ReadTxn, WriteTxn
 from glasslog_store.spool import AdoptTip, CloseBlock, SpoolRecord

@@ -16,9 +16,9 @@ from glasslog.entry import HEADER_START
 from glasslog.errors import AdmissionError, DecodeError, SignatureError
 from glasslog.identity import Verify
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, HEADER_LEAF_BYTES_MAX
-from glasslog.rules import FIRST, FIRST_TERM, Rules, Term
-from glasslog.shapes import SHAPES, Shapes
+from glasslog.rule_versions import FIRST, FIRST_TERM, EpochRules, Rules
 from glasslog.tiles import join_entries, split_entries
+from glasslog.validation_cache import SHAPES, ShapeCache
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,7 +149,7 @@ def verify_header(
     genesis_hash: bytes,
     author_key: Callable[[str], bytes | None],
     verify: Verify,
-    term: Term = FIRST_TERM,
+    term: EpochRules = FIRST_TERM,
 ) -> Header:
     """Verify an untrusted header leaf, without its entries, and return the header.
 
@@ -187,7 +187,7 @@ def build_block(  # noqa: PLR0913 - a header has that many fields
     first: int,
     time: int,
     sign: Callable[[bytes], bytes],
-    term: Term = FIRST_TERM,
+    term: EpochRules = FIRST_TERM,
 ) -> Block:
     """Build and sign a block of the author's ``entries``, which are numbered from ``first``.
 
@@ -210,7 +210,7 @@ def build_block(  # noqa: PLR0913 - a header has that many fields
 
 
 def verify_body(
-    header: Header, header_leaf: bytes, entries: bytes, *, shapes: Shapes = SHAPES, rules: Rules = FIRST
+    header: Header, header_leaf: bytes, entries: bytes, *, shapes: ShapeCache = SHAPES, rules: Rules = FIRST
 ) -> Block:
     """Verify a block's entries against its already verified header, and return the block.
 

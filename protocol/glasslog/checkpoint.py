@@ -29,7 +29,7 @@ from glasslog.identity import (
 )
 from glasslog.limits import VALIDATORS_MAX
 from glasslog.merkle import EMPTY_ROOT, HASH_BYTES, SIZE_MAX, hash_leaf, verify_inclusion
-from glasslog.note import NOTE_LINES_MAX, TIME_BYTES, Note, NoteLine, check_ed25519
+from glasslog.signed_note import NOTE_LINES_MAX, TIME_BYTES, Note, NoteLine, check_ed25519
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

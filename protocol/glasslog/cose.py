@@ -14,9 +14,9 @@ from typing import NamedTuple
 from glasslog import codec
 from glasslog.codec import Map, Tagged
 from glasslog.errors import DecodeError
+from glasslog.lenient_cbor import decode_wellformed
 from glasslog.limits import LEAF_BYTES_MAX
-from glasslog.rules import FIRST, KNOWN, Rules
-from glasslog.wellformed import decode_wellformed
+from glasslog.rule_versions import FIRST, KNOWN, Rules
 
 TAG = 18
 SIGNED_START = b"\xd2"  # that tag, with which a signed statement begins

@@ -16,7 +16,7 @@ from glasslog import codec, cose, statement
 from glasslog.codec import ArrayReader
 from glasslog.errors import DecodeError
 from glasslog.limits import HEADER_LEAF_BYTES_MAX, LEAF_BYTES_MAX
-from glasslog.rules import FIRST, NEWEST, Rules
+from glasslog.rule_versions import FIRST, NEWEST, Rules
 
 GENESIS_VERSION = 1
 ED25519_BYTES = 32

@@ -30,7 +30,7 @@ class Tip:
 
 
 @dataclass(frozen=True, slots=True)
-class Admitted:
+class BlockSummary:
     """A verified block without its entries, which is all that the ledger needs."""
 
     ref: Ref
@@ -52,7 +52,7 @@ class Admitted:
         return self.first + self.count
 
     @classmethod
-    def of(cls, block: Block) -> Admitted:
+    def of(cls, block: Block) -> BlockSummary:
         """Return *block* without its body."""
         header = block.header
         return cls(block.ref, header.prev, header.first, header.count, block.body_bytes, block.leaf_hashes, block.leaf)
@@ -86,17 +86,17 @@ class HeightPlan:
     """The result of executing a height: the new state, and everything to write once the height is final."""
 
     state: LedgerState
-    blocks: tuple[Admitted, ...]
+    blocks: tuple[BlockSummary, ...]
     ending: bytes
     tiles: tuple[Tile, ...]
     tips: tuple[tuple[str, Tip], ...]
 
 
-ChainOf = Callable[[Tip, Ref], Sequence[Admitted] | None]
+ChainOf = Callable[[Tip, Ref], Sequence[BlockSummary] | None]
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class HeightPosition:
     """A height's consensus position and time, as its height-end leaf records them."""
 
     height: int
@@ -112,7 +112,7 @@ def genesis_state(leaves: Sequence[bytes], time: int) -> tuple[LedgerState, tupl
 
 
 def extend(
-    state: LedgerState, membership: Membership, place: Place, advance: Sequence[Ref], chain_of: ChainOf
+    state: LedgerState, membership: Membership, place: HeightPosition, advance: Sequence[Ref], chain_of: ChainOf
 ) -> HeightPlan | None:
     """Execute the height that advances each author in *advance* to a block; return None while blocks are missing.
 
@@ -123,7 +123,7 @@ def extend(
     """
     if any(a.author >= b.author for a, b in pairwise(advance)):
         raise AdmissionError("HEIGHT-01", "authors are not in strictly ascending order")
-    blocks: list[Admitted] = []
+    blocks: list[BlockSummary] = []
     tips: list[tuple[str, Tip]] = []
     for ref in advance:
         chain = _admit(state, membership, ref, chain_of)
@@ -138,7 +138,7 @@ def extend(
     return _append(state, membership, place, blocks, tips)
 
 
-def _admit(state: LedgerState, membership: Membership, ref: Ref, chain_of: ChainOf) -> Sequence[Admitted] | None:
+def _admit(state: LedgerState, membership: Membership, ref: Ref, chain_of: ChainOf) -> Sequence[BlockSummary] | None:
     """Return the blocks that advance one author to *ref*, checked against the author's chain and quota."""
     author = membership.author(ref.author)
     tip = state.tip(ref.author, membership.genesis_hash)
@@ -162,7 +162,11 @@ def _admit(state: LedgerState, membership: Membership, ref: Ref, chain_of: Chain
 
 
 def _append(
-    state: LedgerState, membership: Membership, place: Place, blocks: list[Admitted], tips: list[tuple[str, Tip]]
+    state: LedgerState,
+    membership: Membership,
+    place: HeightPosition,
+    blocks: list[BlockSummary],
+    tips: list[tuple[str, Tip]],
 ) -> HeightPlan:
     ending = encode_leaf(
         HeightEnd(place.height, place.view, place.epoch, place.time, membership.membership_hash, len(blocks))

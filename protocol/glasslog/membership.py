@@ -14,7 +14,7 @@ from glasslog.errors import AdmissionError
 from glasslog.identity import Verify
 from glasslog.limits import MEMBERS_MAX, VALIDATORS_MAX, VALIDATORS_MIN
 from glasslog.merkle import hash_leaf, root
-from glasslog.rules import Rules, Term
+from glasslog.rule_versions import EpochRules, Rules
 
 
 def faults_tolerated(validators: int) -> int:
@@ -101,10 +101,10 @@ class Membership:
         return {member.name: index for index, member in enumerate(self.validators)}
 
     @cached_property
-    def term(self) -> Term:
+    def term(self) -> EpochRules:
         """The epoch and rules that block headers must match. Raises ``AdmissionError`` RULES-01 for unknown rules."""
         assert self.epoch == 1 or self.version > 1, "a reconfiguration sets the version of every later epoch"
-        return Term(self.epoch, Rules.of(self.version))
+        return EpochRules(self.epoch, Rules.of(self.version))
 
     def leaves(self) -> tuple[bytes, ...]:
         """Return the epoch's membership leaves, in order."""

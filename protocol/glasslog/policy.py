@@ -16,7 +16,7 @@ from glasslog.checkpoint import Checkpoint, Cosigner, check_line
 from glasslog.errors import DecodeError, ProofError, UnconfirmedError
 from glasslog.identity import TYPE_COSIGNATURE_V1, TYPE_ED25519, TYPE_SUBTREE_V1, VerifierKey
 from glasslog.membership import Membership, quorum_size
-from glasslog.note import Note, verify_note
+from glasslog.signed_note import Note, verify_note
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -20,7 +20,7 @@ from glasslog import codec
 from glasslog.codec import Key, Map, Value
 from glasslog.errors import DecodeError
 from glasslog.limits import CBOR_DEPTH_MAX, STATEMENT_BYTES_MAX, SUBJECTS_MAX
-from glasslog.rules import FIRST, NEWEST, Rules
+from glasslog.rule_versions import FIRST, NEWEST, Rules
 
 Statement: TypeAlias = Map
 

@@ -290,7 +290,7 @@ def split_entries(bundle: bytes) -> list[bytes]:
     return entries
 
 
-def split_whole(bundle: bytes) -> list[bytes]:
+def split_complete_entries(bundle: bytes) -> list[bytes]:
     """Return the complete entries of an entry bundle that may be truncated."""
     at = stop = 0
     while at + 2 <= len(bundle) and (at := at + 2 + int.from_bytes(bundle[at : at + 2], "big")) <= len(bundle):

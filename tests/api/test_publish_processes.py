@@ -21,7 +21,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 import glasslog
-from glasslog.bundle.form import Bundle
+from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.entry import MembershipLeaf, decode_leaf
 from glasslog.predicates.base import Subject, list_subjects, statement_id

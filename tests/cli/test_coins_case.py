@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.disclosure import open_bundle
-from glasslog.bundle.making import make_dated_bundle
 from glasslog.detection.coins import derive_key, draw_coin
 from glasslog.predicates.examination import GradedFinding
 from glasslog.sealing.openings import encode_openings

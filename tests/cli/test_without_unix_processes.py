@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.bundle.making import make_dated_bundle
+from glasslog.bundle.builder import make_dated_bundle
 from glasslog_cli.__main__ import run
 from glasslog_cli.output import explain
 from glasslog_store import Store, create_guard, default_guard_path

@@ -11,7 +11,7 @@ from glasslog.block import Block
 from glasslog.entry import number_entry
 from glasslog.ledger import Tip
 from glasslog.limits import BLOCK_ENTRIES_MAX
-from glasslog.searching.shards import SMALL
+from glasslog.search_index.shards import SMALL
 from glasslog.statement import encode_statement
 from glasslog_explorer.search_index import IndexState, ReadBundle, attest_index, update_index
 from glasslog_lab.weights.measuring import measure

@@ -13,25 +13,25 @@ from explorer.javascript import ask
 from glasslog import codec, cose, entry, merkle, tiles
 from glasslog.block import decode_header_leaf
 from glasslog.bundle.disclosure import check_openings
-from glasslog.bundle.form import Bundle, PlacedLeaf
+from glasslog.bundle.encoding import Bundle, PlacedLeaf
 from glasslog.bundle.verifying import Finalizer, read_policy, verify_bundle
 from glasslog.checkpoint import Checkpoint
-from glasslog.dating import read_said
 from glasslog.errors import ProofError, ProtocolError
 from glasslog.identity import VerifierKey, verify_ed25519, verify_mldsa44
-from glasslog.light.epochs import Epoch, HandOver, judge_note
+from glasslog.lenient_cbor import decode_wellformed
+from glasslog.light.epoch_transitions import Epoch, EpochTransitionProof, verify_checkpoint
 from glasslog.membership import read_genesis
-from glasslog.note import Note
 from glasslog.policy import Bft, Policy, make_policy
 from glasslog.predicates.base import read_subjects
-from glasslog.proof import TlogProof
-from glasslog.rules import NEWEST, Rules
+from glasslog.rule_versions import NEWEST, Rules
 from glasslog.scitt.keys import parse_keyring
 from glasslog.scitt.receipt import INCLUSION, CoseReceipt, count_signers
 from glasslog.scitt.transparent import TransparentStatement
-from glasslog.sealing.openings import Opened, decode_openings, read_openings
+from glasslog.sealing.openings import RevealedContent, decode_openings, read_openings
+from glasslog.signed_note import Note
 from glasslog.statement import Statement, decode_statement
-from glasslog.wellformed import decode_wellformed
+from glasslog.timestamps import read_clock_declaration
+from glasslog.tlog_proof import TlogProof
 from support.complete_blocks import verify_block
 
 T = TypeVar("T")
@@ -154,7 +154,7 @@ def _entry(data: bytes, author: str, number: int, version: int) -> object:
 
 
 def _vote(data: bytes) -> object:
-    said = read_said(data)
+    said = read_clock_declaration(data)
     return said and {"author": said.author, "id": said.statement, "follows": said.follows}
 
 
@@ -246,13 +246,13 @@ def tell_cosigners(note: bytes, finalizers: Iterable[Finalizer], bft: Bft) -> ob
 
 def _finalized(data: bytes, text: str) -> object:
     policy = _read_validators(text)
-    head = judge_note(data, policy)
+    head = verify_checkpoint(data, policy)
     cosigners = tell_cosigners(data, head.finalized_by, policy.bft())
     return {**_checkpoint(head.checkpoint), "note": data, "cosigners": cosigners}
 
 
 def _hand_over(data: bytes, policy: str) -> object:
-    head, epoch = HandOver.decode(data).follow(Epoch(0, _read_validators(policy)), b"")
+    head, epoch = EpochTransitionProof.decode(data).follow(Epoch(0, _read_validators(policy)), b"")
     size, root = head.checkpoint.size, head.checkpoint.root
     return {"policy": epoch.policy.format().decode(), "epoch": epoch.number, "size": size, "root": root}
 
@@ -294,7 +294,7 @@ def _field(value: codec.Value) -> object:
         return spell(value, as_item=True)
 
 
-def _opened(opened: Opened) -> object:
+def _opened(opened: RevealedContent) -> object:
     fields = [[name, _field(value)] for name, value in opened.fields.items()] if opened.count else []
     return {"fields": fields, "isComplete": opened.complete, "statement": tell_statement(opened.statement)}
 

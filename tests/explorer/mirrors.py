@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from glasslog.dating import DATES, DateList, find_spoken
-from glasslog.light.epochs import change_path, hand_over_path
+from glasslog.light.epoch_transitions import change_path, hand_over_path
+from glasslog.timestamps import DATES, DateList, find_clock_declarations
 from support.audit_ledger import World, write_tiles_folder
 
 
@@ -16,7 +16,7 @@ def write_mirror(world: World, folder: Path) -> dict[str, str]:
     """
     folder.mkdir(parents=True, exist_ok=True)
     write_tiles_folder(world, folder)
-    votes = tuple(index for index, _ in find_spoken(world.leaves, 0))
+    votes = tuple(index for index, _ in find_clock_declarations(world.leaves, 0))
     files = {DATES: DateList(len(world.leaves), votes).encode()}
     files |= {hand_over_path(epoch): given.encode() for epoch, given in world.hand_overs.items()}
     files |= {change_path(epoch): approved for epoch, approved in world.approved.items()}

@@ -15,15 +15,15 @@ from explorer.judges import plain, tell_cosigners, tell_member, tell_statement
 from explorer.mirrors import write_mirror
 from explorer.varied_log import VariedLog
 from glasslog.block import build_block
-from glasslog.bundle.making import make_dated_bundle
+from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.verifying import read_finalizers, verify_bundle
 from glasslog.checkpoint import Checkpoint
-from glasslog.dating import DATES, DateList, find_spoken
 from glasslog.entry import ENDING_START, HEADER_START, number_entry
 from glasslog.merkle import hash_leaves, root
-from glasslog.note import Note, NoteLine
-from glasslog.rules import FIRST_TERM
+from glasslog.rule_versions import FIRST_TERM
+from glasslog.signed_note import Note, NoteLine
 from glasslog.tiles import entries_path
+from glasslog.timestamps import DATES, DateList, find_clock_declarations
 from support.audit_ledger import LAB, OTHER_LAB, World, flip, make_keys, make_statement, make_world
 from support.forked_ledger import make_branches
 from support.light_logs import another_network, sign_by
@@ -118,7 +118,7 @@ def test_entries_dates_and_proofs_are_pythons_whatever_the_hints(world: VariedLo
 
 def test_a_date_rests_on_what_is_listed_or_read(world: VariedLog, copy: Copy) -> None:
     """U6, P9: the list only says where to look. L13: without a lower bound, the earliest kept note serves."""
-    index, votes = world.entries[-1], [at for at, _ in find_spoken(world.leaves, 0)]
+    index, votes = world.entries[-1], [at for at, _ in find_clock_declarations(world.leaves, 0)]
     lists = {"none": None, "no JSON": b"[", "empty": DateList(world.state.size).encode(), "old": DateList(9).encode()}
     lists["short"] = DateList(votes[4], tuple(votes[:4])).encode()
     answers = ask("log", [changed(copy, {DATES: one}, calls=[["date", index]]) for one in lists.values()])

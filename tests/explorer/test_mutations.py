@@ -18,21 +18,21 @@ from explorer.test_vectors import READERS, as_text, list_cases
 from explorer.varied_log import BY_FIELDS, SECRET, WHOLE, VariedLog
 from glasslog import codec, cose, merkle
 from glasslog.block import decode_header_leaf, encode_header_leaf
+from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.bundle.disclosure import open_bundle
-from glasslog.bundle.form import Bundle, DateProof, PlacedLeaf
-from glasslog.bundle.making import make_bundle, make_dated_bundle
+from glasslog.bundle.encoding import Bundle, DateProof, PlacedLeaf
 from glasslog.checkpoint import Checkpoint
-from glasslog.dating import find_spoken
 from glasslog.errors import ProtocolError
 from glasslog.identity import MLDSA44_SIGNATURE_BYTES
-from glasslog.note import Note
-from glasslog.rules import FIRST, NEWEST
+from glasslog.rule_versions import FIRST, NEWEST
 from glasslog.scitt.keys import EdDsaSigner, Es256Signer, format_keyring
 from glasslog.scitt.receipt import CONSISTENCY, INCLUSION, sign_root, with_proof
 from glasslog.scitt.transparent import TransparentStatement
-from glasslog.sealing.fields import FieldContent, list_fields
+from glasslog.sealing.commitments import Opening
+from glasslog.sealing.field_commitments import FieldContent, list_fields
 from glasslog.sealing.openings import encode_openings
-from glasslog.sealing.sealed import Opening
+from glasslog.signed_note import Note
+from glasslog.timestamps import find_clock_declarations
 from support.audit_ledger import make_keys
 from support.golden_log import vary
 from system.fuzz.mutators import mutate_bytes, mutate_cbor
@@ -118,7 +118,7 @@ def forge(rng: Random) -> bytes:
             which = rng.randrange(1, len(places))
             places[which] = rng.choice(alike[which])
         case 4:
-            spoken = [at for at, _ in find_spoken(leaves, 0)]
+            spoken = [at for at, _ in find_clock_declarations(leaves, 0)]
             rules = rng.choice((sorted, list))(rng.sample([*spoken, *rules], rng.choice((0, 2, 3, 3, 3, 4))))
         case 5:
             members = members or [leaf for leaf in leaves if leaf[:3] == bytes((0x83, 5, header.epoch or 1))]
@@ -221,11 +221,11 @@ def mutate_receipts(rng: Random, rounds: int) -> Iterator[Case]:
 
 
 def mutate_others(rng: Random, rounds: int) -> Iterator[Case]:
-    spoken = [leaf for _, leaf in find_spoken(log().leaves, 0)][2:4]
+    spoken = [leaf for _, leaf in find_clock_declarations(log().leaves, 0)][2:4]
     yield from (("vote", near(rng.choice(spoken), rng)) for _ in range(rounds))
     last = bundle_of(log().entries[-1])
     assert last.date is not None
-    for rules in combinations([log().place(at) for at, _ in find_spoken(log().leaves, 0)][:5], 3):
+    for rules in combinations([log().place(at) for at, _ in find_clock_declarations(log().leaves, 0)][:5], 3):
         chosen = replace(last, date=replace(last.date, rules=rules), checkpoint=sign(log().leaves))
         yield "bundle", chosen.encode(), policy(), None
     yield from (("bundle", forge(rng), policy(), None) for _ in range(rounds * 2))

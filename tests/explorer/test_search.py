@@ -15,9 +15,9 @@ from explorer.indexed import bundles_of, export, grow, make_long_mirror, vouch, 
 from explorer.javascript import ask
 from explorer.searched import DIGESTS, INSTITUTES, TEXTS, TYPES, Scanned, fill, fits, make_sealed, scan
 from glasslog import codec, merkle
-from glasslog.searching.keys import list_marks
-from glasslog.searching.lists import Head
-from glasslog.searching.shards import LARGE, SMALL, make_paths
+from glasslog.search_index.keys import list_terms
+from glasslog.search_index.range_lists import IndexHead
+from glasslog.search_index.shards import LARGE, SMALL, make_paths
 from glasslog_explorer.search_index import IndexState, update_index
 from glasslog_lab.weights.measuring import measure
 from support.audit_ledger import LAB, OTHER_LAB, World
@@ -44,7 +44,7 @@ class Mirror:
         return {**self.opened, "files": served, "searches": searches}
 
     def head(self, change: Any) -> Files:
-        head = Head.parse(self.read("index/head"))
+        head = IndexHead.parse(self.read("index/head"))
         head.last = change(head.last)
         return {"index/head": head.encode()}
 
@@ -128,7 +128,7 @@ def test_every_search_equals_a_scan(long: Mirror, entries: list[Scanned]) -> Non
     assert stated["answers"] == partly["answers"] == wanted
     assert sum(bool(one.get("indexes")) for one in wanted) > 100
 
-    size, vouchers = len(long.leaves), Head.parse(long.read("index/head")).stated
+    size, vouchers = len(long.leaves), IndexHead.parse(long.read("index/head")).stated
     told = [{"author": one.author, "index": one.index} for one in vouchers]
     whole = {"indexed": STATED, "read": STATED, "size": size, "sealed": len(entries) - len(statements)}
     whole["signed"] = sum(leaf[0] == 0xD2 for leaf in long.leaves)
@@ -174,11 +174,11 @@ def rename(forged: Files) -> Files:
     listed, larger = f"index/list/{STATED}", STATED + SMALL
     name, _, ranges = cast("list[Any]", codec.decode(forged[listed] or b"", size_max=1_000))
     newer = codec.encode([name, larger, [*ranges, ranges[-1]]])
-    return forged | {listed: None, f"index/list/{larger}": newer, "index/head": Head(larger).encode()}
+    return forged | {listed: None, f"index/list/{larger}": newer, "index/head": IndexHead(larger).encode()}
 
 
 def mark_of_id(leaf: bytes) -> bytes:
-    return next(mark for mark in list_marks(leaf) if mark[6] == 2)
+    return next(mark for mark in list_terms(leaf) if mark[6] == 2)
 
 
 def refusal_of(visit: Json) -> tuple[str, str | None] | None:
@@ -242,7 +242,7 @@ def test_only_validators_count_and_one_alone_halts_nothing(tmp_path: Path) -> No
         vouch(world, indexed, author)
         mirrors.append(publish(world, tmp_path / str(len(mirrors))))
     search = {"query": {"by": "author", "author": LAB, "type": TYPES[0]}, "paging": ALL}
-    hint = Head.parse(mirrors[3].read("index/head")).stated[0]
+    hint = IndexHead.parse(mirrors[3].read("index/head")).stated[0]
     to_lab = mirrors[1].head(lambda _last: {hint.author: replace(hint, index=SMALL + 20)})
     visits = ask("search", [*(one.visit(search) for one in mirrors), mirrors[1].visit(search, files=to_lab)])
     assert refusal_of(visits.pop(4)) == ("index", f"index/list/{SMALL}")

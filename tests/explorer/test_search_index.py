@@ -15,9 +15,9 @@ import pytest
 
 from explorer.indexed import bundles_of, vouch
 from explorer.searched import INSTITUTES, fill
-from glasslog.searching.lists import Head
-from glasslog.searching.shards import LARGE, SMALL, Range, cut_ranges
-from glasslog.searching.words import list_words
+from glasslog.search_index.keys import list_words
+from glasslog.search_index.range_lists import IndexHead
+from glasslog.search_index.shards import LARGE, SMALL, Range, cut_ranges
 from glasslog_explorer import search_index
 from glasslog_explorer.search_index import IndexCheck, IndexState, check_index, classify_index_path, update_index
 from glasslog_host.errors import StoreError
@@ -86,7 +86,7 @@ def test_the_format_never_changes(leaves: list[bytes]) -> None:
         f"a{chr(code)}{chr(code)}B" for code in (*range(0xD800), *range(0xE000, 0x10000), 0x1F000, 0x20000)
     )
     assert sha256(" ".join(sorted(list_words(every))).encode()).hexdigest()[:16] == "e6ef753d820a5644"
-    head = Head()
+    head = IndexHead()
     (stated,) = head.take(leaves)
     assert stated.digest.hex()[:16] == "7dc87d18f6ca5a79"
 
@@ -127,7 +127,7 @@ def test_mirrors_made_apart_are_equal(leaves: list[bytes], whole: Path, tmp_path
             for folder in tmp_path.glob("index/4096/*"):
                 assert read_all(folder) == read_all(whole / folder.relative_to(tmp_path))
             if "index/head" in found:
-                head = Head.parse(found["index/head"])
+                head = IndexHead.parse(found["index/head"])
                 assert {f"index/list/{head.size}", *(f"{one.folder}/0" for one in cut_ranges(head.size))} <= {*found}
     assert kills >= 12
     assert found.keys() - wanted.keys() == {f"index/list/{2 * SMALL}"}  # for readers of the head before
@@ -136,7 +136,7 @@ def test_mirrors_made_apart_are_equal(leaves: list[bytes], whole: Path, tmp_path
 
 def test_what_nobody_needs_is_removed(leaves: list[bytes], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """J10, with large ranges of two small ones. The stated range stays, and the others for one change more."""
-    monkeypatch.setattr("glasslog.searching.shards.LARGE", 2 * SMALL)
+    monkeypatch.setattr("glasslog.search_index.shards.LARGE", 2 * SMALL)
 
     def kept(size: int) -> set[str]:
         update(tmp_path, unstated, size)
@@ -163,7 +163,7 @@ def test_a_later_run_reads_only_what_is_new(leaves: list[bytes], whole: Path, tm
 
 def test_little_memory_gives_the_same(leaves: list[bytes], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(search_index, "_MEMORY_BYTES", 1_000)
-    assert update(tmp_path, leaves, SMALL).digest == Head().take(leaves)[0].digest
+    assert update(tmp_path, leaves, SMALL).digest == IndexHead().take(leaves)[0].digest
 
 
 @pytest.mark.parametrize("has_head", [True, False])

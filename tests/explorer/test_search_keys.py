@@ -11,9 +11,8 @@ from hypothesis import strategies as st
 from explorer.javascript import ask
 from explorer.searched import fill
 from glasslog.entry import number_entry
-from glasslog.rules import NEWEST
-from glasslog.searching.keys import list_marks
-from glasslog.searching.words import list_words
+from glasslog.rule_versions import NEWEST
+from glasslog.search_index.keys import list_terms, list_words
 from glasslog.statement import STATEMENT_TYPE, encode_statement, from_json
 from support.audit_ledger import LAB, World
 
@@ -52,8 +51,8 @@ def test_keys_are_equal() -> None:
     collect()
     found = ask("keys", {"leaves": [leaf.hex() for leaf in leaves], "names": []})["marks"]
     for leaf, marks in zip(leaves, found, strict=True):
-        assert set(marks) == {mark.hex() for mark in list_marks(leaf)}, leaf.hex()
-    assert {mark[6] for leaf in world.leaves for mark in list_marks(leaf)} == set(range(8))
+        assert set(marks) == {mark.hex() for mark in list_terms(leaf)}, leaf.hex()
+    assert {mark[6] for leaf in world.leaves for mark in list_terms(leaf)} == set(range(8))
 
 
 def test_words_are_equal_for_every_character_and_a_name_finds_itself() -> None:

@@ -16,7 +16,7 @@ from structlog.testing import capture_logs
 from explorer.stated_log import COPIES, LISTED, list_files, make_indexed_world, state
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.membership import read_genesis
-from glasslog.searching.lists import Head
+from glasslog.search_index.range_lists import IndexHead
 from glasslog.statement import encode_statement
 from glasslog_explorer.page import find_network
 from glasslog_explorer.search_index import IndexState
@@ -47,7 +47,7 @@ def configure(folder: Path) -> NodeConfig:
 
 def has_read(site: Site, size: int) -> bool:
     head = site.read("index/head")
-    return head is not None and Head.parse(head).read == size
+    return head is not None and IndexHead.parse(head).read == size
 
 
 @pytest.mark.processes

@@ -12,7 +12,7 @@ from typing import Any
 
 from explorer.javascript import SOURCES, ask, prepare_node
 from explorer.mirrors import write_mirror
-from glasslog.bundle.making import make_dated_bundle
+from glasslog.bundle.builder import make_dated_bundle
 from support.audit_ledger import make_world
 from support.web_server import PAGE, Reply, serve
 

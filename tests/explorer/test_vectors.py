@@ -17,8 +17,8 @@ from explorer.judges import Case, compare
 from glasslog import codec, merkle, tiles
 from glasslog.errors import DecodeError
 from glasslog.membership import Membership
-from glasslog.proof import TlogProof
 from glasslog.sealing.openings import OPENINGS_DOMAIN
+from glasslog.tlog_proof import TlogProof
 from support import golden_log
 from support.vector_files import find_vectors
 from system.fuzz import specimens

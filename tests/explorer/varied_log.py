@@ -10,8 +10,8 @@ from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.members import state_rules
 from glasslog.predicates.values import STATEMENT, Resource
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.sealing.fields import FieldContent, WholeContent, list_fields
-from glasslog.sealing.sealed import seal_item
+from glasslog.sealing.commitments import seal_item
+from glasslog.sealing.field_commitments import FieldContent, WholeContent, list_fields
 from glasslog.statement import Statement, decode_statement
 from support.audit_ledger import LAB, OTHER_LAB, World, make_sealed_entry, make_validator
 from system.fuzz.specimens import signed_statements, statements

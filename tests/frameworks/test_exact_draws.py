@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner, Result
 
-from glasslog.bundle.making import make_dated_bundle
+from glasslog.bundle.builder import make_dated_bundle
 from glasslog.detection.checking import work_out
 from glasslog.predicates.examination import GradedFinding
 from glasslog.statement import from_json

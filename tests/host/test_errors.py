@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from glasslog.errors import DecodeError, PortableError
-from glasslog.light.refusals import LightError
+from glasslog.light.errors import LightError
 from glasslog_host.errors import OperatingError, RequestError, StoreError
 from glasslog_node.config import InvalidConfigError, Problem
 from glasslog_node.submission.batches import StatementRefusedError

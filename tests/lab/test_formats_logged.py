@@ -11,7 +11,7 @@ import pytest
 import typer
 from typer.testing import CliRunner, Result
 
-from glasslog.bundle.making import make_bundle
+from glasslog.bundle.builder import make_bundle
 from glasslog.statement import from_json, to_json
 from glasslog_cli.publish.export_formats import export
 from glasslog_host.errors import OperatingError

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
+from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.disclosure import open_bundle
-from glasslog.bundle.making import make_dated_bundle
 from glasslog.entry import SealedEntry, encode_leaf
-from glasslog.sealing.sealed import seal_item
+from glasslog.sealing.commitments import seal_item
 from glasslog.statement import from_json
 from glasslog_cli.__main__ import run
 from glasslog_lab.recorder import Memory, Recorder

@@ -16,17 +16,17 @@ from hypothesis import strategies as st
 from typer.testing import CliRunner
 
 from glasslog.audit import Verdict, audit
+from glasslog.bundle.builder import make_bundle
 from glasslog.bundle.disclosure import check_openings, open_bundle
-from glasslog.bundle.making import make_bundle
 from glasslog.bundle.verifying import verify_bundle
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.evaluation import EvaluationBar
 from glasslog.predicates.values import Resource
-from glasslog.sealing.bars import BarState, Logged, list_bars
+from glasslog.sealing.commitments import decode_item, seal_item
 from glasslog.sealing.envelope import ReaderKey
+from glasslog.sealing.hidden_thresholds import LoggedAttestation, ThresholdState, list_thresholds
 from glasslog.sealing.openings import decode_openings, open_member, read_openings
-from glasslog.sealing.sealed import decode_item, seal_item
 from glasslog.statement import Statement, decode_statement, from_json, to_json
 from glasslog_cli.publish import vault as cli
 from glasslog_host.errors import OperatingError
@@ -457,9 +457,9 @@ def test_sealed_bar_is_announced_and_opened(shell: Callable[..., str]) -> None:
     bundle = ("--vault", "v", "--bundle", "b")
     announced = from_json(shell("announce_bar", name, *bundle, "--open-by", "2999-01-31").partition("\nstatement ")[0])
     opened = from_json(shell("open_bar", name, *bundle).partition("\nstatement ")[0])
-    log = [Logged(0, LAB, "2027-01-01", announced), Logged(1, LAB, "2999-01-30", opened)]
-    (found,) = list_bars(log, genesis_hash=world.membership.genesis_hash, today="2999-02-01")
-    assert (found.state, found.opened_at, found.open_by) == (BarState.OPENED, 1, "2999-01-31")
+    log = [LoggedAttestation(0, LAB, "2027-01-01", announced), LoggedAttestation(1, LAB, "2999-01-30", opened)]
+    (found,) = list_thresholds(log, genesis_hash=world.membership.genesis_hash, today="2999-02-01")
+    assert (found.state, found.opened_at, found.open_by) == (ThresholdState.OPENED, 1, "2999-01-31")
     assert "0.9" not in to_json(announced)
     for wrong in (parted, other):
         refused("SEAL-14", partial(shell, "open_bar", wrong, *bundle))

@@ -12,7 +12,7 @@ from glasslog.block import Block
 from glasslog.consensus.effects import HeldBlock, PublishedNote
 from glasslog.identity import Ed25519Key, Verify, verify_ed25519
 from glasslog.ledger import Tip
-from glasslog.rules import FIRST_TERM, Term
+from glasslog.rule_versions import FIRST_TERM, EpochRules
 from glasslog_node.operations.telemetry import Metrics
 from glasslog_node.submission.service import Author, AuthorLimits, Signer
 from glasslog_store import Store, create_guard, default_guard_path
@@ -34,16 +34,16 @@ class Office:
     author: Author
     offered: list[HeldBlock] = field(default_factory=list[HeldBlock])
     verify: Verify = verify_ed25519
-    term: Term = FIRST_TERM
+    term: EpochRules = FIRST_TERM
 
     @classmethod
-    def new(cls, path: Path, limits: AuthorLimits = LIMITS, term: Term = FIRST_TERM) -> Office:
+    def new(cls, path: Path, limits: AuthorLimits = LIMITS, term: EpochRules = FIRST_TERM) -> Office:
         world = World()
         create_guard(default_guard_path(path), world.genesis_hash)
         return cls.open(path, world, limits, term)
 
     @classmethod
-    def open(cls, path: Path, world: World, limits: AuthorLimits = LIMITS, term: Term = FIRST_TERM) -> Office:
+    def open(cls, path: Path, world: World, limits: AuthorLimits = LIMITS, term: EpochRules = FIRST_TERM) -> Office:
         store = Store.open(path, create=True, genesis=world.genesis)
         offered: list[HeldBlock] = []
 

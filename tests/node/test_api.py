@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from glasslog import codec
 from glasslog.entry import number_entry
 from glasslog.merkle import hash_leaf, root
-from glasslog.rules import FIRST_TERM, NEWEST, Term
+from glasslog.rule_versions import FIRST_TERM, NEWEST, EpochRules
 from glasslog.statement import decode_statement, encode_statement, from_json, to_json
 from glasslog.tiles import split_entries
 from glasslog_host.errors import OperatingError
@@ -168,8 +168,10 @@ def test_bad_body_is_refused_with_its_code(
     with_api(office, work)
 
 
-@pytest.mark.parametrize(("term", "status"), [(FIRST_TERM, 422), (Term(2, NEWEST), 202)])
-def test_any_in_toto_statement_is_taken_by_version_2_of_the_rules(tmp_path: Path, term: Term, status: int) -> None:
+@pytest.mark.parametrize(("term", "status"), [(FIRST_TERM, 422), (EpochRules(2, NEWEST), 202)])
+def test_any_in_toto_statement_is_taken_by_version_2_of_the_rules(
+    tmp_path: Path, term: EpochRules, status: int
+) -> None:
     office = Office.new(tmp_path / "store", term=term)
     unnamed = json.dumps({**json.loads(json_of(0)), "subject": [{"digest": {"sha256": "5e" * 32}}], "more": [1]})
 
@@ -192,8 +194,8 @@ def test_any_in_toto_statement_is_taken_by_version_2_of_the_rules(tmp_path: Path
     office.close()
 
 
-@pytest.mark.parametrize(("term", "entered"), [(FIRST_TERM, 1), (Term(2, NEWEST), 2)])
-def test_import_asks_by_which_rules_a_signed_statement_enters(tmp_path: Path, term: Term, entered: int) -> None:
+@pytest.mark.parametrize(("term", "entered"), [(FIRST_TERM, 1), (EpochRules(2, NEWEST), 2)])
+def test_import_asks_by_which_rules_a_signed_statement_enters(tmp_path: Path, term: EpochRules, entered: int) -> None:
     office, signer = Office.new(tmp_path / "store", term=term), Ed25519PrivateKey.generate()
     unnamed = {**json.loads(json_of(0)), "subject": [{"digest": {"sha256": "5e" * 32}}]}
     (tmp_path / "e.json").write_bytes(dump_json(make_envelope(json.dumps(unnamed).encode(), [signer])))

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import trio
 
-from glasslog.dating import Followers
 from glasslog.statement import encode_statement
+from glasslog.timestamps import ClockRuleTracker
 from glasslog_node.submission.batches import batch_of
 from glasslog_node.submission.rules_declaration import declare_rules, withdrawal_of_rules
 from glasslog_store.search_index import SearchIndex
@@ -55,7 +55,7 @@ def test_it_is_said_once_and_again_only_after_it_was_withdrawn(tmp_path: Path) -
     run(office, index)
     run(office, index)
     assert times_said(office) == 2
-    followers = Followers({AUTHOR}, 1)
+    followers = ClockRuleTracker({AUTHOR}, 1)
     for place, leaf in enumerate(office.world.leaves):
         followers.take(place, leaf)
     assert AUTHOR in followers.standing

@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from glasslog.consensus.reconfiguration_file import ChangeFile
-from glasslog.light.epochs import HandOver
+from glasslog.light.epoch_transitions import EpochTransitionProof
 from glasslog.reconfiguration.messages import Approval, Stopped, approval_bytes
 from glasslog_host.approving import find_governance_key
 from glasslog_host.candidates import MEMBER_KEYS, Wish, ask_for, signing_key
@@ -100,7 +100,7 @@ async def test_validator_gets_new_keys_and_publishes_what_waited(tmp_path: Path)
             await author.wait(waiting.submission, Stage.PUBLISHED)
             while (handed := reader.hand_over(1)) is None:
                 await trio.sleep(0.01)
-    assert HandOver.decode(handed).members == nodes[first.name].replica.membership.leaves()
+    assert EpochTransitionProof.decode(handed).members == nodes[first.name].replica.membership.leaves()
 
 
 async def test_network_goes_on_after_two_of_four_lost_their_disks(

@@ -13,8 +13,8 @@ import pytest
 import trio
 
 from glasslog.checkpoint import Checkpoint
-from glasslog.note import Note
 from glasslog.policy import Policy
+from glasslog.signed_note import Note
 from glasslog_host.keys import read_token
 from glasslog_trials import testnet as testnets
 from glasslog_trials.bench.replica import StatementMaker

@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 from glasslog import codec
 from glasslog.block import Block
 from glasslog.entry import SealedEntry, decode_leaf, number_entry
-from glasslog.sealing.sealed import compute_commitment, encode_item
+from glasslog.sealing.commitments import compute_commitment, encode_item
 from glasslog.tiles import split_entries
 from glasslog_host.errors import RequestError
 from glasslog_node.submission.batches import StatementRefusedError, batch_of, read_cbor_batch, read_sealed_batch

@@ -17,7 +17,7 @@ import pytest
 import trio
 from starlette.applications import Starlette
 
-from glasslog.bundle.making import read_tenures
+from glasslog.bundle.builder import read_tenures
 from glasslog.consensus.effects import OwnVote, PublishedNote, Serve
 from glasslog.consensus.messages import BlockBody, BlockRequest, VoteKind
 from glasslog.entry import Member, Role

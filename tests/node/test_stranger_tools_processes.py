@@ -15,10 +15,10 @@ from urllib.request import urlopen
 
 import pytest
 
-from glasslog.audit.trusted import TrustedTiles
+from glasslog.audit.tiles import TrustedTiles
 from glasslog.checkpoint import Checkpoint
-from glasslog.note import Note
 from glasslog.policy import Policy
+from glasslog.signed_note import Note
 from glasslog.tiles import entries_path, split_entries, tile_path
 from glasslog_trials import testnet as testnets
 from reader.test_served_mirror import NGINX, serve_by_nginx

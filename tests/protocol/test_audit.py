@@ -15,9 +15,9 @@ from glasslog.checkpoint import Checkpoint
 from glasslog.entry import number_entry
 from glasslog.errors import ProofError
 from glasslog.membership import read_genesis
-from glasslog.note import Note
 from glasslog.policy import make_policy
 from glasslog.predicates.misbehaviour import evidence_statement
+from glasslog.signed_note import Note
 from glasslog.statement import encode_statement
 from glasslog.tiles import join_entries
 from support.audit_ledger import (

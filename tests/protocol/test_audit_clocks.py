@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.audit import Report, Stretch, Verdict, audit
-from glasslog.audit.stretch import load_stretch, save_stretch
+from glasslog.audit import RangeResult, Report, Verdict, audit
+from glasslog.audit.parallel_ranges import decode_range, encode_range
 from glasslog.block import Block, build_block
 from glasslog.checkpoint import Checkpoint
 from glasslog.claims import Claims, ClaimsVerdict, Outcome, check_claims
@@ -103,10 +103,10 @@ def test_one_and_many_and_a_resumed_audit_date_alike(cuts: list[int]) -> None:
     scouts = Scouts(source, cuts)
     assert _said(audit(source, _long().policy, ahead=scouts)) == _said(alone)
     for kept in scouts.kept:
-        assert _said(_resume(source, load_stretch(save_stretch(kept)))) == _said(alone)
+        assert _said(_resume(source, decode_range(encode_range(kept)))) == _said(alone)
 
 
-def _resume(source: MemorySource, known: Stretch) -> Report:
+def _resume(source: MemorySource, known: RangeResult) -> Report:
     return audit(source, _long().policy, ahead=Scouts(source, [], known))
 
 

@@ -10,13 +10,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.audit import Archive, Fork, LeafRun, Relation, Side, check_fork, convict
+from glasslog.audit import Archive, Fork, LeafRun, Relation, Side, check_fork, find_equivocators
 from glasslog.audit.comparison import Comparison, compare
-from glasslog.audit.conflict import first_difference, prove_prefix, read_signed, read_tiles
+from glasslog.audit.fork_proof import first_difference, prove_prefix, read_signed, read_tiles
 from glasslog.checkpoint import Checkpoint, Cosigner, cosignature_lines
 from glasslog.errors import DecodeError, ProofError
 from glasslog.merkle import hash_leaf, root
-from glasslog.note import Note, NoteLine
+from glasslog.signed_note import Note, NoteLine
 from glasslog.tiles import join_entries, tile_path
 from support.example_counts import few
 from support.small_log import NETWORK, ORIGIN, SmallLog, make_checkpoint, make_policy, make_validator, make_validators
@@ -217,7 +217,7 @@ def test_larger_log_shows_that_the_smaller_is_not_its_beginning() -> None:
     comparison = compare_sides(small, large)
     assert (comparison.is_fork, names_of(comparison)) == (True, ["institute-1", "institute-2"])
     assert comparison.fork is not None
-    assert convict(comparison.fork, make_policy(4).bft()) == tuple(comparison.culprits)
+    assert find_equivocators(comparison.fork, make_policy(4).bft()) == tuple(comparison.culprits)
     assert comparison.fork.prefix_root == root(b"".join(map(hash_leaf, [*shared, *entries_of("other", 5)])))
 
 
@@ -296,7 +296,7 @@ def make_fork() -> Fork:
 
 def test_changed_proof_convicts_nobody() -> None:
     fork, bft = make_fork(), make_policy(4).bft()
-    assert [culprit.name for culprit in convict(fork, bft)] == ["institute-1", "institute-2"]
+    assert [culprit.name for culprit in find_equivocators(fork, bft)] == ["institute-1", "institute-2"]
     agreed = read_signed(fork.smaller, bft).checkpoint.root
     changed = [
         replace(fork, prefix_root=agreed),
@@ -320,7 +320,7 @@ def test_two_checkpoints_of_one_log_convict_nobody_whatever_is_claimed() -> None
     assert large.source is not None
     true = prove_prefix(large.source, 5, 9, make_log(entries).edge.root())
     with pytest.raises(ProofError, match="CONFLICT-02"):
-        convict(Fork(small.note, large.note, *true), make_policy(4).bft())
+        find_equivocators(Fork(small.note, large.note, *true), make_policy(4).bft())
 
 
 def test_policy_of_other_keys_names_nobody() -> None:
@@ -329,9 +329,9 @@ def test_policy_of_other_keys_names_nobody() -> None:
     strangers = make_policy(8).bft().members[4:]
     renamed = [replace(stranger, name=own.name) for stranger, own in zip(strangers, keys.members, strict=True)]
     policy = type(make_policy(4)).build(ORIGIN, NETWORK, renamed)
-    assert convict(fork, policy.bft()) == ()
+    assert find_equivocators(fork, policy.bft()) == ()
 
 
 def test_note_that_cannot_be_read_is_refused() -> None:
     with pytest.raises(DecodeError):
-        convict(replace(make_fork(), smaller=b"nothing"), make_policy(4).bft())
+        find_equivocators(replace(make_fork(), smaller=b"nothing"), make_policy(4).bft())

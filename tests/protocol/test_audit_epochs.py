@@ -8,9 +8,9 @@ from functools import cache
 
 import pytest
 
-from glasslog.audit import Relation, Report, Shows, Side, Verdict, audit, audit_against
+from glasslog.audit import FindingKind, Relation, Report, Side, Verdict, audit, audit_against
 from glasslog.audit.comparison import compare
-from glasslog.audit.stretch import load_stretch, save_stretch
+from glasslog.audit.parallel_ranges import decode_range, encode_range
 from glasslog.claims import Claims, Outcome, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.codec import encode
@@ -97,7 +97,7 @@ def test_whoever_walks_ahead_knows_epochs(has_archive: bool) -> None:
         assert audit(source, world().policy, ahead=scouts).to_value() == alone
         assert scouts.taken == len(scouts.kept) > 0, "nothing is left to the audit itself"
     for kept in scouts.kept:
-        known = load_stretch(save_stretch(kept))
+        known = decode_range(encode_range(kept))
         assert known.end == kept.end
         assert audit(source, world().policy, ahead=Scouts(source, [], known)).to_value() == alone
 
@@ -110,7 +110,7 @@ def test_what_was_kept_before_the_first_change_is_read_again_for_the_height_it_s
     audit(grown.source(), grown.policy, ahead=before)
     grown.change()
     source = grown.source()
-    again = Scouts(source, [], load_stretch(save_stretch(before.kept[-1])))
+    again = Scouts(source, [], decode_range(encode_range(before.kept[-1])))
     assert audit(source, grown.policy, ahead=again).verdict is Verdict.INTACT
 
 
@@ -126,7 +126,7 @@ def test_where_an_epoch_ends_either_side_may_have_signed(epoch: int) -> None:
 
 def test_policy_of_an_earlier_epoch_confirms_nothing_and_the_next_step_renews_it() -> None:
     report = audit(world().source(), world().policies[1])
-    assert (report.status, report.shows) == (3, Shows.UNCONFIRMED)
+    assert (report.status, report.shows) == (3, FindingKind.UNCONFIRMED)
     assert "validators of epoch 3 signed it, and the policy is that of epoch 1" in report.sentence
     assert "glasslog trust update" in str(report.next_step)
 
@@ -191,7 +191,7 @@ def test_copy_without_a_change_is_not_called_altered() -> None:
         del source.leaves[missing.start : missing.stop]
         source.stated_size = len(world().leaves)
         report = audit(source, world().policy)
-        assert (report.shows, report.hole) == (Shows.MISSING, missing.start)
+        assert (report.shows, report.hole) == (FindingKind.MISSING, missing.start)
 
 
 # --- approvals ----------------------------------------------------------------------------------------
@@ -219,17 +219,17 @@ def test_approvals_are_a_quorums_and_of_this_change() -> None:
     def swap(approved: Decision) -> Decision:
         return replace(approved, change=replace(approved.change, by_copies=True))
 
-    cases: Sequence[tuple[Callable[[Decision], Decision], Shows]] = (
-        (forge, Shows.BROKEN),
-        (swap, Shows.BROKEN),
-        (lambda approved: replace(approved, approvals=approved.approvals[:2]), Shows.MISSING),
+    cases: Sequence[tuple[Callable[[Decision], Decision], FindingKind]] = (
+        (forge, FindingKind.BROKEN),
+        (swap, FindingKind.BROKEN),
+        (lambda approved: replace(approved, approvals=approved.approvals[:2]), FindingKind.MISSING),
     )
     for alter, shows in cases:
         report = approvals(alter)
         assert [(one.rule, one.shows) for one in report.findings.kept] == [("AUDIT-24", shows)]
     source = world().source()
     source.changes[1] = b"newer"
-    assert audit(source, world().policy).shows is Shows.MISSING
+    assert audit(source, world().policy).shows is FindingKind.MISSING
 
 
 # --- whose keys, when ---------------------------------------------------------------------------------

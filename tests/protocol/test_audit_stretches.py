@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog.audit import Report, audit
-from glasslog.audit.listening import Since, Together
-from glasslog.audit.stretch import is_of
+from glasslog.audit.listeners import GrowthCounter, ListenerGroup
+from glasslog.audit.parallel_ranges import is_prefix_of
 from glasslog.claims import Claims, Search, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.entry import number_entry
@@ -67,7 +67,7 @@ def test_what_was_kept_without_an_archive_is_not_gone_on_from_with_one() -> None
     bare.kept = None
     for source, other in ((full, bare), (bare, full)):
         known = compare(source, [10]).kept[-1]
-        assert (is_of(source, known), is_of(other, known)) == (True, False)
+        assert (is_prefix_of(source, known), is_prefix_of(other, known)) == (True, False)
 
 
 @given(cuts=st.lists(st.integers(1, 50), max_size=4), data=st.data(), tiles=st.booleans(), runs=st.booleans())
@@ -175,8 +175,8 @@ def test_listeners_hear_the_same(cuts: list[int]) -> None:
     source = _told().source()
     heard: list[tuple[object, ...]] = []
     for ahead in (None, Scouts(source, cuts)):
-        claims, search, since = Claims(MemoryClaimStore()), Search([Story().id("corpus"), bytes(32)]), Since(30)
-        report = audit(source, _told().policy, listener=Together([claims, search, since]), ahead=ahead)
+        claims, search, since = Claims(MemoryClaimStore()), Search([Story().id("corpus"), bytes(32)]), GrowthCounter(30)
+        report = audit(source, _told().policy, listener=ListenerGroup([claims, search, since]), ahead=ahead)
         heard.append((check_claims(claims, report).to_value(), search.hits, search.count, since.to_value()))
     assert heard[0] == heard[1]
 

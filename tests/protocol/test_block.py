@@ -23,9 +23,9 @@ from glasslog.entry import SealedEntry, encode_leaf, number_entry
 from glasslog.errors import AdmissionError, DecodeError, ProtocolError, SignatureError
 from glasslog.identity import Ed25519Key, verify_ed25519
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, HEADER_LEAF_BYTES_MAX
-from glasslog.shapes import Shapes
 from glasslog.statement import STATEMENT_TYPE, encode_statement
 from glasslog.tiles import join_entries, split_entries
+from glasslog.validation_cache import ShapeCache
 from support.complete_blocks import verify_block
 from support.example_counts import few
 from support.wire_values import close, code_of, hashes, header_leaves, headers, mutations, statement_bytes
@@ -52,7 +52,12 @@ def _build(entries: Sequence[bytes], **changes: Any) -> Block:
 
 def _verify(leaf: bytes, entries: bytes) -> Block:
     return verify_block(
-        leaf, entries, genesis_hash=GENESIS, author_key={"lab": KEY.public}.get, verify=verify_ed25519, shapes=Shapes()
+        leaf,
+        entries,
+        genesis_hash=GENESIS,
+        author_key={"lab": KEY.public}.get,
+        verify=verify_ed25519,
+        shapes=ShapeCache(),
     )
 
 

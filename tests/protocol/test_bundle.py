@@ -15,18 +15,16 @@ from glasslog import codec, merkle
 from glasslog import policy as policy_module
 from glasslog.block import build_block
 from glasslog.bundle import verifying
-from glasslog.bundle.form import BUNDLE_DOMAIN, DATED_DOMAIN, Bundle, DateProof, PlacedLeaf
-from glasslog.bundle.making import export_tlog_proof, make_bundle, make_dated_bundle
+from glasslog.bundle.builder import export_tlog_proof, make_bundle, make_dated_bundle
+from glasslog.bundle.encoding import BUNDLE_DOMAIN, DATED_DOMAIN, Bundle, DateProof, PlacedLeaf
 from glasslog.bundle.verifying import read_policy, verify_bundle
 from glasslog.checkpoint import Checkpoint, check_line
 from glasslog.entry import LeafKind
 from glasslog.errors import ProofError, ProtocolError
 from glasslog.identity import Ed25519Key
 from glasslog.ledger import Tip
-from glasslog.note import Note, NoteLine
 from glasslog.policy import Policy
-from glasslog.proof import TlogProof
-from glasslog.sealing.sealed import (
+from glasslog.sealing.commitments import (
     FieldOpening,
     Opening,
     StatementOpening,
@@ -34,6 +32,8 @@ from glasslog.sealing.sealed import (
     field_root,
     statement_root,
 )
+from glasslog.signed_note import Note, NoteLine
+from glasslog.tlog_proof import TlogProof
 from support.audit_ledger import (
     LAB,
     NETWORK,

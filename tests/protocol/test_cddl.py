@@ -43,7 +43,7 @@ from glasslog.reconfiguration.messages import (
     approval_bytes,
     candidate_bytes,
 )
-from glasslog.rules import KNOWN, NEWEST, Rules
+from glasslog.rule_versions import KNOWN, NEWEST, Rules
 from glasslog.statement import STATEMENT_TYPE, encode_statement
 from support.change_files import PRESENT, decide
 from support.example_counts import few

@@ -21,7 +21,7 @@ from glasslog.checkpoint import (
 from glasslog.errors import DecodeError
 from glasslog.identity import TYPE_ED25519, TYPE_SUBTREE_V1, VerifierKey
 from glasslog.merkle import EMPTY_ROOT
-from glasslog.note import Note, NoteLine, verify_note
+from glasslog.signed_note import Note, NoteLine, verify_note
 from support.small_log import ORIGIN, TIME, make_checkpoint, make_policy, make_validator, make_validators
 from support.vector_files import find_vectors
 

@@ -31,10 +31,10 @@ from glasslog.claims.digest_search import HITS_MAX
 from glasslog.claims.lineage import PartKind
 from glasslog.claims.terms import Trait, read_traits
 from glasslog.codec import Value
-from glasslog.dating import show_time
 from glasslog.predicates.model import Operation, RecordedState
 from glasslog.predicates.values import HEAD, RECORDS, TENSORS, Resource
 from glasslog.statement import decode_statement
+from glasslog.timestamps import format_timestamp
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB, make_dated_world, make_statement
 from support.claims_ledger import Step, Story, fixes, model, names, root, subject
@@ -304,7 +304,7 @@ def test_standing_sentence_is_the_specification_s() -> None:
     sentence = standing_sentence(report, leaf=7, time=1_800_000_000_100, author=LAB, said="S")
     assert sentence.startswith(f"At size {report.published}, finalized by institute-0.example (DE), ")
     assert sentence.endswith(
-        f"author {LAB} had stated S no later than {show_time(1000 * report.cosigned)}. Its date in the log is"
+        f"author {LAB} had stated S no later than {format_timestamp(1000 * report.cosigned)}. Its date in the log is"
         " 2027-01-15T08:00:00Z, claimed by the leader. This does not show that S is true."
     )
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from glasslog.bundle.making import make_dated_bundle
+from glasslog.bundle.builder import make_dated_bundle
 from glasslog.claims.watermark_case import count_attempts
 from glasslog.detection.case import open_case
 from glasslog.detection.checking import work_out

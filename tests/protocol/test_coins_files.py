@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from glasslog import codec
-from glasslog.bundle.making import make_bundle, make_dated_bundle
+from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.detection.case import CASE_DOMAIN, Case, open_case
 from glasslog.detection.coins import derive_key, draw_coin, draw_row, favour, measure_lean, reach
 from glasslog.detection.table import COINS_MAX, LARGEST, TABLE_HEAD, TOKENS_MAX, Table, make_table

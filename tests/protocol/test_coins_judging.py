@@ -13,8 +13,8 @@ from statistics import fmean, pstdev
 
 import pytest
 
+from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.disclosure import open_bundle
-from glasslog.bundle.making import make_dated_bundle
 from glasslog.claims.watermark_case import count_attempts
 from glasslog.detection.case import open_case, read_logged
 from glasslog.detection.checking import count_tries, work_out

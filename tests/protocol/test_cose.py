@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from glasslog import codec, cose
 from glasslog.codec import Tagged, Value
 from glasslog.errors import DecodeError
-from glasslog.rules import FIRST, KNOWN, NEWEST, Rules
+from glasslog.rule_versions import FIRST, KNOWN, NEWEST, Rules
 from support.vector_files import find_vectors
 from support.wire_values import code_of, mutations, signatures, signed_statements
 

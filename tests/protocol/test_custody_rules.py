@@ -29,7 +29,6 @@ from glasslog.claims import (
 )
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.claims.rule_engine import failed, undetermined
-from glasslog.dating import day_of, show_time
 from glasslog.entry import number_entry
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.members import CompromiseNotice, SearchIndex, ValidatorRules
@@ -48,6 +47,7 @@ from glasslog.predicates.values import (
 )
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
+from glasslog.timestamps import day_of, format_timestamp
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB, START, World, leaves_of, make_keys, make_statement
 from support.claims_ledger import LAB_ORG, OTHER_ORG, Step, Story, fixes, names, root, subject
@@ -91,7 +91,7 @@ def test_entry_on_the_day_of_a_theft_is_judged_by_its_second(seconds: int, outco
     grown = World()
     withdrawn = Withdrawal(target=names(RECORDS, "d"), reason="superseded", since="2027-03-01")
     grown.add_height([grown.say(LAB, withdrawn.statement(subject(RECORDS, "d")))])
-    since = show_time(grown.state.time + 1000 * seconds)
+    since = format_timestamp(grown.state.time + 1000 * seconds)
     notice = CompromiseNotice(key=told.key_of(LAB), use="blocks", since=since, cause="theft")
     grown.add_height([grown.say(LAB, notice.statement(Subject(LAB, dict(notice.key.digest))))])
     grown.publish()

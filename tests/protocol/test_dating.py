@@ -8,7 +8,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.dating import CHANGES_MAX, Date, Followers, Said, day_of, follower_of_clock_rule, read_said, show_time
 from glasslog.entry import SealedEntry, StatementEntry, encode_leaf
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate, Subject, statement_id
@@ -17,6 +16,16 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.values import STATEMENT, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement, encode_statement
+from glasslog.timestamps import (
+    CHANGES_MAX,
+    ClockDeclaration,
+    ClockRuleTracker,
+    Date,
+    day_of,
+    format_timestamp,
+    read_clock_declaration,
+    read_clock_declarer,
+)
 
 VALIDATORS = ("a", "b", "c", "d")
 QUORUM = 3
@@ -42,9 +51,11 @@ def about_model(said: Predicate) -> Statement:
 
 def test_an_entry_says_it_or_takes_it_back_or_is_about_something_else() -> None:
     said = rules("a")
-    assert read_said(entry("a", said)) == Said("a", statement_id(said), follows=True)
-    assert read_said(entry("a", withdrawal(said))) == Said("a", statement_id(said), follows=False)
-    assert follower_of_clock_rule(entry("a", said)) == "a"
+    assert read_clock_declaration(entry("a", said)) == ClockDeclaration("a", statement_id(said), follows=True)
+    assert read_clock_declaration(entry("a", withdrawal(said))) == ClockDeclaration(
+        "a", statement_id(said), follows=False
+    )
+    assert read_clock_declarer(entry("a", said)) == "a"
     by_name = Withdrawal(target=Resource(name="rules"), reason="other", since="2026-12-18")
     others = (
         entry("a", about_model(Model(name="m", format="safetensors", tensors=1, parameters=4))),
@@ -55,12 +66,12 @@ def test_an_entry_says_it_or_takes_it_back_or_is_about_something_else() -> None:
         entry("a", said)[1:],
         b"",
     )
-    assert [read_said(leaf) for leaf in others] == [None] * len(others)
-    assert follower_of_clock_rule(entry("a", withdrawal(said))) is None
+    assert [read_clock_declaration(leaf) for leaf in others] == [None] * len(others)
+    assert read_clock_declarer(entry("a", withdrawal(said))) is None
 
 
 def test_a_quorum_bounds_the_heights_after_the_last_that_it_needs() -> None:
-    followers = Followers(VALIDATORS, QUORUM)
+    followers = ClockRuleTracker(VALIDATORS, QUORUM)
     followers.take(10, entry("a", rules("a")))
     followers.take(20, entry("lab", rules("lab")))  # no validator
     followers.take(21, entry("a", rules("a")))  # said twice, by one
@@ -75,7 +86,7 @@ def test_a_quorum_bounds_the_heights_after_the_last_that_it_needs() -> None:
 
 
 def test_only_the_author_takes_it_back_and_from_there_on() -> None:
-    followers = Followers(VALIDATORS, QUORUM)
+    followers = ClockRuleTracker(VALIDATORS, QUORUM)
     for index, name in enumerate("abc"):
         followers.take(index, entry(name, rules(name)))
     followers.take(10, entry("b", withdrawal(rules("a"))))  # another's
@@ -95,9 +106,9 @@ def test_only_the_author_takes_it_back_and_from_there_on() -> None:
 )
 def test_any_height_is_judged_by_what_was_said_before_it(events: list[tuple[str, bool, bytes]], quorum: int) -> None:
     """Against the definition: all that was said is read again for every height."""
-    followers = Followers(VALIDATORS, quorum)
+    followers = ClockRuleTracker(VALIDATORS, quorum)
     for index, (author, follows, statement) in enumerate(events):
-        followers.add(index, Said(author, statement, follows))
+        followers.add(index, ClockDeclaration(author, statement, follows))
     for first in range(len(events) + 1):
         last: dict[str, bytes] = {}
         for author, follows, statement in events[:first]:
@@ -108,17 +119,17 @@ def test_any_height_is_judged_by_what_was_said_before_it(events: list[tuple[str,
         assert followers.is_bounded(first) == (len(last.keys() & set(VALIDATORS)) >= quorum)
         within = any(start <= first and (end is None or first <= end) for start, end in followers.bounded)
         assert within == followers.is_bounded(first)
-    again = Followers(VALIDATORS, quorum)
+    again = ClockRuleTracker(VALIDATORS, quorum)
     for index, said in followers.changes:
         again.add(index, said)
     assert (again.standing, again.bounded) == (followers.standing, followers.bounded)
 
 
 def test_who_changes_its_word_without_end_follows_no_more() -> None:
-    followers = Followers(["a"], 1)
-    followers.add(0, Said("a", b"0", follows=True))
+    followers = ClockRuleTracker(["a"], 1)
+    followers.add(0, ClockDeclaration("a", b"0", follows=True))
     for index in range(1, CHANGES_MAX + 10):
-        followers.add(index, Said("a", b"1", follows=index % 2 == 1))
+        followers.add(index, ClockDeclaration("a", b"1", follows=index % 2 == 1))
     assert len(followers.changes) == CHANGES_MAX
     assert not followers.is_bounded(3 * CHANGES_MAX)
     assert not followers.standing
@@ -134,8 +145,8 @@ def test_a_date_says_what_it_rests_on() -> None:
 @given(st.integers(0, 253_402_300_799_999))  # to the end of the year 9999
 def test_times_are_those_of_the_calendar(time: int) -> None:
     moment = datetime.fromtimestamp(time // 1000, UTC)
-    assert show_time(time) == moment.strftime("%Y-%m-%dT%H:%M:%SZ")
-    assert day_of(time) == show_time(time)[:10]
+    assert format_timestamp(time) == moment.strftime("%Y-%m-%dT%H:%M:%SZ")
+    assert day_of(time) == format_timestamp(time)[:10]
 
 
 def test_rules_name_a_validator_by_its_vote_key() -> None:

@@ -22,7 +22,7 @@ from glasslog.scitt.keys import (
     format_keyring,
     parse_keyring,
     read_declaration,
-    read_declared,
+    read_receipt_keys,
 )
 from glasslog.statement import Statement
 from support.small_log import ORIGIN, seed
@@ -51,23 +51,23 @@ def test_nobody_declares_another_s_key() -> None:
         read_declaration(own, ORIGIN, "b")
     with pytest.raises(DecodeError, match="RECEIPT-07"):
         read_declaration(declare(SIGNERS[0], "elsewhere.example/log", "a"), ORIGIN, "a")
-    assert read_declared([("b", own), ("a", own)], ORIGIN) == {"a": (KEYS[0],)}
+    assert read_receipt_keys([("b", own), ("a", own)], ORIGIN) == {"a": (KEYS[0],)}
 
 
 def test_keys_of_the_past_stay_and_stolen_ones_go() -> None:
     """E9: a notice of somebody else, or about another use of a key, takes nothing away."""
     stated = [("a", declare(signer, ORIGIN, "a")) for signer in SIGNERS]
-    assert read_declared([*stated, stated[0]], ORIGIN) == {"a": tuple(KEYS)}
+    assert read_receipt_keys([*stated, stated[0]], ORIGIN) == {"a": tuple(KEYS)}
     others = [("b", notice("a", KEYS[0].kid)), ("a", notice("a", KEYS[0].kid, "blocks"))]
-    assert read_declared([*others, *stated], ORIGIN) == {"a": tuple(KEYS)}
-    assert read_declared([("a", notice("a", KEYS[0].kid)), *stated], ORIGIN) == {"a": tuple(KEYS[1:])}
-    assert read_declared([*stated[:1], ("a", notice("a", KEYS[0].kid))], ORIGIN) == {}
+    assert read_receipt_keys([*others, *stated], ORIGIN) == {"a": tuple(KEYS)}
+    assert read_receipt_keys([("a", notice("a", KEYS[0].kid)), *stated], ORIGIN) == {"a": tuple(KEYS[1:])}
+    assert read_receipt_keys([*stated[:1], ("a", notice("a", KEYS[0].kid))], ORIGIN) == {}
 
 
 @pytest.mark.parametrize("spoilt", ["", "AAAA", base64.b64encode(codec.encode({1: 2})).decode()])
 def test_declaration_without_a_key_declares_nothing(spoilt: str) -> None:
     said = replace(DeclaredReceiptKey.read(declare(SIGNERS[0], ORIGIN, "a")), key=spoilt or "AA==")
-    assert read_declared([("a", said.statement(Subject("a", {"sha256": b"x"})))], ORIGIN) == {}
+    assert read_receipt_keys([("a", said.statement(Subject("a", {"sha256": b"x"})))], ORIGIN) == {}
 
 
 @given(st.lists(st.sampled_from([("a", 0), ("b.example", 1), ("a", 2)]), min_size=1, unique=True))

@@ -8,7 +8,7 @@ from glasslog.consensus.durable_state import LastFinalized
 from glasslog.consensus.leader import Penalties, parent_of, select
 from glasslog.consensus.messages import Certificate, VoteKind
 from glasslog.consensus.vote_tally import Round
-from glasslog.ledger import Admitted, genesis_state
+from glasslog.ledger import BlockSummary, genesis_state
 from system.simulation.suite import QUOTA_ENTRIES, make_block, make_network
 
 NETWORK = make_network(4, ("ann", "bob", "cy"))
@@ -51,7 +51,7 @@ def test_view_in_doubt_leaves_no_parent() -> None:
 def shelf_with(*blocks: Block) -> BlockPool:
     shelf = BlockPool(Support(3, 2, 200))
     for block in blocks:
-        shelf.hold(Admitted.of(block))
+        shelf.hold(BlockSummary.of(block))
         for voter in range(3):
             shelf.have(voter, block.ref, 0)
     return shelf

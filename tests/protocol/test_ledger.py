@@ -12,7 +12,7 @@ from glasslog.block import Block, Ref, build_block
 from glasslog.consensus.block_pool import BlockPool, Support
 from glasslog.entry import HeightEnd, encode_leaf
 from glasslog.errors import AdmissionError
-from glasslog.ledger import Admitted, HeightPlan, LedgerState, Place, Tip, extend, genesis_state
+from glasslog.ledger import BlockSummary, HeightPlan, HeightPosition, LedgerState, Tip, extend, genesis_state
 from glasslog.tiles import split_entries
 from system.simulation.invariants import tree_root
 from system.simulation.suite import QUOTA_ENTRIES, make_block, make_entries, make_network, signer
@@ -21,7 +21,7 @@ NETWORK = make_network(4, ("ann", "bob"))
 MEMBERSHIP = NETWORK.membership
 GENESIS_HASH = MEMBERSHIP.genesis_hash
 START, _ = genesis_state(NETWORK.genesis, 1_000)
-PLACE = Place(1, 3, 1, 2_000)
+PLACE = HeightPosition(1, 3, 1, 2_000)
 
 
 def make_chain(author: str, counts: list[int], salt: int = 0) -> list[Block]:
@@ -37,7 +37,7 @@ def shelf_of(*chains: list[Block]) -> BlockPool:
     shelf = BlockPool(Support(3, 2, 200))
     for chain in chains:
         for block in chain:
-            shelf.hold(Admitted.of(block))
+            shelf.hold(BlockSummary.of(block))
     return shelf
 
 
@@ -46,7 +46,7 @@ def leaf_hashes(*chains: list[Block]) -> list[bytes]:
     return [sha256(b"\0" + leaf).digest() for leaf in leaves]
 
 
-def plan(state: LedgerState, refs: list[Ref], shelf: BlockPool, place: Place = PLACE) -> HeightPlan | None:
+def plan(state: LedgerState, refs: list[Ref], shelf: BlockPool, place: HeightPosition = PLACE) -> HeightPlan | None:
     return extend(state, MEMBERSHIP, place, refs, shelf.chain_of)
 
 
@@ -91,7 +91,7 @@ def test_heights_in_two_steps_or_one_hold_the_same_blocks() -> None:
     shelf = shelf_of(ann)
     first = plan(START, [ann[0].ref], shelf)
     assert first is not None
-    second = plan(first.state, [ann[2].ref], shelf, Place(2, 4, 1, 3_000))
+    second = plan(first.state, [ann[2].ref], shelf, HeightPosition(2, 4, 1, 3_000))
     assert second is not None
     assert [block.ref.seq for block in first.blocks + second.blocks] == [1, 2, 3]
 

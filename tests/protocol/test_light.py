@@ -8,17 +8,17 @@ from functools import cache
 
 import pytest
 
-from glasslog.audit import convict
-from glasslog.bundle.form import Bundle
-from glasslog.bundle.making import make_bundle, make_dated_bundle
+from glasslog.audit import find_equivocators
+from glasslog.bundle.builder import make_bundle, make_dated_bundle
+from glasslog.bundle.encoding import Bundle
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import encode_leaf
-from glasslog.light.epochs import Epoch, HandOver, follow_policy, warn_of_past_keys
-from glasslog.light.refusals import UNKNOWABLE, Claim, ForkError, LightError, RollbackError, UnknowableError
-from glasslog.light.trusted import TrustedLog, decode_trusted, encode_trusted
+from glasslog.light.epoch_transitions import Epoch, EpochTransitionProof, follow_policy, warn_of_retired_keys
+from glasslog.light.errors import UNKNOWABLE, Claim, ForkError, LightError, RollbackError, UnknowableError
+from glasslog.light.trusted_state import TrustedLog, decode_trusted, encode_trusted
 from glasslog.membership import Membership
 from glasslog.merkle import hash_leaves, root
-from glasslog.note import Note
+from glasslog.signed_note import Note
 from support.audit_ledger import (
     LAB,
     ORIGIN,
@@ -143,7 +143,7 @@ def test_fork_convicts_whoever_signed_both() -> None:
         trusted = TrustedLog.from_policy(one.policy).follow(serve(smaller))
         caught = refused(lambda known=trusted, log=larger: known.follow(serve(log)))  # type: ignore[misc]  # bound now
         assert isinstance(caught, ForkError)
-        assert [each.name for each in convict(caught.fork, one.policy.bft())] == [
+        assert [each.name for each in find_equivocators(caught.fork, one.policy.bft())] == [
             "institute-1.example",
             "institute-2.example",
         ]
@@ -232,7 +232,7 @@ def test_validators_that_stayed_do_not_carry_a_client_into_their_next_epoch() ->
 @pytest.mark.parametrize("part", ["closing", "opening", "seal", "path", "members"])
 def test_hand_over_with_any_part_of_it_changed_is_refused(part: str) -> None:
     good = second().hand_over
-    wrong: dict[str, HandOver] = {
+    wrong: dict[str, EpochTransitionProof] = {
         "closing": replace(good, closing=good.opening),
         "opening": replace(good, opening=good.closing),
         "seal": replace(good, ending=second().leaves[-1]),
@@ -323,7 +323,11 @@ def test_newest_policy_is_the_newest_whatever_led_to_it() -> None:
 
 def test_who_was_away_for_a_year_is_warned_of_old_keys() -> None:
     now = 1_900_000_000
-    assert [bool(warn_of_past_keys(seen, now)) for seen in (0, now - 400 * 86_400, now - 86_400)] == [True, True, False]
+    assert [bool(warn_of_retired_keys(seen, now)) for seen in (0, now - 400 * 86_400, now - 86_400)] == [
+        True,
+        True,
+        False,
+    ]
 
 
 def test_where_an_epoch_ends_a_policy_of_the_next_one_is_not_taken_for_an_older_one() -> None:

@@ -15,9 +15,9 @@ from typing import Any
 
 import pytest
 
-from glasslog.note import Note
 from glasslog.policy import Policy
-from glasslog.proof import TlogProof
+from glasslog.signed_note import Note
+from glasslog.tlog_proof import TlogProof
 from support.aics_oracle import install_oracle
 from support.small_log import SmallLog, make_checkpoint, make_policy, make_validators
 

@@ -14,8 +14,8 @@ from glasslog.codes import list_families
 from glasslog.errors import DecodeError, ProofError, ProtocolError
 from glasslog.identity import TYPE_COSIGNATURE_V1, TYPE_ED25519, Ed25519Key, VerifierKey
 from glasslog.membership import quorum_size
-from glasslog.note import Note, verify_note
 from glasslog.policy import Group, Policy
+from glasslog.signed_note import Note, verify_note
 from support.example_counts import few
 from support.small_log import NETWORK, ORIGIN, make_checkpoint, make_policy, make_validator, make_validators, seed
 from support.vector_files import find_vectors

@@ -52,7 +52,7 @@ from glasslog.consensus.messages import (
 from glasslog.consensus.replica import Replica
 from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.errors import AdmissionError
-from glasslog.ledger import Place, extend
+from glasslog.ledger import HeightPosition, extend
 from support.example_counts import few
 from system.simulation.node import Disk, copy_durable
 from system.simulation.planted_faults import FAULTS
@@ -264,7 +264,7 @@ class ReplicaMachine(RuleBasedStateMachine):
         advance = (held[blocks % len(held)].ref,) if held and blocks % 3 else ()
         time = base.time + delay if blocks % 2 else self.now.wall
         try:
-            place = Place(base.height + 1, view, 1, time)
+            place = HeightPosition(base.height + 1, view, 1, time)
             plan = extend(base.state, r.membership, place, advance, r.block_pool.chain_of)
         except AdmissionError:
             return

@@ -8,9 +8,8 @@ from hashlib import sha256
 
 import pytest
 
-from glasslog.audit.rules import RULES
+from glasslog.audit.report import RULES
 from glasslog.claims import CUSTODY_RULES
-from glasslog.dating import show_time
 from glasslog.predicates.base import Subject, list_subjects
 from glasslog.predicates.examination import AuditReport
 from glasslog.predicates.members import CompromiseNotice
@@ -18,6 +17,7 @@ from glasslog.predicates.values import RECORDS, TENSORS, Commitment
 from glasslog.report import builder, make_statement
 from glasslog.report.summary import DESCRIPTION_MAX
 from glasslog.statement import from_json, to_json
+from glasslog.timestamps import format_timestamp
 from support.audit_ledger import LAB, OTHER_LAB, flip
 from support.claims_ledger import Step, Story, dataset, names, root
 from support.reports import make_order, report_on, report_story
@@ -97,7 +97,7 @@ def test_long_statement_is_cut() -> None:
     ],
 )
 def test_times_are_as_people_read_them(milliseconds: int, text: str) -> None:
-    assert show_time(milliseconds) == text
+    assert format_timestamp(milliseconds) == text
 
 
 def test_nothing_is_said_to_be_stated_where_the_record_is_broken() -> None:

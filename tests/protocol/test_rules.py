@@ -10,39 +10,39 @@ from typing import Any
 import pytest
 
 from glasslog import codec, cose
-from glasslog.audit.listening import AuditedBlock
+from glasslog.audit.listeners import AuditedBlock
 from glasslog.block import Block, build_block, decode_header_leaf, encode_header_leaf
 from glasslog.claims.attestations import ClaimsReader
-from glasslog.dating import read_said
 from glasslog.entry import number_entry
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.identity import Ed25519Key, verify_ed25519
 from glasslog.membership import Membership
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.members import state_rules
-from glasslog.rules import FIRST_TERM, KNOWN, NEWEST, Rules, Term
+from glasslog.rule_versions import FIRST_TERM, KNOWN, NEWEST, EpochRules, Rules
 from glasslog.statement import STATEMENT_TYPE, Statement, encode_statement
 from glasslog.tiles import split_entries
+from glasslog.timestamps import read_clock_declaration
 from support.complete_blocks import verify_block
 from support.reconfigurations import key_of, make_governed
 
 KEY = Ed25519Key(b"\x07" * 32)
 GENESIS = sha256(b"genesis").digest()
-SECOND = Term(2, NEWEST)
+SECOND = EpochRules(2, NEWEST)
 PLAIN: Statement = {
     "_type": STATEMENT_TYPE, "subject": [{"name": "m", "digest": {"sha256": b"\x01" * 32}}], "predicateType": "a:b",
 }  # fmt: skip
 UNNAMED: Statement = {**PLAIN, "subject": [{"digest": {"sha256": b"\x01" * 32}}]}
 
 
-def _build(term: Term, statement: Statement = PLAIN) -> Block:
+def _build(term: EpochRules, statement: Statement = PLAIN) -> Block:
     entries = [number_entry("lab", 0, encode_statement(statement, NEWEST))]
     return build_block(
         entries, genesis_hash=GENESIS, author="lab", seq=1, prev=GENESIS, first=0, time=5, sign=KEY.sign, term=term
     )
 
 
-def _judge(leaf: bytes, entries: bytes, term: Term) -> str:
+def _judge(leaf: bytes, entries: bytes, term: EpochRules) -> str:
     try:
         verify_block(
             leaf, entries, genesis_hash=GENESIS, author_key={"lab": KEY.public}.get, verify=verify_ed25519, term=term
@@ -64,10 +64,10 @@ def test_versions_are_known_by_number_and_have_one_algorithm_each() -> None:
     [
         (FIRST_TERM, FIRST_TERM, "accepted"), (SECOND, SECOND, "accepted"),
         (FIRST_TERM, SECOND, "BLOCK-02"), (SECOND, FIRST_TERM, "BLOCK-02"),
-        (SECOND, Term(3, NEWEST), "BLOCK-09"), (Term(1, NEWEST), SECOND, "BLOCK-09"),
+        (SECOND, EpochRules(3, NEWEST), "BLOCK-09"), (EpochRules(1, NEWEST), SECOND, "BLOCK-09"),
     ],
 )  # fmt: skip
-def test_block_counts_in_its_own_epoch_only(made_for: Term, judged_in: Term, verdict: str) -> None:
+def test_block_counts_in_its_own_epoch_only(made_for: EpochRules, judged_in: EpochRules, verdict: str) -> None:
     block = _build(made_for)
     assert decode_header_leaf(block.leaf)[0] == block.header
     assert block.header.epoch == (made_for.epoch if made_for.rules.header_epoch else None)
@@ -122,7 +122,11 @@ def test_member_behind_the_type_hides_no_claim() -> None:
     said = state_rules("v0", b"\x02" * 32)
     longer = {**said, "anExtensionOfOthers": "x"}
     leaves = [number_entry("v0", at, encode_statement(one, NEWEST)) for at, one in enumerate((said, longer, PLAIN))]
-    assert [None if (found := read_said(leaf)) is None else found.author for leaf in leaves] == ["v0", "v0", None]
+    assert [None if (found := read_clock_declaration(leaf)) is None else found.author for leaf in leaves] == [
+        "v0",
+        "v0",
+        None,
+    ]
     block = _build(SECOND)
     reader = ClaimsReader()
     reader.take_block(AuditedBlock(7, replace(block.header, author="v0", count=3), leaves))

@@ -12,15 +12,15 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from glasslog import codec
+from glasslog.bundle.builder import make_bundle
 from glasslog.bundle.disclosure import Disclosure, disclosure_statement, open_bundle
-from glasslog.bundle.form import Bundle
-from glasslog.bundle.making import make_bundle
+from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.verifying import verify_bundle
 from glasslog.errors import ProtocolError
-from glasslog.sealing.bars import BarState, Logged, announce_bar, list_bars, open_bar
+from glasslog.sealing.commitments import decode_item, encode_item, seal_item
 from glasslog.sealing.envelope import Envelope, Reader, ReaderKey, make_envelope
 from glasslog.sealing.escrow import Share, check_secret, check_shares, commit_secret, digest_share
-from glasslog.sealing.fields import (
+from glasslog.sealing.field_commitments import (
     FieldContent,
     join_fields,
     list_fields,
@@ -28,8 +28,14 @@ from glasslog.sealing.fields import (
     seal_period,
     seal_statement,
 )
+from glasslog.sealing.hidden_thresholds import (
+    LoggedAttestation,
+    ThresholdState,
+    announce_threshold,
+    list_thresholds,
+    reveal_threshold,
+)
 from glasslog.sealing.openings import decode_openings, encode_openings, open_member, read_openings, select_opening
-from glasslog.sealing.sealed import decode_item, encode_item, seal_item
 from glasslog.statement import STATEMENT_TYPE, Statement, decode_statement, encode_statement
 from support.audit_ledger import LAB, World, make_sealed_entry, make_statement, make_world
 from support.example_counts import few
@@ -434,67 +440,69 @@ def bar(threshold: str = "0.9") -> Statement:
 def sealed_bar(number: int, author: str = LAB, threshold: str = "0.9") -> tuple[bytes, Statement]:
     item = seal_statement(bar(threshold), SECRET, whole=True).item
     commitment = seal_item(item, GENESIS, author, number)
-    opens = open_bar(bar(threshold), genesis_hash=GENESIS, author=author, number=number, salt=decode_item(item)[0])
+    opens = reveal_threshold(
+        bar(threshold), genesis_hash=GENESIS, author=author, number=number, salt=decode_item(item)[0]
+    )
     return commitment, opens
 
 
-def states(log: list[Logged], today: str = "2027-02-01") -> list[tuple[int, BarState, int | None]]:
-    return [(each.leaf, each.state, each.opened_at) for each in list_bars(log, genesis_hash=GENESIS, today=today)]
+def states(log: list[LoggedAttestation], today: str = "2027-02-01") -> list[tuple[int, ThresholdState, int | None]]:
+    return [(each.leaf, each.state, each.opened_at) for each in list_thresholds(log, genesis_hash=GENESIS, today=today)]
 
 
 def test_unopened_bars_are_counted() -> None:
-    announced = [announce_bar(sealed_bar(n)[0], name="bar", open_by="2027-01-31") for n in range(4)]
-    log = [Logged(n, LAB, "2027-01-01", statement) for n, statement in enumerate(announced)]
-    log.append(Logged(10, LAB, "2027-01-30", sealed_bar(0)[1]))
-    log.append(Logged(11, LAB, "2027-01-31", sealed_bar(1)[1]))
-    log.append(Logged(12, "other.example", "2027-01-30", sealed_bar(2)[1]))
-    log.append(Logged(13, LAB, "2027-01-30", {**sealed_bar(3)[1], "subject": announced[0]["subject"]}))
-    log.append(Logged(14, LAB, "2027-01-30", sample()))
+    announced = [announce_threshold(sealed_bar(n)[0], name="bar", open_by="2027-01-31") for n in range(4)]
+    log = [LoggedAttestation(n, LAB, "2027-01-01", statement) for n, statement in enumerate(announced)]
+    log.append(LoggedAttestation(10, LAB, "2027-01-30", sealed_bar(0)[1]))
+    log.append(LoggedAttestation(11, LAB, "2027-01-31", sealed_bar(1)[1]))
+    log.append(LoggedAttestation(12, "other.example", "2027-01-30", sealed_bar(2)[1]))
+    log.append(LoggedAttestation(13, LAB, "2027-01-30", {**sealed_bar(3)[1], "subject": announced[0]["subject"]}))
+    log.append(LoggedAttestation(14, LAB, "2027-01-30", sample()))
     expected = [
-        (0, BarState.OPENED, 10), (1, BarState.LATE, 11), (2, BarState.OVERDUE, None), (3, BarState.OVERDUE, None),
+        (0, ThresholdState.OPENED, 10), (1, ThresholdState.LATE, 11), (2, ThresholdState.OVERDUE, None), (3, ThresholdState.OVERDUE, None),
     ]  # fmt: skip
     assert states(log) == expected
-    assert [state for _, state, _ in states(log, "2027-01-30")][2:] == [BarState.UNOPENED] * 2
+    assert [state for _, state, _ in states(log, "2027-01-30")][2:] == [ThresholdState.UNOPENED] * 2
 
 
 def test_opening_before_the_announcement_does_not_count_and_a_day_cannot_be_moved() -> None:
     commitment, opens = sealed_bar(0)
-    early, later = (announce_bar(commitment, name="bar", open_by=day) for day in ("2027-01-31", "2028-01-31"))
+    early, later = (announce_threshold(commitment, name="bar", open_by=day) for day in ("2027-01-31", "2028-01-31"))
     log = [
-        Logged(1, LAB, "2027-01-01", opens),
-        Logged(2, LAB, "2027-01-01", early),
-        Logged(3, LAB, "2027-01-01", later),
+        LoggedAttestation(1, LAB, "2027-01-01", opens),
+        LoggedAttestation(2, LAB, "2027-01-01", early),
+        LoggedAttestation(3, LAB, "2027-01-01", later),
     ]
-    assert states(log) == [(2, BarState.OVERDUE, None)]
+    assert states(log) == [(2, ThresholdState.OVERDUE, None)]
 
 
 def test_copied_announcement_is_the_copier_s_own_debt() -> None:
     commitment, opens = sealed_bar(0)
-    said = announce_bar(commitment, name="bar", open_by="2027-01-31")
-    log = [Logged(1, "other.example", "2027-01-01", said), Logged(2, LAB, "2027-01-01", said)]
-    log += [Logged(3, LAB, "2027-01-02", opens), Logged(4, "other.example", "2027-01-02", opens)]
-    assert states(log) == [(1, BarState.OVERDUE, None), (2, BarState.OPENED, 3)]
+    said = announce_threshold(commitment, name="bar", open_by="2027-01-31")
+    log = [LoggedAttestation(1, "other.example", "2027-01-01", said), LoggedAttestation(2, LAB, "2027-01-01", said)]
+    log += [LoggedAttestation(3, LAB, "2027-01-02", opens), LoggedAttestation(4, "other.example", "2027-01-02", opens)]
+    assert states(log) == [(1, ThresholdState.OVERDUE, None), (2, ThresholdState.OPENED, 3)]
 
 
 def test_broken_announcement_is_overdue_at_once() -> None:
     for sealed in ({}, {"openBy": "2099-01-01"}, "x", {"commitment": {"digest": {}}, "openBy": "2099-01-01"}):
         broken: Statement = {**bar(), "predicate": {"sealed": sealed}}  # type: ignore[dict-item]  # hostile on purpose
-        assert states([Logged(5, LAB, "2027-01-01", broken)]) == [(5, BarState.OVERDUE, None)]
+        assert states([LoggedAttestation(5, LAB, "2027-01-01", broken)]) == [(5, ThresholdState.OVERDUE, None)]
 
 
 def test_announcement_needs_a_day_and_a_commitment() -> None:
     with pytest.raises(ProtocolError, match="SEAL-14"):
-        announce_bar(b"\0" * 32, name="bar", open_by="tomorrow")
+        announce_threshold(b"\0" * 32, name="bar", open_by="tomorrow")
     with pytest.raises(ProtocolError, match="SEAL-14"):
-        announce_bar(b"", name="bar", open_by="2027-01-01")
+        announce_threshold(b"", name="bar", open_by="2027-01-01")
     with pytest.raises(ProtocolError, match="SEAL-14"):
-        open_bar(decode_statement(make_statement(1)), genesis_hash=GENESIS, author=LAB, number=0, salt=SECRET)
+        reveal_threshold(decode_statement(make_statement(1)), genesis_hash=GENESIS, author=LAB, number=0, salt=SECRET)
 
 
 @settings(max_examples=few(30))
 @given(st.lists(values, max_size=3))
 def test_hostile_evidence_opens_nothing(evidence: list[object]) -> None:
     commitment, _ = sealed_bar(0)
-    said = Logged(0, LAB, "2027-01-01", announce_bar(commitment, name="bar", open_by="2027-01-31"))
+    said = LoggedAttestation(0, LAB, "2027-01-01", announce_threshold(commitment, name="bar", open_by="2027-01-31"))
     hostile: Statement = {**bar(), "predicate": {"evidence": evidence}}  # type: ignore[dict-item]  # hostile on purpose
-    assert states([said, Logged(1, LAB, "2027-01-01", hostile)]) == [(0, BarState.OVERDUE, None)]
+    assert states([said, LoggedAttestation(1, LAB, "2027-01-01", hostile)]) == [(0, ThresholdState.OVERDUE, None)]

@@ -6,13 +6,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog import codec, entry, shapes
+from glasslog import codec, entry, validation_cache
 from glasslog.codec import Value
 from glasslog.entry import SealedEntry, check_entry, encode_leaf, number_entry
 from glasslog.errors import DecodeError
-from glasslog.rules import FIRST, KNOWN, NEWEST, Rules
-from glasslog.shapes import Shapes
+from glasslog.rule_versions import FIRST, KNOWN, NEWEST, Rules
 from glasslog.statement import STATEMENT_TYPE, Statement, encode_statement
+from glasslog.validation_cache import ShapeCache
 from support.example_counts import few
 from support.wire_values import (
     code_of,
@@ -30,7 +30,7 @@ def _verdict(data: bytes, seq: int, rules: Rules = FIRST) -> str:
     return code_of(lambda: check_entry(data, AUTHOR, seq, rules))
 
 
-def _cached_verdict(cache: Shapes, data: bytes, seq: int, rules: Rules = FIRST) -> str:
+def _cached_verdict(cache: ShapeCache, data: bytes, seq: int, rules: Rules = FIRST) -> str:
     return code_of(lambda: cache.check_entries([data], AUTHOR, seq, rules))
 
 
@@ -53,7 +53,7 @@ def no_full_check(monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(*_: object) -> None:
         raise UncachedError
 
-    monkeypatch.setattr(shapes, "check_entry", refuse)
+    monkeypatch.setattr(validation_cache, "check_entry", refuse)
 
 
 entries = st.one_of(
@@ -74,7 +74,7 @@ entries = st.one_of(
 def test_cached_and_full_verdicts_agree_on_any_changed_byte(pair: tuple[bytes, bytes], seq: int) -> None:
     """By every version of the rules in turn, of one cache: what one has learnt admits nothing that another refuses."""
     original, changed = pair
-    cache = Shapes()
+    cache = ShapeCache()
     cache.check_entries([original], AUTHOR, 300, NEWEST)
     for data in (original, changed):
         for number in (300, seq):
@@ -100,7 +100,7 @@ def test_cached_and_full_verdicts_agree_on_every_value_of_every_byte(predicate: 
     data = _entry(5, predicate)
     at = data.index(b"ipredicate") + len("ipredicate")
     end = data.index(b"predicateType", at) - 1
-    cache = Shapes()
+    cache = ShapeCache()
     cache.check_entries([data], AUTHOR, 5)
     for place in range(at, end):
         for byte in range(256):
@@ -111,7 +111,7 @@ def test_cached_and_full_verdicts_agree_on_every_value_of_every_byte(predicate: 
 def test_cached_and_full_verdicts_agree_on_every_value_of_every_byte_of_an_entry() -> None:
     """All of one entry: prefix, keys, ``_type``, subject, digest, ``predicateType``."""
     data = _entry(5, "x")
-    cache = Shapes()
+    cache = ShapeCache()
     cache.check_entries([data], AUTHOR, 5)
     for place in range(len(data)):
         for byte in range(256):
@@ -125,7 +125,7 @@ def test_cached_and_full_verdicts_agree_at_the_bounds_of_integers(sign: int, inf
     least = 24 if size == 1 else 1 << 4 * size
     middle = -1 - least if sign else least
     data = _entry(5, middle)
-    cache = Shapes()
+    cache = ShapeCache()
     cache.check_entries([data], AUTHOR, 5)
     head = bytes((sign | info,))
     for value in (
@@ -147,7 +147,7 @@ def test_cached_and_full_verdicts_agree_on_floats(learnt: float, raw: bytes) -> 
     if learnt - learnt != 0:
         return
     data = _entry(5, learnt)
-    cache = Shapes()
+    cache = ShapeCache()
     cache.check_entries([data], AUTHOR, 5)
     for initial, length in ((b"\xf9", 2), (b"\xfa", 4), (b"\xfb", 8)):
         changed = data.replace(codec.encode(learnt), initial + raw[:length])
@@ -157,7 +157,7 @@ def test_cached_and_full_verdicts_agree_on_floats(learnt: float, raw: bytes) -> 
 @pytest.mark.usefixtures("no_full_check")
 def test_the_fixture_notices_a_full_check() -> None:
     with pytest.raises(UncachedError):
-        Shapes().check_entries([_entry(5, 1)], AUTHOR, 5)
+        ShapeCache().check_entries([_entry(5, 1)], AUTHOR, 5)
 
 
 @pytest.mark.parametrize(
@@ -175,7 +175,7 @@ def test_the_fixture_notices_a_full_check() -> None:
 def test_a_shape_covers_its_kind_and_no_more(
     learnt: Value, hit: Value, missed: Value, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    cache = Shapes()
+    cache = ShapeCache()
     cache.check_entries([_entry(70_000, learnt)], AUTHOR, 70_000)
     calls: list[bytes] = []
 
@@ -183,7 +183,7 @@ def test_a_shape_covers_its_kind_and_no_more(
         calls.append(data)
         entry.check_entry(data, author, seq, rules)
 
-    monkeypatch.setattr(shapes, "check_entry", count)
+    monkeypatch.setattr(validation_cache, "check_entry", count)
     cache.check_entries([_entry(70_001, hit)], AUTHOR, 70_001)
     assert calls == []
     cache.check_entries([_entry(70_002, missed)], AUTHOR, 70_002)
@@ -191,7 +191,7 @@ def test_a_shape_covers_its_kind_and_no_more(
 
 
 def test_a_shape_serves_every_author_and_number(monkeypatch: pytest.MonkeyPatch) -> None:
-    cache = Shapes()
+    cache = ShapeCache()
     cache.check_entries([_entry(3, "x")], AUTHOR, 3)
     rest = _entry(3, "y")[len(entry.entry_prefix(entry.LeafKind.STATEMENT, AUTHOR, 3)) :]
     signed = codec.encode(codec.Tagged(18, [codec.encode({1: -8}), {}, b"payload", b"signature"]))
@@ -200,7 +200,7 @@ def test_a_shape_serves_every_author_and_number(monkeypatch: pytest.MonkeyPatch)
     def refuse(*_: object) -> None:
         raise UncachedError
 
-    monkeypatch.setattr(shapes, "check_entry", refuse)
+    monkeypatch.setattr(validation_cache, "check_entry", refuse)
     for author, seq in (("a", 0), ("b" * 63, 1 << 40), (AUTHOR, 255), (AUTHOR, 256)):
         cache.check_entries([number_entry(author, seq, rest)], author, seq)
         cache.check_entries([signed, signed.replace(b"payload", b"PAYLOAD")], author, seq)
@@ -211,7 +211,7 @@ def test_a_shape_serves_every_author_and_number(monkeypatch: pytest.MonkeyPatch)
 @given(st.integers(0, 300), st.integers(1, 60), st.lists(st.sampled_from([1, 30, "a", "b", 1.5, 1.1, [1]]), min_size=1))
 def test_check_entries_follows_the_numbers_across_their_widths(first: int, count: int, kinds: list[Value]) -> None:
     run = [_entry(first + index, kinds[index % len(kinds)]) for index in range(count)]
-    cache = Shapes()
+    cache = ShapeCache()
     cache.check_entries(run, AUTHOR, first)
     cache.check_entries(run, AUTHOR, first)
     if count > 1:
@@ -224,7 +224,7 @@ def test_check_entries_follows_the_numbers_across_their_widths(first: int, count
 @pytest.mark.parametrize("first", [20, 250, 65_530, (1 << 32) - 3, (1 << 64) - 4])
 def test_check_entries_at_the_widths_of_numbers(first: int) -> None:
     run = [_entry(seq, "x") for seq in range(first, min(first + 8, 1 << 64))]
-    cache = Shapes()
+    cache = ShapeCache()
     for _ in range(2):
         cache.check_entries(run, AUTHOR, first)
     for place in range(len(run)):
@@ -234,8 +234,8 @@ def test_check_entries_at_the_widths_of_numbers(first: int) -> None:
 
 
 def test_large_entries_are_checked_in_full_and_not_learnt() -> None:
-    data = _entry(5, "x" * shapes.SHAPE_BYTES_MAX)
-    cache = Shapes()
+    data = _entry(5, "x" * validation_cache.SHAPE_BYTES_MAX)
+    cache = ShapeCache()
     cache.check_entries([data], AUTHOR, 5)
     assert cache._count == 0
     with pytest.raises(DecodeError, match="CBOR-10"):
@@ -243,30 +243,31 @@ def test_large_entries_are_checked_in_full_and_not_learnt() -> None:
 
 
 def test_the_cache_is_bounded_and_learns_little_from_one_call() -> None:
-    cache = Shapes()
+    cache = ShapeCache()
     run = [_entry(index, "x" * index) for index in range(1_200)]
     cache.check_entries(run[:200], AUTHOR, 0)
-    assert cache._count <= 5 * shapes.LEARNT_PER_CALL_MAX  # at most once for each width of the number
+    assert cache._count <= 5 * validation_cache.LEARNT_PER_CALL_MAX  # at most once for each width of the number
     for seq, data in enumerate(run):
         cache.check_entries([data], AUTHOR, seq)
     assert (
-        sum(len(known) for cached in (cache._young, cache._old) for known in cached.values()) <= 2 * shapes.SHAPES_MAX
+        sum(len(known) for cached in (cache._young, cache._old) for known in cached.values())
+        <= 2 * validation_cache.SHAPES_MAX
     )
 
 
 def test_many_shapes_of_one_length_stay_correct() -> None:
     words = ["a" * at + "\u00fc" + "a" * (20 - at) for at in range(20)]
     run = [_entry(seq, words[seq % 20]) for seq in range(100, 160)]
-    cache = Shapes()
+    cache = ShapeCache()
     for _ in range(3):
         cache.check_entries(run, AUTHOR, 100)
-    assert all(len(known) <= shapes.SHAPES_PER_LENGTH_MAX for known in cache._young.values())
+    assert all(len(known) <= validation_cache.SHAPES_PER_LENGTH_MAX for known in cache._young.values())
 
 
 def test_float_forms_are_the_ones_meant() -> None:
     """The table of float fields rests on the IEEE 754 layouts; here it is held against ``struct``."""
     for size, form in ((2, ">e"), (4, ">f"), (8, ">d")):
-        _, mantissa, exponent = shapes._FLOAT_FIELDS[size]
+        _, mantissa, exponent = validation_cache._FLOAT_FIELDS[size]
         assert mantissa + exponent + 1 == 8 * size
         infinity = int.from_bytes(struct.pack(form, float("inf")), "big")
         assert infinity == ((1 << exponent) - 1) << mantissa

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from glasslog.block import Block, Ref
 from glasslog.consensus.block_pool import BlockPool, Support
 from glasslog.consensus.messages import BlockRequest
-from glasslog.ledger import Admitted, Tip
+from glasslog.ledger import BlockSummary, Tip
 from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
 from system.simulation.suite import make_block, make_network
 
@@ -32,11 +32,11 @@ FORK = make_chain(3, salt=1)
 def shelf_of(*blocks: Block) -> BlockPool:
     shelf = BlockPool(Support(3, 2, 200))
     for block in blocks:
-        shelf.hold(Admitted.of(block))
+        shelf.hold(BlockSummary.of(block))
     return shelf
 
 
-def refs(blocks: list[Admitted]) -> list[Ref]:
+def refs(blocks: list[BlockSummary]) -> list[Ref]:
     return [block.ref for block in blocks]
 
 
@@ -58,7 +58,7 @@ def test_missing_asks_from_the_first_gap_to_the_last(left_out: set[int]) -> None
 def test_nothing_is_missing_where_the_chain_reaches_the_tip() -> None:
     shelf = shelf_of(*CHAIN)
     assert shelf.missing(ROOT, CHAIN[-1].ref) is None
-    assert shelf.missing(Admitted.of(CHAIN[1]).tip, CHAIN[-1].ref) is None
+    assert shelf.missing(BlockSummary.of(CHAIN[1]).tip, CHAIN[-1].ref) is None
 
 
 def test_misnumbered_block_ends_the_chain() -> None:
@@ -72,7 +72,7 @@ def test_window_and_fork_limits_hold_but_not_for_what_is_named() -> None:
     fourth = make_chain(1, salt=3)[0]
     shelf = shelf_of(CHAIN[0], FORK[0])
     assert shelf.may_hold(third.ref, ROOT, named=True)
-    shelf.hold(Admitted.of(third))
+    shelf.hold(BlockSummary.of(third))
     assert not shelf.may_hold(fourth.ref, ROOT, named=False)
     assert not shelf.may_hold(CHAIN[0].ref, ROOT, named=True)
     assert not shelf.may_hold(Ref("lab", PENDING_BLOCKS_PER_AUTHOR_MAX + 1, b""), ROOT, named=True)
@@ -82,16 +82,16 @@ def test_window_and_fork_limits_hold_but_not_for_what_is_named() -> None:
 def test_finalizing_drops_every_block_that_lost_and_keeps_what_follows() -> None:
     """Also the fork's blocks far below the new tip: else they stay on the disk for ever."""
     shelf = shelf_of(*CHAIN, *FORK)
-    lost = shelf.finalize("lab", Admitted.of(CHAIN[2]).tip)
+    lost = shelf.finalize("lab", BlockSummary.of(CHAIN[2]).tip)
     assert set(lost) == {block.ref for block in FORK}
-    assert refs(shelf.forward("lab", Admitted.of(CHAIN[2]).tip)) == [CHAIN[3].ref, CHAIN[4].ref]
-    assert shelf.finalize("lab", Admitted.of(CHAIN[4]).tip) == ()
+    assert refs(shelf.forward("lab", BlockSummary.of(CHAIN[2]).tip)) == [CHAIN[3].ref, CHAIN[4].ref]
+    assert shelf.finalize("lab", BlockSummary.of(CHAIN[4]).tip) == ()
 
 
 def test_fork_child_of_a_block_that_lost_is_dropped_when_its_turn_comes() -> None:
     shelf = shelf_of(*CHAIN[:2], *FORK)
-    assert set(shelf.finalize("lab", Admitted.of(CHAIN[0]).tip)) == {FORK[0].ref, FORK[1].ref}
-    assert set(shelf.finalize("lab", Admitted.of(CHAIN[1]).tip)) == {FORK[2].ref}
+    assert set(shelf.finalize("lab", BlockSummary.of(CHAIN[0]).tip)) == {FORK[0].ref, FORK[1].ref}
+    assert set(shelf.finalize("lab", BlockSummary.of(CHAIN[1]).tip)) == {FORK[2].ref}
 
 
 def test_block_is_nameable_at_once_with_q_haves_and_later_with_some() -> None:
@@ -119,7 +119,7 @@ def test_work_needs_f_plus_one_haves_above_the_frontier() -> None:
     assert not shelf.has_work({})
     shelf.have(1, CHAIN[1].ref, 0)
     assert shelf.has_work({})
-    assert not shelf.has_work({"lab": Admitted.of(CHAIN[1]).tip})
+    assert not shelf.has_work({"lab": BlockSummary.of(CHAIN[1]).tip})
     shelf.forget_haves(1)
     assert not shelf.has_work({})
 

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from glasslog import codec
 from glasslog.errors import DecodeError
 from glasslog.limits import STATEMENT_BYTES_MAX
-from glasslog.rules import FIRST, KNOWN, NEWEST, Rules
+from glasslog.rule_versions import FIRST, KNOWN, NEWEST, Rules
 from glasslog.statement import (
     JSON_BYTES_MAX,
     STATEMENT_TYPE,

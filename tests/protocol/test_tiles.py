@@ -13,7 +13,7 @@ from glasslog import merkle, tiles
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import DecodeError, ProofError
 from glasslog.identity import VerifierKey
-from glasslog.note import Note, verify_note
+from glasslog.signed_note import Note, verify_note
 from glasslog.tiles import Edge, HashReader, Tile, TilePath, entries_path, parse_tile_path, tile_path
 from support.small_log import SmallLog
 from support.vector_files import find_vectors

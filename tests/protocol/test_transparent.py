@@ -14,8 +14,8 @@ from glasslog import codec
 from glasslog.codec import Tagged, Value
 from glasslog.cose import parse_signed_statement
 from glasslog.errors import DecodeError, ProtocolError
+from glasslog.lenient_cbor import decode_wellformed
 from glasslog.scitt.transparent import RECEIPTS, TransparentStatement, check_claims
-from glasslog.wellformed import decode_wellformed
 from support.wire_values import signed_statements, texts
 
 HEADERS: codec.Map = {1: -7, 4: b"k", 15: {1: "i", 2: "s"}}

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.audit.trusted import TrustedTiles
+from glasslog.audit.tiles import TrustedTiles
 from glasslog.errors import ProofError
 from glasslog.merkle import EMPTY_ROOT, hash_leaf
 from glasslog.tiles import Edge, tile_width

@@ -21,10 +21,10 @@ from glasslog.identity import TYPE_COSIGNATURE_V1, TYPE_SUBTREE_V1, Ed25519Key, 
 from glasslog.limits import VALIDATORS_MAX
 from glasslog.membership import quorum_size
 from glasslog.merkle import hash_leaf
-from glasslog.note import NOTE_LINES_MAX, Note, NoteLine
 from glasslog.policy import Policy, select_validators
-from glasslog.proof import TlogProof
-from glasslog.witnessing import (
+from glasslog.signed_note import NOTE_LINES_MAX, Note, NoteLine
+from glasslog.tlog_proof import TlogProof
+from glasslog.witness_protocol import (
     PROOF_HASHES_MAX,
     REQUEST_BYTES_MAX,
     add_cosignatures,

@@ -15,12 +15,12 @@ from typing import Any
 
 import pytest
 
-from glasslog.audit import Fork, convict
-from glasslog.bundle.making import make_bundle
+from glasslog.audit import Fork, find_equivocators
+from glasslog.bundle.builder import make_bundle
 from glasslog.consensus.evidence import decode_evidence, verify_evidence
 from glasslog.identity import verify_ed25519
 from glasslog.merkle import hash_leaf
-from glasslog.proof import TlogProof
+from glasslog.tlog_proof import TlogProof
 from support.audit_ledger import World, write_tiles_folder
 from support.forked_ledger import Branch, make_branches
 from support.stored_ledger import write_store
@@ -129,7 +129,7 @@ def test_exported_evidence_convicts_by_itself(network: Network, tmp_path: Path) 
         (out / "1-smaller.note").read_bytes(), (out / "1-larger.note").read_bytes(),
         bytes.fromhex(kept["prefix_root"]), tuple(map(bytes.fromhex, kept["proof"])),
     )  # fmt: skip
-    assert [culprit.name for culprit in convict(fork, network.one.policy.bft())] == CULPRITS
+    assert [culprit.name for culprit in find_equivocators(fork, network.one.policy.bft())] == CULPRITS
     accused: set[str] = set()
     for path in out.glob("*.evidence"):
         evidence = decode_evidence(path.read_bytes())

@@ -22,8 +22,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.audit import Errand
-from glasslog.audit.source import read_founding
+from glasslog.audit import RangeTask
+from glasslog.audit.source import read_genesis_leaves
 from glasslog.bundle.verifying import read_policy
 from glasslog.claims import Outcome, check_claims
 from glasslog.claims.claim_store import Batch, ClaimStore, Height, MemoryClaimStore, SealedCommitment, StoredClaim
@@ -179,7 +179,7 @@ def test_task_that_falls_back_to_the_main_process_does_not_open_the_log_again(tm
     story.grow()
     write_tiles_folder(story.world, tmp_path)
     with open_source(str(tmp_path)) as source:
-        task = Errand(read_founding(source), source.size, None)
+        task = RangeTask(read_genesis_leaves(source), source.size, None)
         results = list(ParallelRanges(str(tmp_path), source.size, InlineExecutor(), os.getpid()).stretches(task))
         assert results == [(source.size, None)]
 
@@ -255,7 +255,7 @@ def test_cluster_of_two_workers_says_the_same(replica: Path, cluster: str) -> No
     assert audit(replica, "--scheduler", cluster) == audit(replica, "--processes", "1")
     target = str(replica / "replica")
     with open_source(target) as source, open_cluster(cluster) as executor:
-        errand = Errand(read_founding(source), source.size, None)
+        errand = RangeTask(read_genesis_leaves(source), source.size, None)
         walked = list(ParallelRanges(target, source.size, executor).stretches(errand))
         assert executor.prefetch == 2 * 2 + 2, "two worker threads"
     edges = [(stretch.start.edge.size, stretch.end.edge.size) for _, stretch in walked if stretch is not None]

@@ -18,7 +18,7 @@ from typing import Any
 import pytest
 
 from glasslog.audit import Report, audit
-from glasslog.bundle.making import make_bundle
+from glasslog.bundle.builder import make_bundle
 from glasslog.bundle.verifying import verify_bundle
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_reader.sources import open_source

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from glasslog.audit import Verdict, audit
-from glasslog.bundle.making import make_bundle, make_dated_bundle
-from glasslog.light.epochs import follow_policy
+from glasslog.bundle.builder import make_bundle, make_dated_bundle
+from glasslog.light.epoch_transitions import follow_policy
 from glasslog_cli.node.storage import follow_copy
 from glasslog_reader.mirror.sync import sync_mirror
 from glasslog_reader.sources import open_source

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from glasslog.audit import Fork, convict
-from glasslog.bundle.making import make_bundle
+from glasslog.audit import Fork, find_equivocators
+from glasslog.bundle.builder import make_bundle
 from support.audit_ledger import World, write_tiles_folder
 from support.forked_ledger import make_branches
 
@@ -72,7 +72,7 @@ def test_note_and_bundle_convict_and_the_evidence_stands_alone(place: Path, tmp_
     kept = json.loads((tmp_path / "out" / "1-conflict.json").read_text())["fork"]
     fork = Fork(smaller, larger, bytes.fromhex(kept["prefix_root"]), tuple(map(bytes.fromhex, kept["proof"])))
     policy = make_branches((0, 1, 2), (1, 2, 3))[0].policy
-    assert [one.name for one in convict(fork, policy.bft())] == CULPRITS
+    assert [one.name for one in find_equivocators(fork, policy.bft())] == CULPRITS
 
 
 def test_mirrors_are_compared_to_the_leaf(place: Path) -> None:

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 import trio
 
-from glasslog.bundle.form import is_dated
-from glasslog.bundle.making import make_bundle
+from glasslog.bundle.builder import make_bundle
+from glasslog.bundle.encoding import is_dated
 from glasslog.bundle.verifying import Verified, verify_bundle
-from glasslog.dating import DateList
 from glasslog.errors import ProofError
+from glasslog.timestamps import DateList
 from glasslog_api.proving import make_from_log
 from glasslog_cli.__main__ import run
 from glasslog_node.api.app import public_app, serve

@@ -10,7 +10,7 @@ from time import sleep
 
 import pytest
 
-from glasslog.bundle.making import make_dated_bundle
+from glasslog.bundle.builder import make_dated_bundle
 from glasslog.identity import Ed25519Key
 from glasslog.policy import Policy
 from glasslog_cli.__main__ import run

@@ -19,7 +19,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from glasslog.bundle.making import make_bundle, make_dated_bundle
+from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog_host.errors import OperatingError
 from glasslog_host.genesis import found_network, print_genesis
 from glasslog_node.api.app import public_app, serve

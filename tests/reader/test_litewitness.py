@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from glasslog.witnessing import demand_witnesses
+from glasslog.witness_protocol import demand_witnesses
 from node.api_world import bound
 from reader.test_witness_feed import Mirror, feed_once, served, settings
 from support.independent_policy import judge

@@ -14,17 +14,17 @@ import pytest
 
 from explorer.indexed import bundles_of, export, grow, make_blocks, vouch
 from explorer.mirrors import write_mirror
-from glasslog.bundle.making import make_dated_bundle
+from glasslog.bundle.builder import make_dated_bundle
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import number_entry
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.model import Model
 from glasslog.predicates.values import STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.searching.keys import Role, make_key
-from glasslog.searching.lists import HEAD_PATH, Head, list_path
-from glasslog.searching.reading import shard_number
-from glasslog.searching.shards import SMALL, Range
+from glasslog.search_index.keys import Role, make_key
+from glasslog.search_index.parser import shard_number
+from glasslog.search_index.range_lists import HEAD_PATH, IndexHead, list_path
+from glasslog.search_index.shards import SMALL, Range
 from glasslog.statement import Statement, encode_statement
 from glasslog.tiles import entries_path, join_entries
 from glasslog_cli.__main__ import run
@@ -268,7 +268,7 @@ def test_an_unusable_index_is_replaced_by_reading_or_is_an_error(
 @pytest.mark.usefixtures("long")
 @pytest.mark.parametrize("head", ["stale", "missing", "malformed", "false hints"])
 def test_the_head_is_only_a_hint(head: str, log: Log) -> None:
-    false = Head.parse((log.site / HEAD_PATH).read_bytes())
+    false = IndexHead.parse((log.site / HEAD_PATH).read_bytes())
     false.last = {
         name: replace(stated, index=stated.index + 1, digest=bytes(32)) for name, stated in false.last.items()
     }

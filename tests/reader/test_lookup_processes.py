@@ -10,7 +10,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from glasslog.bundle.verifying import read_policy, verify_bundle
-from glasslog.searching.shards import SMALL
+from glasslog.search_index.shards import SMALL
 from glasslog.statement import decode_statement, to_json
 from glasslog_host.node_address import ConfiguredNode
 from glasslog_reader.lookup import open_lookup

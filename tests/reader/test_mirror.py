@@ -20,12 +20,12 @@ from typing import Any, ClassVar
 import pytest
 
 from glasslog import merkle
-from glasslog.audit.trusted import TrustedTiles
-from glasslog.bundle.making import make_dated_bundle
+from glasslog.audit.tiles import TrustedTiles
+from glasslog.bundle.builder import make_dated_bundle
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.errors import ProofError
-from glasslog.note import Note
+from glasslog.signed_note import Note
 from glasslog.tiles import entries_path, split_entries, tile_path
 from glasslog_reader.mirror.sync import sync_mirror
 from glasslog_reader.sources import open_source

@@ -12,7 +12,7 @@ import pytest
 import zstandard
 
 from explorer.mirrors import write_mirror
-from glasslog.dating import DATES, DateList
+from glasslog.timestamps import DATES, DateList
 from glasslog_cli.__main__ import run
 from glasslog_reader.mirror.site import SiteOptions
 from glasslog_reader.mirror.site_check import check_site

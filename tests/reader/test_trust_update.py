@@ -11,7 +11,7 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from glasslog.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
-from glasslog.light.epochs import HandOver
+from glasslog.light.epoch_transitions import EpochTransitionProof
 from glasslog.policy import Policy, select_validators, write_addresses
 from glasslog_cli.app import build_app
 from support.audit_ledger import LAB, World, make_validator, seed, write_tiles_folder
@@ -29,7 +29,7 @@ def world() -> World:
     return made
 
 
-def write_mirror(folder: Path, hand_overs: dict[int, HandOver]) -> Path:
+def write_mirror(folder: Path, hand_overs: dict[int, EpochTransitionProof]) -> Path:
     folder.mkdir()
     write_tiles_folder(world(), folder)
     (folder / "handover").mkdir()

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.bundle.making import make_bundle, make_dated_bundle
-from glasslog.dating import show_time
+from glasslog.bundle.builder import make_bundle, make_dated_bundle
+from glasslog.timestamps import format_timestamp
 from glasslog_cli.__main__ import run
 from glasslog_cli.verify import audit as audit_command
 from support.audit_ledger import World, flip, make_dated_world, make_world, write_tiles_folder
@@ -48,7 +48,7 @@ def test_verified_bundle_as_json(files: tuple[Path, Path], capsys: pytest.Captur
     assert value["statement"]["_type"] == "https://in-toto.io/Statement/v1"
     assert (value["author"], value["entry"], value["size"]) == ("lab-1.example", 1, world.state.size)
     second = world.state.time // 1_000 + 2  # of four clocks, that of the second earliest: f + 1
-    assert value["no_later_than"] == show_time(1000 * second)
+    assert value["no_later_than"] == format_timestamp(1000 * second)
     assert value["sentence"].startswith(f"At size {world.state.size}, finalized by")
     assert (value["date"], value["date_basis"]) == (None, None)
 

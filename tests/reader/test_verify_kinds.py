@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from glasslog import codec
-from glasslog.bundle.form import Bundle
-from glasslog.bundle.making import export_tlog_proof, make_bundle
+from glasslog.bundle.builder import export_tlog_proof, make_bundle
+from glasslog.bundle.encoding import Bundle
 from glasslog.identity import Ed25519Key, MlDsa44Key
 from glasslog.tensors import Tensor, content_root, prove_tensor
 from glasslog_cli.__main__ import run

@@ -18,8 +18,8 @@ import trio
 
 from glasslog.checkpoint import Checkpoint
 from glasslog.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
-from glasslog.note import Note
-from glasslog.witnessing import demand_witnesses
+from glasslog.signed_note import Note
+from glasslog.witness_protocol import demand_witnesses
 from glasslog_cli.investigate.log.compare_copies import judge as judge_comparisons
 from glasslog_cli.investigate.log.compare_copies import run_comparison
 from glasslog_host.errors import StoreError

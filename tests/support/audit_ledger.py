@@ -15,7 +15,7 @@ from pathlib import Path
 
 from glasslog.audit import Archive, LeafRun
 from glasslog.block import Block, Ref, build_block, decode_header_leaf
-from glasslog.bundle.form import PlacedLeaf
+from glasslog.bundle.encoding import PlacedLeaf
 from glasslog.checkpoint import Checkpoint, CosignerKeys
 from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.durable_state import LastFinalized
@@ -33,8 +33,8 @@ from glasslog.consensus.messages import NO_DIGEST, Certificate, Cosignature, Pro
 from glasslog.consensus.wire import encode_certificate
 from glasslog.entry import Genesis, HeightEnd, Member, MembershipLeaf, Role, SealedEntry, encode_leaf, number_entry
 from glasslog.identity import Ed25519Key, MlDsa44Key
-from glasslog.ledger import Admitted, LedgerState, Place, Tip, extend, genesis_state
-from glasslog.light.epochs import HandOver
+from glasslog.ledger import BlockSummary, HeightPosition, LedgerState, Tip, extend, genesis_state
+from glasslog.light.epoch_transitions import EpochTransitionProof
 from glasslog.membership import read_genesis
 from glasslog.merkle import hash_leaf, root, split_path
 from glasslog.policy import Policy, PolicyMember
@@ -145,7 +145,7 @@ class World:
         self.genesis = make_genesis([*institutes, *authors])
         self.ring: dict[str, Keys] = {}  # keys that are not the first ones, by member
         self.approved: dict[int, bytes] = {}  # by the epoch that ended
-        self.hand_overs: dict[int, HandOver] = {}
+        self.hand_overs: dict[int, EpochTransitionProof] = {}
         self.founded, self.membership = read_genesis(self.genesis)
         self.state, tiles = genesis_state(self.genesis, self.founded.time)
         self.leaves = list(self.genesis)
@@ -208,12 +208,12 @@ class World:
         """Append a height with honest proposal, certificates and records."""
         self.view += 1 + skip_views
         time = self.state.time + 100 if time is None else time
-        chains: dict[str, list[Admitted]] = {}
+        chains: dict[str, list[BlockSummary]] = {}
         for block in blocks:
-            chains.setdefault(block.header.author, []).append(Admitted.of(block))
+            chains.setdefault(block.header.author, []).append(BlockSummary.of(block))
         advance = tuple(chain[-1].ref for _, chain in sorted(chains.items()))
         epoch = self.membership.epoch
-        place = Place(self.state.height + 1, self.view, epoch, time)
+        place = HeightPosition(self.state.height + 1, self.view, epoch, time)
         plan = extend(self.state, self.membership, place, advance, lambda _tip, ref: chains[ref.author])
         assert plan is not None
         first = self.state.size
@@ -305,7 +305,7 @@ class World:
         assert closing is not None
         assert self.note is not None
         self.records.append((HandoverNote(before.epoch, closing), HandoverNote(following.epoch, self.note)))
-        self.hand_overs[before.epoch] = HandOver(closing, self.note, ending, path, following.leaves())
+        self.hand_overs[before.epoch] = EpochTransitionProof(closing, self.note, ending, path, following.leaves())
 
     @property
     def _tip(self) -> tuple[bytes, int]:

@@ -8,9 +8,9 @@ from functools import cache
 
 import pytest
 
-from glasslog import checkpoint, note
-from glasslog.audit import Errand, Stretch, author_forks, finality, walk_stretch
-from glasslog.audit.stretch import is_of
+from glasslog import checkpoint, signed_note
+from glasslog.audit import RangeResult, RangeTask, audit_range, author_forks, finality
+from glasslog.audit.parallel_ranges import is_prefix_of
 from glasslog.bundle import verifying
 from glasslog.identity import verify_ed25519, verify_mldsa44
 from support.audit_ledger import MemorySource
@@ -20,7 +20,7 @@ from support.audit_ledger import MemorySource
 def verify_once() -> Iterator[None]:
     """Verify equal signatures once in this block: verification is a pure function."""
     with pytest.MonkeyPatch.context() as patch:
-        for module in (author_forks, finality, checkpoint, note, verifying):
+        for module in (author_forks, finality, checkpoint, signed_note, verifying):
             patch.setattr(module, "verify_ed25519", cache(verify_ed25519))
         patch.setattr(checkpoint, "verify_mldsa44", cache(verify_mldsa44))
         yield
@@ -29,22 +29,22 @@ def verify_once() -> Iterator[None]:
 class Scouts:
     """Walks stretches of the same source ahead of the audit, and keeps what is behind it."""
 
-    def __init__(self, source: MemorySource, cuts: Sequence[int], known: Stretch | None = None) -> None:
+    def __init__(self, source: MemorySource, cuts: Sequence[int], known: RangeResult | None = None) -> None:
         self.source, self.cuts, self.known = source, sorted({*cuts, source.size}), known
-        self.kept: list[Stretch] = []
+        self.kept: list[RangeResult] = []
         self.taken = 0
 
-    def stretches(self, errand: Errand) -> Iterator[tuple[int, Stretch | None]]:
+    def stretches(self, errand: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
         first = 0
-        if self.known is not None and is_of(self.source, self.known):
+        if self.known is not None and is_prefix_of(self.source, self.known):
             first = self.known.end.edge.size
             yield first, self.known
         for last in self.cuts:
             if last > first:
-                stretch = walk_stretch(self.source, errand, first, last)
+                stretch = audit_range(self.source, errand, first, last)
                 self.taken += stretch is not None
                 yield last, stretch
             first = max(first, last)
 
-    def keep(self, walked: Stretch) -> None:
+    def keep(self, walked: RangeResult) -> None:
         self.kept.append(walked)

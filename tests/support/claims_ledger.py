@@ -52,9 +52,9 @@ from glasslog.predicates.values import (
     Resource,
 )
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.sealing.bars import announce_bar, open_bar
-from glasslog.sealing.fields import seal_statement
-from glasslog.sealing.sealed import decode_item, seal_item
+from glasslog.sealing.commitments import decode_item, seal_item
+from glasslog.sealing.field_commitments import seal_statement
+from glasslog.sealing.hidden_thresholds import announce_threshold, reveal_threshold
 from glasslog.statement import Statement, encode_statement
 from support.audit_ledger import LAB, OTHER_LAB, START, World, make_keys, make_statement, seed
 
@@ -290,7 +290,7 @@ def seal_of_lab_1(story: Story) -> Said:
 
 def announce(story: Story, open_by: str = "2027-02-10") -> Said:
     commitment, _, _ = sealed_bar(story, story.next_number(LAB) - 1)
-    return announce_bar(commitment, name="a secret bar", open_by=open_by)
+    return announce_threshold(commitment, name="a secret bar", open_by=open_by)
 
 
 def reveal(story: Story, *, later: int = 2, threshold: str | None = None) -> Said:
@@ -298,7 +298,9 @@ def reveal(story: Story, *, later: int = 2, threshold: str | None = None) -> Sai
     _, salt, plain = sealed_bar(story, number)
     if threshold is not None:
         plain = replace(BAR, threshold=threshold).statement(Subject("a secret bar", {"sha256": root("secret bar")}))
-    return open_bar(plain, genesis_hash=story.world.membership.genesis_hash, author=LAB, number=number, salt=salt)
+    return reveal_threshold(
+        plain, genesis_hash=story.world.membership.genesis_hash, author=LAB, number=number, salt=salt
+    )
 
 
 def evaluation(story: Story) -> tuple[Evaluation, Subject]:

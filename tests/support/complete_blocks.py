@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 from glasslog.block import Block, verify_body, verify_header
 from glasslog.identity import Verify
-from glasslog.rules import FIRST_TERM, Term
-from glasslog.shapes import SHAPES, Shapes
+from glasslog.rule_versions import FIRST_TERM, EpochRules
+from glasslog.validation_cache import SHAPES, ShapeCache
 
 
 def verify_block(
@@ -17,8 +17,8 @@ def verify_block(
     genesis_hash: bytes,
     author_key: Callable[[str], bytes | None],
     verify: Verify,
-    shapes: Shapes = SHAPES,
-    term: Term = FIRST_TERM,
+    shapes: ShapeCache = SHAPES,
+    term: EpochRules = FIRST_TERM,
 ) -> Block:
     header = verify_header(header_leaf, genesis_hash=genesis_hash, author_key=author_key, verify=verify, term=term)
     return verify_body(header, header_leaf, entries, shapes=shapes, rules=term.rules)

@@ -34,7 +34,7 @@ from glasslog.entry import (
 )
 from glasslog.errors import ProtocolError
 from glasslog.identity import Ed25519Key, verify_ed25519
-from glasslog.ledger import Admitted, Place, Tip, extend, genesis_state
+from glasslog.ledger import BlockSummary, HeightPosition, Tip, extend, genesis_state
 from glasslog.membership import Membership, read_genesis
 from glasslog.merkle import hash_leaf, root
 from glasslog.statement import encode_statement, from_json
@@ -114,7 +114,7 @@ def _make_entry(author: str, number: int) -> bytes:
     return number_entry(author, number, _make_statement(number, PREDICATES[form] if form < len(PREDICATES) else None))
 
 
-def _choose(chains: Mapping[str, Sequence[Admitted]]) -> Callable[[Tip, Ref], Sequence[Admitted]]:
+def _choose(chains: Mapping[str, Sequence[BlockSummary]]) -> Callable[[Tip, Ref], Sequence[BlockSummary]]:
     return lambda _, ref: chains[ref.author]
 
 
@@ -141,9 +141,9 @@ def write_log() -> tuple[bytes, ...]:
                 )  # fmt: skip
                 blocks.setdefault(author, []).append(made)
                 prev, first = made.hash, made.next_entry
-        chains = {author: [Admitted.of(one) for one in made] for author, made in blocks.items()}
+        chains = {author: [BlockSummary.of(one) for one in made] for author, made in blocks.items()}
         advance = [chain[-1].ref for _, chain in sorted(chains.items())]
-        place = Place(height, 2 * height, 1, START + 100 * height)
+        place = HeightPosition(height, 2 * height, 1, START + 100 * height)
         plan = extend(state, membership, place, advance, _choose(chains))
         assert plan is not None
         for _, made_by in sorted(blocks.items()):

@@ -12,10 +12,10 @@ from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.effects import PublishedNote
 from glasslog.consensus.messages import Cosignature
 from glasslog.entry import Member
-from glasslog.light.refusals import LightError
+from glasslog.light.errors import LightError
 from glasslog.membership import Membership
 from glasslog.merkle import hash_leaves, root
-from glasslog.note import Note
+from glasslog.signed_note import Note
 from glasslog.tiles import tile_width
 from support.audit_ledger import NETWORK, ORIGIN, World, make_author, make_genesis, make_keys, make_validator
 

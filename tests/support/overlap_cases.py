@@ -11,7 +11,7 @@ from typing import Any
 
 from typer.testing import CliRunner
 
-from glasslog.bundle.making import make_dated_bundle
+from glasslog.bundle.builder import make_dated_bundle
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.values import STATEMENT, Commitment
 from glasslog.predicates.watermark import Beacon

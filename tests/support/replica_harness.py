@@ -33,7 +33,7 @@ from glasslog.consensus.messages import (
     vote_bytes,
 )
 from glasslog.consensus.replica import Replica
-from glasslog.ledger import Admitted, ChainOf, Place, Tip, extend
+from glasslog.ledger import BlockSummary, ChainOf, HeightPosition, Tip, extend
 from system.simulation.node import copy_durable
 from system.simulation.suite import CheapNotes, make_block, make_network, public_key, sign, signer, verify
 
@@ -100,7 +100,9 @@ class Bench:
         floor = r.branches.floor
         time = max(WALL + self.clock, floor.time + 1) if time is None else time
         advance = tuple(block.ref for block in blocks)
-        plan = extend(r.branches.state, r.membership, Place(floor.height + 1, view, 1, time), advance, chain_of(blocks))
+        plan = extend(
+            r.branches.state, r.membership, HeightPosition(floor.height + 1, view, 1, time), advance, chain_of(blocks)
+        )
         assert plan is not None
         made = Proposal(
             1, view, floor.height + 1, floor.view, floor.digest, time, advance, plan.state.size, plan.state.root
@@ -117,8 +119,8 @@ class Bench:
 def chain_of(blocks: Iterable[Block]) -> ChainOf:
     """All of the blocks, whatever is asked."""
 
-    def find(_tip: Tip, _ref: Ref) -> list[Admitted]:
-        return [Admitted.of(block) for block in blocks]
+    def find(_tip: Tip, _ref: Ref) -> list[BlockSummary]:
+        return [BlockSummary.of(block) for block in blocks]
 
     return find
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from pathlib import Path
 
-from glasslog.dating import follower_of_clock_rule
+from glasslog.timestamps import read_clock_declarer
 from glasslog_host.errors import StoreError
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
@@ -56,7 +56,7 @@ def declared(node: testnets.TestnetNode) -> Counter[str]:
             leaves = list(store.leaves(0, store.size))
     except StoreError:
         return Counter()  # the node has not made it yet
-    return Counter(name for name in map(follower_of_clock_rule, leaves) if name is not None)
+    return Counter(name for name in map(read_clock_declarer, leaves) if name is not None)
 
 
 def wait_until(condition: Callable[[], bool]) -> None:

@@ -9,8 +9,8 @@ from hashlib import sha256
 from glasslog import merkle, tiles
 from glasslog.checkpoint import Checkpoint, Cosigner, CosignerKeys, cosignature_lines, format_checkpoint
 from glasslog.identity import Ed25519Key, MlDsa44Key
-from glasslog.note import NoteLine
 from glasslog.policy import Policy, PolicyMember
+from glasslog.signed_note import NoteLine
 from glasslog.tiles import Edge, HashReader, tile_path
 
 ORIGIN = "ledger.example/small"

@@ -18,8 +18,8 @@ from typing import Any
 
 from glasslog.audit import audit
 from glasslog.block import Block
+from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.disclosure import fits, open_bundle
-from glasslog.bundle.making import make_dated_bundle
 from glasslog.claims import Claims
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.claims.watermark_case import count_attempts, find_case
@@ -35,8 +35,8 @@ from glasslog.predicates.members import Author, Key
 from glasslog.predicates.model import Model
 from glasslog.predicates.values import SEALED, STATEMENT, TENSORS, Commitment, Organisation, Resource
 from glasslog.predicates.watermark import Beacon, NamedSuspects, WatermarkCommitment, WatermarkPlan, WatermarkSecret
-from glasslog.sealing.fields import WholeContent
-from glasslog.sealing.sealed import Opening, seal_item
+from glasslog.sealing.commitments import Opening, seal_item
+from glasslog.sealing.field_commitments import WholeContent
 from glasslog.statement import Statement, encode_statement, to_json
 from support.audit_ledger import World, make_author, make_keys, seed
 

@@ -27,7 +27,7 @@ from glasslog.entry import (
 )
 from glasslog.errors import DecodeError
 from glasslog.reconfiguration.messages import Approval, Change, Stopped
-from glasslog.rules import FIRST, NEWEST, Rules
+from glasslog.rule_versions import FIRST, NEWEST, Rules
 
 uints = st.one_of(
     st.integers(0, 30),

@@ -241,7 +241,7 @@ def _search(
 
 def _read_revealed(path: Path, policy: Path | None) -> LoggedImprint:
     """Verify a bundle and return the sealed fingerprint that it reveals."""
-    from glasslog.bundle.form import BUNDLE_BYTES_MAX
+    from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
     from glasslog.bundle.verifying import verify_bundle
     from glasslog.predicates.fingerprint import WeightFingerprint
     from glasslog_lab.imprints.statements import read_logged

@@ -15,11 +15,11 @@ from glasslog.claims.compliance_profiles import PROFILES, Coverage
 from glasslog.claims.findings import Examination, describe_link, group_examinations, list_links
 from glasslog.claims.lineage import Derivation, Lineage, Node, describe_releases, describe_withdrawn
 from glasslog.claims.terms import Terms
-from glasslog.dating import DateOf
 from glasslog.detection.telling import cut
 from glasslog.predicates.values import TENSORS
 from glasslog.report.summary import show_claims
 from glasslog.sentences import format_log_indices, say
+from glasslog.timestamps import DateOf
 from glasslog_api.assessing import AssessDetails, assess
 from glasslog_api.proving import Proof, describe_proofs
 from glasslog_cli.log_options import LogOption, PolicyOption, Publisher

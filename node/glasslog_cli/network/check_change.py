@@ -15,7 +15,7 @@ from glasslog.consensus.durable_state import Epoch
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.entry import Member
 from glasslog.reconfiguration.validation import list_new_keys
-from glasslog.rules import Rules
+from glasslog.rule_versions import Rules
 from glasslog_cli.network.review_change import change_value, describe_file, format_fingerprint
 from glasslog_cli.node.client import connect
 from glasslog_cli.node.status import describe_peer

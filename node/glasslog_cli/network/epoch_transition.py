@@ -14,7 +14,7 @@ import typer
 from glasslog.consensus.closing_statement import decode_closing
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.reconfiguration.validation import check_approvals
-from glasslog.rules import Rules
+from glasslog.rule_versions import Rules
 from glasslog_cli.network.propose_change import join_file
 from glasslog_cli.node.client import NodeClient, connect
 from glasslog_cli.options import ConfigOption, JsonFlag

@@ -14,7 +14,7 @@ from glasslog.errors import ProtocolError
 from glasslog.membership import Membership
 from glasslog.reconfiguration.messages import Candidate
 from glasslog.reconfiguration.validation import decide_members
-from glasslog.rules import Rules
+from glasslog.rule_versions import Rules
 from glasslog_cli.network.review_change import change_value, describe_file
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_line, print_result

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from glasslog.audit import Listener, Verdict
-from glasslog.audit.listening import AuditedBlock
+from glasslog.audit.listeners import AuditedBlock
 from glasslog.policy import Policy
-from glasslog.scitt.keys import TYPES, declare, format_keyring, read_declared, read_stated
+from glasslog.scitt.keys import TYPES, declare, format_keyring, read_attestation, read_receipt_keys
 from glasslog.statement import Statement, encode_statement
 from glasslog_cli.node.client import connect
 from glasslog_cli.options import ConfigOption, JsonFlag
@@ -101,7 +101,9 @@ def collect_receipt_keys(
     bft = Policy.parse(read_policy_file(policy)).bft()
     names = [member.name for member in bft.members]
     keys = {
-        name: own_keys for name, own_keys in read_declared(declared.attestations, bft.origin).items() if name in names
+        name: own_keys
+        for name, own_keys in read_receipt_keys(declared.attestations, bft.origin).items()
+        if name in names
     }
     if not keys:
         raise OperatingError("KEY-11", f"no validator of {policy} declared a receipt key in {log}")
@@ -131,7 +133,7 @@ class ReceiptKeyListener(Listener):
     def take_block(self, block: AuditedBlock) -> None:
         """Collect the receipt-key attestations of a block."""
         if any(kind.encode() in entry for entry in block.entries for kind in TYPES):
-            found = map(read_stated, block.entries)
+            found = map(read_attestation, block.entries)
             self.attestations += [
                 attestation
                 for attestation in found

@@ -9,12 +9,12 @@ from urllib.parse import quote
 
 import typer
 
+from glasslog.bundle.builder import export_tlog_proof
 from glasslog.bundle.disclosure import open_bundle
-from glasslog.bundle.form import Bundle, is_dated
-from glasslog.bundle.making import export_tlog_proof
+from glasslog.bundle.encoding import Bundle, is_dated
 from glasslog.errors import ProtocolError
+from glasslog.sealing.commitments import FieldOpening, Opening, open_field
 from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
-from glasslog.sealing.sealed import FieldOpening, Opening, open_field
 from glasslog_api.proving import make_from_log
 from glasslog_cli.node.client import connect, find_policy
 from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption

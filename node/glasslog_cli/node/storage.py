@@ -134,7 +134,7 @@ def restore(
 
 def follow_copy(folder: Path, founders: Policy) -> Policy:
     """Return the trust policy for a copy: the founders', followed through the copy's epoch transition proofs."""
-    from glasslog.light.epochs import follow_policy, judge_note
+    from glasslog.light.epoch_transitions import follow_policy, verify_checkpoint
     from glasslog_reader.sources import open_source
     from glasslog_reader.sources.entry_reader import SourceReader
 
@@ -145,7 +145,7 @@ def follow_copy(folder: Path, founders: Policy) -> Policy:
         epochs, _ = follow_policy(founders, source, SourceReader(source).read_epoch())
         for epoch in reversed(epochs):  # the copy may have been made just as an epoch ended
             with suppress(ProtocolError):
-                judge_note(source.checkpoint() or b"", epoch.policy)
+                verify_checkpoint(source.checkpoint() or b"", epoch.policy)
                 return epoch.policy
     return founders
 

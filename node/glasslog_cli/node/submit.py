@@ -10,7 +10,7 @@ from typing import Annotated, Any
 import typer
 
 from glasslog.gate.faults import format_query, read_waivers
-from glasslog.sealing.sealed import SEALED_ITEM
+from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog_cli.node.client import NodeClient, connect, locate
 from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption
 from glasslog_cli.output import print_error, print_json, print_line

@@ -14,10 +14,10 @@ from typing import Annotated
 
 import typer
 
-from glasslog.dating import show_time
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.predicates.watermark import Beacon
 from glasslog.statement import decode_statement
+from glasslog.timestamps import format_timestamp
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import (
     print_error,
@@ -86,7 +86,7 @@ def attest_beacon(
         refuse("CLIENT-03", "no node is given, and a beacon value is only useful in the log", step)
 
     def print_entry(entered: Entered) -> None:
-        moment = show_time(entered.time)
+        moment = format_timestamp(entered.time)
         if as_json:
             print_json({"statement": entered.id.hex(), "index": entered.index, "date": moment})
         else:

@@ -38,7 +38,7 @@ from glasslog_lab.node_address import find_node, spell_for_node
 
 if TYPE_CHECKING:
     from glasslog.gate.faults import Waive
-    from glasslog.rules import Rules
+    from glasslog.rule_versions import Rules
     from glasslog.statement import Statement
     from glasslog_api.statement_lookup import Places
     from glasslog_lab.client import Receipt
@@ -237,7 +237,7 @@ def find_rules(to: Destination) -> Rules:
         OperatingError: CLIENT-03 or CLIENT-06 for an unusable node; RULES-01 if the rules are newer than this release.
     """
     from glasslog.errors import ProtocolError
-    from glasslog.rules import FIRST
+    from glasslog.rule_versions import FIRST
 
     if to.node is None or to.show_public:
         return FIRST

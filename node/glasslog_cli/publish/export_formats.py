@@ -108,7 +108,7 @@ def _gather_inputs(
     inputs: list[Path], log: str | None, policy: Path | None
 ) -> tuple[list[Statement], list[LoggedStatement]]:
     """Return all input statements, and separately those that were read from a log or a bundle."""
-    from glasslog.bundle.form import BUNDLE_HEADS
+    from glasslog.bundle.encoding import BUNDLE_HEADS
     from glasslog_api.proving import make_from_log
     from glasslog_lab.formats.logged import read_logged, read_trusted
 

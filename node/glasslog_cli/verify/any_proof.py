@@ -418,7 +418,7 @@ def _refuse_table(given: _ProofInput) -> None:
 
 
 def _refuse_unknown(given: _ProofInput) -> None:
-    from glasslog.bundle.form import Bundle
+    from glasslog.bundle.encoding import Bundle
 
     Bundle.decode(given.data)  # raises an error that says what is wrong
 
@@ -437,7 +437,7 @@ def _verify_note(given: _ProofInput) -> Outcome:
 def _verify_tlog_proof(given: _ProofInput) -> Outcome:
     from glasslog.limits import LEAF_BYTES_MAX
     from glasslog.merkle import hash_leaf
-    from glasslog.proof import TlogProof
+    from glasslog.tlog_proof import TlogProof
 
     given.need(given.content, "add --content with the entry, as written by `glasslog log prove --leaf FILE`")
     assert given.content is not None
@@ -514,8 +514,8 @@ _FILE_TYPES = (
 
 def _to_value(verified: Verified) -> dict[str, object]:
     """Return a verified bundle as a JSON object."""
-    from glasslog.dating import show_time
     from glasslog.statement import to_json
+    from glasslog.timestamps import format_timestamp
 
     field = None if verified.field is None else {"name": verified.field[0], "value": _plain(verified.field[1])}
     return {
@@ -537,15 +537,15 @@ def _to_value(verified: Verified) -> dict[str, object]:
         "size": verified.size,
         "root": verified.root.hex(),
         **({"date": None, "date_basis": None} if verified.date is None else verified.date.to_value()),
-        "author_time": show_time(verified.author_time),
-        "no_later_than": show_time(1000 * verified.no_later_than),
+        "author_time": format_timestamp(verified.author_time),
+        "no_later_than": format_timestamp(1000 * verified.no_later_than),
         "finalized_by": [
-            {"name": signer.name, "jurisdiction": signer.jurisdiction, "time": show_time(1000 * signer.time)}
+            {"name": signer.name, "jurisdiction": signer.jurisdiction, "time": format_timestamp(1000 * signer.time)}
             for signer in verified.finalized_by
         ],
         "quorum": verified.quorum,
         "validators": verified.validators,
-        "sentence": verified.sentence(show_time(1000 * verified.no_later_than)),
+        "sentence": verified.sentence(format_timestamp(1000 * verified.no_later_than)),
     }
 
 
@@ -561,13 +561,13 @@ def _plain(value: Value) -> object:
 
 
 def _describe(verified: Verified) -> list[str]:
-    from glasslog.dating import show_time
     from glasslog.statement import to_json
+    from glasslog.timestamps import format_timestamp
 
     names = ", ".join(f"{signer.name} ({signer.jurisdiction})" for signer in verified.finalized_by)
     counted = f"{len(verified.finalized_by)} of {verified.validators} validators, {verified.quorum} needed"
     author = f"{verified.author} ({verified.author_jurisdiction}), entry {verified.number}, block {verified.block}"
-    by_author, by_validators = show_time(verified.author_time), show_time(1000 * verified.no_later_than)
+    by_author, by_validators = format_timestamp(verified.author_time), format_timestamp(1000 * verified.no_later_than)
     bound = "" if verified.date is not None and verified.date.is_bounded else f"no later than {by_validators}; "
     lines = [
         "VERIFIED",
@@ -581,4 +581,4 @@ def _describe(verified: Verified) -> list[str]:
         lines.append(f"  statement     {to_json(verified.statement)}")
     if verified.field is not None:
         lines.append(f"  field         {verified.field[0]} = {_plain(verified.field[1])}")
-    return [*lines, verified.sentence(show_time(1000 * verified.no_later_than))]
+    return [*lines, verified.sentence(format_timestamp(1000 * verified.no_later_than))]

@@ -27,11 +27,11 @@ from glasslog_host.errors import OperatingError, refuse
 
 if TYPE_CHECKING:
     from glasslog.audit import Listener, Report
-    from glasslog.audit.listening import Since
+    from glasslog.audit.listeners import GrowthCounter
     from glasslog.claims import Answer
     from glasslog.claims.rule_engine import Result
     from glasslog.claims.verdicts import Judgement
-    from glasslog.dating import Date
+    from glasslog.timestamps import Date
     from glasslog_api.calling import OnProgress
     from glasslog_reader.auditing.auditor import Auditor
 
@@ -154,7 +154,7 @@ def show_audit_progress() -> Generator[OnProgress]:
         yield report
 
 
-def _describe_growth(since: Since, report: Report) -> str:
+def _describe_growth(since: GrowthCounter, report: Report) -> str:
     if since.size > report.size:
         return f"  since        size {since.size}: this log ends before it, at size {report.size}"
     new = ", ".join(f"{count} of {author}" for author, count in sorted(since.entries.items()))
@@ -193,11 +193,11 @@ def _make_plain_progress(done: str) -> Callable[[int, int], None]:
 
 def describe(report: Report, seconds: float) -> list[str]:
     """Format an audit report as text: the verdict, figures, findings, and what was not checked."""
-    from glasslog.audit import Shows, Verdict
+    from glasslog.audit import FindingKind, Verdict
     from glasslog_cli.investigate.log.compare_copies import describe_comparisons
 
     headline = _HEADLINES[report.status]
-    if report.shows is Shows.UNCONFIRMED:
+    if report.shows is FindingKind.UNCONFIRMED:
         headline = "UNCONFIRMED: the log is complete, but your trust policy does not confirm it"
     elif report.verdict is Verdict.UNABLE and report.policy_confirms:
         headline = "UNDETERMINED: a comparison could not rule out a split view"
@@ -232,12 +232,13 @@ def _newest(report: Report) -> str:
 
 
 def _published(report: Report) -> str:
-    from glasslog.dating import show_time
+    from glasslog.timestamps import format_timestamp
 
     if report.published_root is None:
         return "no valid checkpoint"
     signed = [
-        f"{signer.name} ({signer.jurisdiction}) {show_time(1000 * signer.time)}" for signer in report.finalized_by
+        f"{signer.name} ({signer.jurisdiction}) {format_timestamp(1000 * signer.time)}"
+        for signer in report.finalized_by
     ]
     by = ", ".join(signed) or "no validator of the trust policy"
     return f"size {report.published}, height {report.published_height}, cosigned by {by}"

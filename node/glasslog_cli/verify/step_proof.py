@@ -33,7 +33,7 @@ def verify_step(
     """Verify offline that a run recorded a step, and optionally that given weights are its result."""
     from glasslog.custody import StepProof
     from glasslog.custody import verify_step as verify
-    from glasslog.custody.step_proof import PROOF_BYTES_MAX
+    from glasslog.custody.chain import PROOF_BYTES_MAX
     from glasslog.errors import ProtocolError
 
     roots = read_steps_roots(steps_root, statement)

@@ -14,7 +14,7 @@ import re
 from collections.abc import Mapping, Sequence
 
 from glasslog.errors import DecodeError
-from glasslog.rules import FIRST, Rules
+from glasslog.rule_versions import FIRST, Rules
 from glasslog.statement import STATEMENT_TYPE, Statement, encode_statement, from_json
 from glasslog_lab.formats.dsse import (
     ENVELOPE_MEDIA_TYPE,

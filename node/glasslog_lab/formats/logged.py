@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from glasslog.bundle.verifying import Verified, read_policy, verify_bundle
-from glasslog.dating import day_of
 from glasslog.errors import ProtocolError
 from glasslog.policy import POLICY_BYTES_MAX, Policy
 from glasslog.statement import Statement
+from glasslog.timestamps import day_of
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small
 from glasslog_host.texts import plain_lines

@@ -11,6 +11,7 @@ from nacl.public import PublicKey, SealedBox
 
 from glasslog import codec
 from glasslog.bundle.disclosure import DISCLOSURE_PURPOSE, Disclosure, check_openings
+from glasslog.sealing.commitments import Opening
 from glasslog.sealing.envelope import MLKEM_SEED_BYTES, X25519_BYTES, Reader, ReaderKey, make_envelope
 from glasslog.sealing.escrow import (
     CUSTODIANS_MAX,
@@ -22,7 +23,6 @@ from glasslog.sealing.escrow import (
     commit_secret,
     digest_share,
 )
-from glasslog.sealing.sealed import Opening
 from glasslog_host.errors import OperatingError
 from glasslog_host.installation import advise_extra
 

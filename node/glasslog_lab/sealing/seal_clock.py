@@ -15,7 +15,7 @@ from enum import Enum
 from typing import Any
 
 from glasslog.errors import DecodeError
-from glasslog.sealing.sealed import decode_item
+from glasslog.sealing.commitments import decode_item
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import destroy, make_private_folder, write_private
 from glasslog_lab.sealing.vault import Vault, name_item, read_private

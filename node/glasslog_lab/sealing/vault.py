@@ -28,8 +28,8 @@ from nacl.secret import SecretBox
 from glasslog import codec
 from glasslog.codec import ArrayReader
 from glasslog.errors import ProtocolError
-from glasslog.sealing.fields import FieldContent, WholeContent, list_fields, seal_period, seal_statement
-from glasslog.sealing.sealed import Opening
+from glasslog.sealing.commitments import Opening
+from glasslog.sealing.field_commitments import FieldContent, WholeContent, list_fields, seal_period, seal_statement
 from glasslog.statement import Statement, decode_statement
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError

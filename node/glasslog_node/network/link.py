@@ -25,7 +25,7 @@ import trio
 from glasslog.consensus.messages import LINK_VERSION, LINK_VERSIONS
 from glasslog.errors import AdmissionError, DecodeError, ProtocolError
 from glasslog.limits import MESSAGE_BYTES_MAX, NAME_BYTES_MAX
-from glasslog.rules import KNOWN
+from glasslog.rule_versions import KNOWN
 from glasslog_node.network.frames import FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FrameReader, frame_header
 from glasslog_node.network.transport import Lane, MessageReceived, TransportEvent
 from glasslog_node.network.yamux import FRAME_DATA_MAX, StreamEnded, YamuxStream

@@ -22,7 +22,7 @@ import trio
 
 from glasslog.entry import Genesis
 from glasslog.reconfiguration.epoch_history import EpochMembership
-from glasslog.searching.shards import SMALL
+from glasslog.search_index.shards import SMALL
 from glasslog.statement import encode_statement
 from glasslog_explorer.page import Copy, read_copies
 from glasslog_explorer.search_index import IndexState

@@ -15,7 +15,7 @@ from glasslog.consensus.messages import Certificate, Participation, Proposal
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.reconfiguration.messages import RULES_MIN
 from glasslog.reconfiguration.validation import check_approvals
-from glasslog.rules import Rules
+from glasslog.rule_versions import Rules
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.genesis import load_genesis
 from glasslog_node.config import NodeConfig

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from hashlib import sha256
 
 from glasslog.checkpoint import Checkpoint
-from glasslog.scitt.keys import TYPES, ReceiptKey, ReceiptSigner, read_declared, read_stated
+from glasslog.scitt.keys import TYPES, ReceiptKey, ReceiptSigner, read_attestation, read_receipt_keys
 from glasslog.scitt.receipt import CONSISTENCY, INCLUSION, CoseReceipt, sign_root, with_proof
 from glasslog_host.errors import RequestError
 from glasslog_node.store_io import read_entry
@@ -121,13 +121,13 @@ class SigningService(TransparencyService):
         found = [self._search.by_predicate(kind, limit=DECLARATIONS_MAX) for kind in TYPES]
         positions = tuple(sorted(index for indices in found for index in indices))
         if positions != self._declared[0]:
-            declarations = [read_stated(await read_entry(self._log, index) or b"") for index in positions]
+            declarations = [read_attestation(await read_entry(self._log, index) or b"") for index in positions]
             own = [
                 declaration
                 for declaration in declarations
                 if declaration is not None and declaration[0] == self._issuer
             ]
-            self._declared = positions, read_declared(own, self._origin).get(self._issuer, ())
+            self._declared = positions, read_receipt_keys(own, self._origin).get(self._issuer, ())
         return self._declared[1]
 
 

@@ -16,8 +16,8 @@ from glasslog.cose import parse_signed_statement
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.gate.check import GATE
 from glasslog.gate.faults import GateError
-from glasslog.rules import FIRST, Rules
-from glasslog.sealing.sealed import decode_item
+from glasslog.rule_versions import FIRST, Rules
+from glasslog.sealing.commitments import decode_item
 from glasslog.statement import decode_statement, encode_statement, from_json
 from glasslog_host.errors import RequestError
 

@@ -12,12 +12,12 @@ from hashlib import sha256
 import structlog
 import trio
 
-from glasslog.dating import Followers, read_said
 from glasslog.predicates.base import Subject
 from glasslog.predicates.members import state_rules
 from glasslog.predicates.values import STATEMENT, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement, encode_statement
+from glasslog.timestamps import ClockRuleTracker, read_clock_declaration
 from glasslog_host.errors import RequestError
 from glasslog_node.submission.batches import batch_of
 from glasslog_node.submission.service import Author
@@ -86,9 +86,9 @@ def _find_declarations(name: str, about: Iterable[bytes], store: Store, index: S
 
     ``about`` has the subject digests of such declarations and their withdrawals.
     """
-    followers, count = Followers({name}, 1), 0
+    followers, count = ClockRuleTracker({name}, 1), 0
     for place in sorted({place for digest in about for place in _search_all(index.by_subject, digest)}):
-        declaration = None if store.is_archived(place) else read_said(store.entry(place) or b"")
+        declaration = None if store.is_archived(place) else read_clock_declaration(store.entry(place) or b"")
         if declaration is not None and declaration.author == name:
             followers.add(place, declaration)
             count += declaration.follows

@@ -28,9 +28,9 @@ from glasslog.gate.check import GATE
 from glasslog.gate.faults import Fault, GateError
 from glasslog.ledger import Tip
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, HEADER_LEAF_BYTES_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX
-from glasslog.rules import FIRST, FIRST_TERM, Rules, Term
-from glasslog.sealing.sealed import SEALED_ITEM, seal_item
-from glasslog.shapes import SHAPES, Shapes
+from glasslog.rule_versions import FIRST, FIRST_TERM, EpochRules, Rules
+from glasslog.sealing.commitments import SEALED_ITEM, seal_item
+from glasslog.validation_cache import SHAPES, ShapeCache
 from glasslog_host.errors import RequestError, StoreError
 from glasslog_node.operations.telemetry import Metrics
 from glasslog_node.store_io import await_commit
@@ -149,7 +149,7 @@ class Signer:
     name: str
     genesis_hash: bytes
     sign: Callable[[bytes], bytes]
-    term: Term = FIRST_TERM
+    term: EpochRules = FIRST_TERM
 
 
 class Author(SubmissionService):
@@ -165,7 +165,7 @@ class Author(SubmissionService):
         wall_ms: Callable[[], int],
         metrics: Metrics,
         lost: bool = False,
-        shapes: Shapes = SHAPES,
+        shapes: ShapeCache = SHAPES,
     ) -> None:
         self._signer = signer
         self._store = store

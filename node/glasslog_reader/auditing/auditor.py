@@ -17,7 +17,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from glasslog.audit import Ahead, Listener, Report, Source, Verdict, audit
+from glasslog.audit import Listener, RangeProvider, Report, Source, Verdict, audit
 from glasslog.claims import Claims
 from glasslog.claims.attribution import choose_publisher, list_claimants
 from glasslog.errors import ProtocolError
@@ -126,7 +126,7 @@ class Auditor:
         """
         with ExitStack() as stack:
             workers = self._start_workers(stack, source, target)
-            ahead: Ahead | None = workers
+            ahead: RangeProvider | None = workers
             state: AuditState | None = None
             if self.means.state is not None:
                 ahead = state = AuditState(

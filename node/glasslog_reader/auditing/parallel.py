@@ -15,8 +15,8 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any
 
-from glasslog.audit import Errand, Source, Stretch, walk_stretch
-from glasslog.audit.listening import AuditedBlock, ClosedHeight
+from glasslog.audit import RangeResult, RangeTask, Source, audit_range
+from glasslog.audit.listeners import AuditedBlock, ClosedHeight
 from glasslog.claims.attestations import ClaimsReader
 from glasslog.claims.claim_store import Batch
 from glasslog_host.errors import OperatingError
@@ -90,14 +90,14 @@ class ParallelRanges:
     _has_no_workers: bool = False
     _in_flight: deque[tuple[int, Task[bytes] | None]] = field(default_factory=deque[Any])
 
-    def stretches(self, task: Errand) -> Iterator[tuple[int, Stretch | None]]:
+    def stretches(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
         """Yield the end and result of every range after the genesis."""
         return self.from_leaf(len(task.founding), task)
 
-    def keep(self, walked: Stretch) -> None:
+    def keep(self, walked: RangeResult) -> None:
         """Do nothing: progress is not saved without a state file."""
 
-    def from_leaf(self, first: int, task: Errand) -> Iterator[tuple[int, Stretch | None]]:
+    def from_leaf(self, first: int, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
         """Yield the end and result of each range from leaf ``first`` on, in order; None if its worker failed."""
         self._taken = self._first = first
         self._send(task)  # submit now, so that the workers run while the caller does other work
@@ -107,7 +107,7 @@ class ParallelRanges:
     def _workers(self) -> int:
         return max(1, self.executor.prefetch // 2)
 
-    def _send(self, task: Errand) -> None:
+    def _send(self, task: RangeTask) -> None:
         while self._first < min(self.size, self._taken + _AHEAD_LEAVES * self._workers):
             # Ranges shrink towards the end, so that all workers finish together.
             length = min(RANGE_LEAVES, max(_SHORTEST, (self.size - self._first) // (2 * self._workers)))
@@ -120,7 +120,7 @@ class ParallelRanges:
             self._in_flight.append((last, started))
             self._first = last
 
-    def _take(self, task: Errand) -> Iterator[tuple[int, Stretch | None]]:
+    def _take(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
         try:
             while self._in_flight:
                 self._taken, started = self._in_flight.popleft()
@@ -134,13 +134,13 @@ class ParallelRanges:
         finally:
             self._in_flight.clear()
 
-    def _wait(self, started: Task[bytes] | None) -> Stretch | None:
+    def _wait(self, started: Task[bytes] | None) -> RangeResult | None:
         packed = b""
         with self._tolerate_failure():
             if started is not None and not self._has_no_workers:
                 packed = started()
         result = unpack(packed) if packed else None
-        assert result is None or isinstance(result, Stretch), "the worker packs a range result"
+        assert result is None or isinstance(result, RangeResult), "the worker packs a range result"
         return result
 
     @contextmanager
@@ -152,11 +152,11 @@ class ParallelRanges:
             self._has_no_workers |= isinstance(error, OperatingError) and error.code == "CLUSTER-02"
 
 
-def audit_range_packed(target: str, task: Errand, first: int, last: int, main_pid: int | None) -> bytes:
+def audit_range_packed(target: str, task: RangeTask, first: int, last: int, main_pid: int | None) -> bytes:
     """Audit one range of the log at ``target`` in a worker, and return the result packed to save memory."""
     if os.getpid() == main_pid:
         return b""  # LMDB must not be opened twice in one process, so leave the range to the main audit
-    result = walk_stretch(_open(target), task, first, last)
+    result = audit_range(_open(target), task, first, last)
     return b"" if result is None else pack(result)
 
 

@@ -14,8 +14,8 @@ from dataclasses import dataclass, field
 from itertools import chain
 from pathlib import Path
 
-from glasslog.audit import Errand, Source, Stretch
-from glasslog.audit.stretch import is_of, load_stretch, save_stretch
+from glasslog.audit import RangeResult, RangeTask, Source
+from glasslog.audit.parallel_ranges import decode_range, encode_range, is_prefix_of
 from glasslog.claims import Claims
 from glasslog.errors import DecodeError
 from glasslog_host.errors import StoreError
@@ -40,7 +40,7 @@ class AuditState:
     claims: Claims | None = None
     workers: ParallelRanges | None = None
     resumed: tuple[int, int] | None = None
-    _known: Stretch | None = field(init=False, default=None)
+    _known: RangeResult | None = field(init=False, default=None)
 
     def __post_init__(self) -> None:
         self.database.execute("CREATE TABLE IF NOT EXISTS walked (maker TEXT, time INTEGER, stretch BLOB)")
@@ -48,7 +48,7 @@ class AuditState:
         if self._known is None:
             self.shelf.clear()  # before the audit adds any attestation
 
-    def stretches(self, task: Errand) -> Iterator[tuple[int, Stretch | None]]:
+    def stretches(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
         """Yield the end of each next range, with its result if that is saved or a worker computed it."""
         known = self._known
         first = len(task.founding) if known is None else known.end.edge.size
@@ -59,25 +59,25 @@ class AuditState:
         for last in range(first + RANGE_LEAVES, self.source.size + RANGE_LEAVES, RANGE_LEAVES):
             yield min(last, self.source.size), None
 
-    def keep(self, walked: Stretch) -> None:
+    def keep(self, walked: RangeResult) -> None:
         """Commit the audit's progress and the attestations collected so far."""
         if self.claims is not None:
             self.claims.flush()
         self.database.execute("DELETE FROM walked")
-        row = (self.maker, int(time.time()), save_stretch(walked))
+        row = (self.maker, int(time.time()), encode_range(walked))
         self.database.execute("INSERT INTO walked VALUES (?, ?, ?)", row)
         self.database.execute("COMMIT")
         self.database.execute("BEGIN IMMEDIATE")
 
-    def _load(self) -> Stretch | None:
+    def _load(self) -> RangeResult | None:
         row = self.database.execute("SELECT maker, time, stretch FROM walked").fetchone()
         if row is None or row[0] != self.maker:
             return None  # another version may apply different checks
         try:
-            walked = load_stretch(row[2])
+            walked = decode_range(row[2])
         except DecodeError:
             return None
-        if not is_of(self.source, walked):
+        if not is_prefix_of(self.source, walked):
             return None
         self.resumed = (walked.end.edge.size, row[1])
         return walked

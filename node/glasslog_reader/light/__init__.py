@@ -7,8 +7,8 @@ It needs only the base installation. Example::
     entry = client.fetch("https://log.example", 42)
 """
 
-from glasslog.light.epochs import Head
-from glasslog.light.refusals import Claim, EpochError, ForkError, LightError, RollbackError, UnknowableError
+from glasslog.light.epoch_transitions import Head
+from glasslog.light.errors import Claim, EpochError, ForkError, LightError, RollbackError, UnknowableError
 from glasslog_reader.light.client import LightClient
 
 __all__ = [

@@ -15,13 +15,13 @@ from pathlib import Path
 from time import time
 from typing import TypeVar
 
-from glasslog.bundle.form import BUNDLE_BYTES_MAX
-from glasslog.bundle.making import make_dated_bundle
+from glasslog.bundle.builder import make_dated_bundle
+from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
 from glasslog.bundle.verifying import Verified, read_policy
 from glasslog.errors import ProtocolError
-from glasslog.light.epochs import HANDOVER_BYTES_MAX, Head, find_lead, warn_of_past_keys
-from glasslog.light.refusals import Claim, ForkError, LightError, RollbackError
-from glasslog.light.trusted import TRUSTED_BYTES_MAX, TrustedLog, decode_trusted, encode_trusted
+from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, Head, find_transitions, warn_of_retired_keys
+from glasslog.light.errors import Claim, ForkError, LightError, RollbackError
+from glasslog.light.trusted_state import TRUSTED_BYTES_MAX, TrustedLog, decode_trusted, encode_trusted
 from glasslog.policy import POLICY_BYTES_MAX
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, StoreError
@@ -179,7 +179,7 @@ class LightClient:
                 1, len(trusted.epochs)
             )  # a state with only a checkpoint gains its first epoch here
             seen = 0 if trusted.head is None else trusted.head.time
-            caution = warn_of_past_keys(seen, int(time())) if has_crossed else ""
+            caution = warn_of_retired_keys(seen, int(time())) if has_crossed else ""
             return after, replace(after.head, caution=caution)
 
         return self._step(follow)
@@ -321,7 +321,7 @@ def _follow(
         if error.code not in ("LIGHT-04", "LIGHT-08") or hand_overs:
             raise
         try:
-            lead = find_lead(trusted.epochs[-1] if trusted.epochs else None, source, reader.read_epoch())
+            lead = find_transitions(trusted.epochs[-1] if trusted.epochs else None, source, reader.read_epoch())
         except LightError as missing:
             raise missing if missing.code == "LIGHT-14" else error from None
         if not lead.hand_overs:

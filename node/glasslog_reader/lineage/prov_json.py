@@ -18,8 +18,8 @@ from glasslog.claims import Terms
 from glasslog.claims.answers import describe_named
 from glasslog.claims.findings import Examination, describe_link
 from glasslog.claims.lineage import Derivation, Lineage, NamedSource, Node, PartKind
-from glasslog.dating import DateOf
 from glasslog.sentences import say
+from glasslog.timestamps import DateOf
 
 _NAMESPACE = "urn:glasslog:"
 

@@ -13,20 +13,27 @@ from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
 
-from glasslog.audit.trusted import TrustedTiles
-from glasslog.bundle.making import read_tenures
+from glasslog.audit.tiles import TrustedTiles
+from glasslog.bundle.builder import read_tenures
 from glasslog.checkpoint import Checkpoint
-from glasslog.dating import DATE_LIST_BYTES_MAX, DATES, DateList, find_spoken, note_path
 from glasslog.entry import Genesis, decode_leaf
 from glasslog.errors import MissingError, ProofError, ProtocolError
-from glasslog.light.epochs import HANDOVER_BYTES_MAX, Epoch, HandOver, change_path, hand_over_path, judge_note
+from glasslog.light.epoch_transitions import (
+    HANDOVER_BYTES_MAX,
+    Epoch,
+    EpochTransitionProof,
+    change_path,
+    hand_over_path,
+    verify_checkpoint,
+)
 from glasslog.limits import MESSAGE_BYTES_MAX
-from glasslog.note import NOTE_BYTES_MAX, Note
 from glasslog.policy import Policy, make_policy
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, list_signing
 from glasslog.reconfiguration.messages import decode_decision
 from glasslog.reconfiguration.validation import check_approvals
+from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.tiles import TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
+from glasslog.timestamps import DATE_LIST_BYTES_MAX, DATES, DateList, find_clock_declarations, note_path
 from glasslog_host.log_folder import LogFolder
 from glasslog_reader.files import read_checkpoint
 from glasslog_reader.sources import Upstream
@@ -106,7 +113,9 @@ def _copy_hand_over(
     before, after = around
     name = hand_over_path(before.epoch)
     known = folder.read(name, HANDOVER_BYTES_MAX)
-    data = None if known is not None and HandOver.decode(known).closing else upstream.hand_over(before.epoch)
+    data = (
+        None if known is not None and EpochTransitionProof.decode(known).closing else upstream.hand_over(before.epoch)
+    )
     if data is not None and data != known:
         check_hand_over(trusted, epochs, before, after, data)
         folder.put(name, data)
@@ -118,10 +127,10 @@ def check_hand_over(
     """Require the proof of the transition between two epochs. Raises ``ProofError`` MIRROR-01."""
     name = hand_over_path(before.epoch)
     try:
-        given = HandOver.decode(data)
+        given = EpochTransitionProof.decode(data)
         if given.closing:
             given.follow(Epoch(before.epoch, epochs.policy_of(before)), before.members.genesis_hash)
-        stated = judge_note(given.opening, epochs.policy_of(after)).checkpoint
+        stated = verify_checkpoint(given.opening, epochs.policy_of(after)).checkpoint
     except ProtocolError as error:
         raise _refuse(name, error) from error
     root = trusted.prefix(after.begins).root()
@@ -189,7 +198,7 @@ def _find_rule_declarations(folder: LogFolder, start: int, size: int) -> list[in
     for index in range(start // TILE_WIDTH, -(-size // TILE_WIDTH)):
         bundle = folder.read(entries_path(index, tile_width(size, 0, index)), BUNDLE_BYTES_MAX)
         leaves = [] if bundle is None else split_entries(bundle)
-        found += [at for at, _ in find_spoken(leaves, index * TILE_WIDTH) if at >= start]
+        found += [at for at, _ in find_clock_declarations(leaves, index * TILE_WIDTH) if at >= start]
     return found
 
 

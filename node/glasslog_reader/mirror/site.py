@@ -7,8 +7,8 @@ from hashlib import sha256
 from pathlib import Path
 
 from glasslog.policy import POLICY_BYTES_MAX
-from glasslog.searching.lists import Stated, list_path
-from glasslog.searching.shards import SMALL
+from glasslog.search_index.range_lists import IndexAttestation, list_path
+from glasslog.search_index.shards import SMALL
 from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, find_network
 from glasslog_explorer.search_index import Progress, update_index
 from glasslog_explorer.site import PAGE, POLICY, choose_epoch, format_policy, make_site_files
@@ -41,8 +41,8 @@ class Site:
     copies: tuple[Copy, ...]
     has_own_policy: bool
     indexed: int = 0
-    true_statements: tuple[Stated, ...] = ()
-    false_statements: tuple[Stated, ...] = ()
+    true_statements: tuple[IndexAttestation, ...] = ()
+    false_statements: tuple[IndexAttestation, ...] = ()
 
     def to_value(self) -> dict[str, object]:
         """Return the JSON object."""
@@ -56,7 +56,7 @@ class Site:
         }
 
 
-def describe_index_attestations(statements: tuple[Stated, ...]) -> list[dict[str, object]]:
+def describe_index_attestations(statements: tuple[IndexAttestation, ...]) -> list[dict[str, object]]:
     """Return validators' search index attestations as JSON objects."""
     return [
         {"author": attested.author, "index": attested.index, "size": attested.size, "sha256": attested.digest.hex()}

@@ -12,17 +12,17 @@ from hashlib import sha256
 from itertools import pairwise
 from typing import Literal, NamedTuple
 
-from glasslog.dating import DATE_LIST_BYTES_MAX, DATES, DateList, note_path, read_said
 from glasslog.entry import Genesis, StatementEntry, decode_leaf
 from glasslog.errors import ProtocolError
-from glasslog.light.epochs import HANDOVER_BYTES_MAX, change_path, hand_over_path
+from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, change_path, hand_over_path
 from glasslog.limits import MESSAGE_BYTES_MAX
-from glasslog.note import NOTE_BYTES_MAX
 from glasslog.policy import POLICY_BYTES_MAX, Policy, make_policy, select_validators
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
-from glasslog.searching.lists import HEAD_BYTES_MAX, HEAD_PATH, Head, Stated
-from glasslog.searching.shards import SMALL
+from glasslog.search_index.range_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexAttestation, IndexHead
+from glasslog.search_index.shards import SMALL
+from glasslog.signed_note import NOTE_BYTES_MAX
 from glasslog.tiles import TILE_WIDTH
+from glasslog.timestamps import DATE_LIST_BYTES_MAX, DATES, DateList, note_path, read_clock_declaration
 from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, find_network
 from glasslog_explorer.search_index import IndexCheck, Progress, check_index
 from glasslog_explorer.site import PAGE, POLICY, attests_page, choose_epoch, make_site_files
@@ -64,7 +64,7 @@ class VoteFinder:
         if bundle not in self._seen:
             self._seen.add(bundle)
             for index, leaf in enumerate(leaves, bundle * TILE_WIDTH):
-                if (declaration := read_said(leaf)) is not None:
+                if (declaration := read_clock_declaration(leaf)) is not None:
                     self._authors[index] = declaration.author
         return leaves
 
@@ -241,7 +241,7 @@ def _check(
 
 
 def _list_vouching(
-    copy: VerifiedCopy, statements: Sequence[Stated], page: bytes, epoch_info: EpochMembership
+    copy: VerifiedCopy, statements: Sequence[IndexAttestation], page: bytes, epoch_info: EpochMembership
 ) -> tuple[str, ...]:
     """Return the validators whose latest search index attestation names this page."""
     last = {attested.author: attested.index for attested in statements}
@@ -265,7 +265,7 @@ def _check_index(index: IndexCheck, head: bytes | None, size: int) -> Iterator[F
     if size >= SMALL or head is not None:
         yield from (Fault("SITE-04", f"{path} is missing") for path in index.missing)
     try:
-        is_ahead = Head.parse(head or b"").read > size
+        is_ahead = IndexHead.parse(head or b"").read > size
     except ProtocolError:
         return  # already reported among the files above
     if is_ahead:

@@ -13,11 +13,11 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 
-from glasslog.audit.trusted import TrustedTiles
+from glasslog.audit.tiles import TrustedTiles
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import ProtocolError
-from glasslog.note import NOTE_BYTES_MAX, Note
 from glasslog.policy import Policy
+from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.tiles import TILE_WIDTH, entries_path, tile_path, tile_width
 from glasslog_host.errors import ForkedError, StoreError
 from glasslog_host.log_folder import LogFolder

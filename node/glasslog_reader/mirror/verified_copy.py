@@ -5,13 +5,13 @@ from __future__ import annotations
 from functools import lru_cache
 
 from glasslog import merkle
-from glasslog.audit.trusted import TrustedTiles
-from glasslog.bundle.making import read_tenures
+from glasslog.audit.tiles import TrustedTiles
+from glasslog.bundle.builder import read_tenures
 from glasslog.entry import MEMBERSHIP_START, Genesis
 from glasslog.errors import MissingError, ProofError, ProtocolError
 from glasslog.membership import read_genesis
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
-from glasslog.tiles import entries_path, split_entries, split_whole, tile_width
+from glasslog.tiles import entries_path, split_complete_entries, split_entries, tile_width
 from glasslog_reader.sources.entry_reader import SourceReader, read_published
 from glasslog_reader.sources.tlog import TlogSource
 
@@ -36,7 +36,7 @@ def require_entries(bundle: bytes | None, name: str, expected: bytes) -> bytes:
     if bundle is None:
         raise MissingError("MIRROR-01", f"{name} is missing")
     if not has_hashes(bundle, expected):
-        if expected.startswith(merkle.hash_leaves(split_whole(bundle))):
+        if expected.startswith(merkle.hash_leaves(split_complete_entries(bundle))):
             raise MissingError("MIRROR-01", f"{name} is cut short")
         raise ProofError("MIRROR-01", f"{name} has entries that are not in the checkpoint's tree")
     return bundle

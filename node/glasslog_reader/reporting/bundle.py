@@ -25,10 +25,10 @@ from glasslog.bundle.verifying import read_policy
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import ProtocolError
 from glasslog.merkle import HASH_BYTES
-from glasslog.note import NOTE_BYTES_MAX, Note
 from glasslog.policy import POLICY_BYTES_MAX
 from glasslog.report.builder import ReportInputs, build_report
 from glasslog.report.document import ReportDocument, SigningKey, Software
+from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.tiles import TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_read

@@ -6,7 +6,6 @@ import re
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
-from glasslog.dating import CLAIMED
 from glasslog.report.document import (
     CustodyRuleResult,
     ExaminedLog,
@@ -17,6 +16,7 @@ from glasslog.report.document import (
     VerdictAnswer,
 )
 from glasslog.sentences import format_log_indices, say
+from glasslog.timestamps import CLAIMED
 from glasslog_reader.reporting.safe_text import show
 
 SECTIONS = ("stated", "tested", "log", "rules", "lineage", "record", "keys", "not", "reply", "again")

@@ -13,9 +13,8 @@ from glasslog.errors import ProtocolError
 from glasslog.merkle import hash_leaf
 from glasslog.policy import Bft
 from glasslog.predicates.members import SearchIndex
-from glasslog.searching.keys import TYPE_BYTES, Role, make_key
-from glasslog.searching.lists import HEAD_PATH, Head, Listed, Stated, list_path, read_stated
-from glasslog.searching.reading import (
+from glasslog.search_index.keys import TYPE_BYTES, Role, make_key
+from glasslog.search_index.parser import (
     LIST_BYTES_MAX,
     SHARD_BYTES_MAX,
     Shard,
@@ -24,7 +23,15 @@ from glasslog.searching.reading import (
     shard_number,
     verify_shard,
 )
-from glasslog.searching.shards import LARGE, SMALL, Range
+from glasslog.search_index.range_lists import (
+    HEAD_PATH,
+    IndexAttestation,
+    IndexHead,
+    RangeSummary,
+    list_path,
+    read_index_attestation,
+)
+from glasslog.search_index.shards import LARGE, SMALL, Range
 from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import refuse
 from glasslog_reader.searching.proved_log import Fetch, ProvedLog
@@ -42,7 +49,7 @@ class IndexFiles:
     """Access to a log's search index files. ``head`` is None if it is missing or malformed."""
 
     label: str
-    head: Head | None
+    head: IndexHead | None
     read: ReadFile
     fetch: Fetch[str]
 
@@ -76,7 +83,7 @@ class AttestedIndex:
         self._shards: dict[str, Shard | None] = {}
 
     @cached_property
-    def ranges(self) -> dict[Range, Listed]:
+    def ranges(self) -> dict[Range, RangeSummary]:
         """The usable ranges, which do not overlap."""
         size = self._log.checkpoint.size
         if size < SMALL:
@@ -155,7 +162,7 @@ class AttestedIndex:
 
     # --- lists ------------------------------------------------------------------------------------
 
-    def _read_newest(self) -> dict[Range, Listed]:
+    def _read_newest(self) -> dict[Range, RangeSummary]:
         head = self._files.head
         if head is None:
             return {}
@@ -165,16 +172,16 @@ class AttestedIndex:
             return {}
         return self._read_list(head.size, None) or {}
 
-    def _read_attested(self, validators: Bft) -> dict[Range, Listed]:
+    def _read_attested(self, validators: Bft) -> dict[Range, RangeSummary]:
         least = len(validators.members) - validators.quorum + 1
-        lists: dict[str, dict[Range, Listed]] = {}
-        agreed: dict[Range, Listed] = {}
+        lists: dict[str, dict[Range, RangeSummary]] = {}
+        agreed: dict[Range, RangeSummary] = {}
         for hint in self._list_hints({member.name for member in validators.members}):
             if hint.size <= max((span.end for span in agreed), default=0):
                 break
             if hint.author in lists:
                 continue
-            if read_stated(hint.index, self._log.entry(hint.index) or b"") != hint:
+            if read_index_attestation(hint.index, self._log.entry(hint.index) or b"") != hint:
                 self.problems.append(f"{HEAD_PATH} names entry {hint.index}, which is not that attestation")
             elif (ranges := self._read_list(hint.size, hint)) is not None:
                 lists[hint.author] = ranges
@@ -187,21 +194,21 @@ class AttestedIndex:
             self.problems.append(f"the newest list found that {least} validators attested covers {newest:,} entries")
         return agreed
 
-    def _list_hints(self, validators: Collection[str]) -> list[Stated]:
+    def _list_hints(self, validators: Collection[str]) -> list[IndexAttestation]:
         """Return the attestations that the head names and those in the last, unindexed entries, largest list first."""
         size, head = self._log.checkpoint.size, self._files.head
         hints = {*(head.last.values() if head else ()), *self._read_tail(size - size % SMALL)}
         usable = [hint for hint in hints if hint.author in validators and hint.is_possible and hint.index < size]
         return sorted(usable, key=lambda hint: (hint.size, hint.index), reverse=True)
 
-    def _read_tail(self, start: int) -> Iterator[Stated]:
+    def _read_tail(self, start: int) -> Iterator[IndexAttestation]:
         query = Query(types=frozenset([SearchIndex.type_uri()]))
         for number, leaves in self._log.read_bundles(range(start // TILE_WIDTH, self._log.bundle_count)):
             for entry in query.select(number * TILE_WIDTH, leaves):
-                if (stated := read_stated(entry.index, entry.leaf)) is not None:
+                if (stated := read_index_attestation(entry.index, entry.leaf)) is not None:
                     yield stated
 
-    def _read_list(self, size: int, stated: Stated | None) -> dict[Range, Listed] | None:
+    def _read_list(self, size: int, stated: IndexAttestation | None) -> dict[Range, RangeSummary] | None:
         path = list_path(size)
         if size not in self._lists:
             self._lists[size] = self._files.read(path, LIST_BYTES_MAX)

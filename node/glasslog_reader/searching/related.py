@@ -14,7 +14,7 @@ from glasslog.claims.claim import list_mentions
 from glasslog.predicates.base import TYPE_PREFIX, read_subjects
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS
-from glasslog.searching.keys import Role
+from glasslog.search_index.keys import Role
 from glasslog.tiles import TILE_WIDTH
 from glasslog_reader.searching.query import DIGEST_ROLES, Entry, Query
 

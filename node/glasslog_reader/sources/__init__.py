@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Protocol
 
 from glasslog.audit import Side, Source
-from glasslog.dating import DateList
+from glasslog.timestamps import DateList
 from glasslog_host.errors import refuse
 from glasslog_host.files import cannot_read
 

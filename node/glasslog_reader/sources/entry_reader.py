@@ -10,7 +10,6 @@ from typing import NamedTuple
 from glasslog.audit import Source
 from glasslog.block import decode_header_leaf
 from glasslog.checkpoint import Checkpoint
-from glasslog.dating import DateList, find_spoken
 from glasslog.entry import (
     ENDING_START,
     GENESIS_START,
@@ -24,8 +23,9 @@ from glasslog.entry import (
 from glasslog.errors import ProtocolError
 from glasslog.limits import BLOCK_ENTRIES_MAX, HEIGHT_ENTRIES_MAX
 from glasslog.membership import list_validators
-from glasslog.note import Note
+from glasslog.signed_note import Note
 from glasslog.tiles import TILE_WIDTH, split_entries, tile_width
+from glasslog.timestamps import DateList, find_clock_declarations
 from glasslog_host.errors import refuse
 from glasslog_reader.files import read_checkpoint
 from glasslog_reader.sources import Upstream
@@ -147,7 +147,9 @@ class SourceReader:
             return []
         leaves = [(index, self.entry(index)) for index in sorted(listed.votes)]
         rest = (leaf for index, leaf in self._scan(listed.size) if index >= listed.size)
-        return [(index, leaf) for index, leaf in leaves if leaf is not None] + list(find_spoken(rest, listed.size))
+        return [(index, leaf) for index, leaf in leaves if leaf is not None] + list(
+            find_clock_declarations(rest, listed.size)
+        )
 
     def kept_note(self, size: int) -> bytes | None:
         """Return the earliest kept daily checkpoint of at least ``size`` leaves."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from time import monotonic
 
-from glasslog.light.epochs import HANDOVER_BYTES_MAX
+from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog_host.errors import OperatingError
 from glasslog_host.web import Answer, KeptConnections, UnansweredError, ask

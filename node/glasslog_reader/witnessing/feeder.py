@@ -19,8 +19,8 @@ import trio
 
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import ProtocolError
-from glasslog.note import NOTE_BYTES_MAX, Note, NoteLine
-from glasslog.witnessing import ANSWER_BYTES_MAX, add_cosignatures, format_request, read_cosignatures, read_size
+from glasslog.signed_note import NOTE_BYTES_MAX, Note, NoteLine
+from glasslog.witness_protocol import ANSWER_BYTES_MAX, add_cosignatures, format_request, read_cosignatures, read_size
 from glasslog_host.errors import ForkedError, OperatingError, refuse
 from glasslog_host.log_folder import LogFolder
 from glasslog_host.web import Answer, UnansweredError, ask

@@ -7,15 +7,15 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from itertools import takewhile
 
-from glasslog.audit.trusted import TrustedTiles
-from glasslog.bundle.making import read_tenures
+from glasslog.audit.tiles import TrustedTiles
+from glasslog.bundle.builder import read_tenures
 from glasslog.checkpoint import Checkpoint
 from glasslog.consensus.cosigning import Cosigners
 from glasslog.entry import MembershipLeaf, decode_leaf
 from glasslog.errors import ProtocolError
 from glasslog.membership import read_genesis
 from glasslog.merkle import EMPTY_ROOT
-from glasslog.note import Note
+from glasslog.signed_note import Note
 from glasslog.tiles import HashReader, split_entries, tile_width
 from glasslog_reader.sources import Upstream, open_source
 from glasslog_reader.sources.entry_reader import SourceReader

@@ -5,17 +5,35 @@ from types import ModuleType
 
 import glasslog
 from glasslog.audit.comparison import Comparison, Relation, Side
-from glasslog.audit.conflict import Fork, check_fork, convict
 from glasslog.audit.engine import audit, audit_against
-from glasslog.audit.listening import Listener
-from glasslog.audit.report import Finding, Report, Shows, Verdict
-from glasslog.audit.rules import RULES
+from glasslog.audit.fork_proof import Fork, check_fork, find_equivocators
+from glasslog.audit.listeners import Listener
+from glasslog.audit.parallel_ranges import RangeProvider, RangeResult, RangeTask, audit_range
+from glasslog.audit.report import RULES, Finding, FindingKind, Report, Verdict
 from glasslog.audit.source import Archive, LeafRun, Source
-from glasslog.audit.stretch import Ahead, Errand, Stretch, walk_stretch
 
 __all__ = [
-    "RULES", "Ahead", "Archive", "Comparison", "Errand", "Finding", "Fork", "LeafRun", "Listener", "Relation", "Report",
-    "Shows", "Side", "Source", "Stretch", "Verdict", "audit", "audit_against", "check_fork", "convict", "walk_stretch",
+    "RULES",
+    "Archive",
+    "Comparison",
+    "Finding",
+    "FindingKind",
+    "Fork",
+    "LeafRun",
+    "Listener",
+    "RangeProvider",
+    "RangeResult",
+    "RangeTask",
+    "Relation",
+    "Report",
+    "Side",
+    "Source",
+    "Verdict",
+    "audit",
+    "audit_against",
+    "audit_range",
+    "check_fork",
+    "find_equivocators",
 ]  # fmt: skip
 
 

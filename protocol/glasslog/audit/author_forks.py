@@ -11,9 +11,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from itertools import islice
 
-from glasslog.audit.conflict import Culprit, SignedCheckpoint
-from glasslog.audit.double_votes import read_vouched_tenures
-from glasslog.audit.source import Source, runs_from, suppose_tenures
+from glasslog.audit.double_votes import read_vouched_epochs
+from glasslog.audit.fork_proof import Culprit, SignedCheckpoint
+from glasslog.audit.source import Source, estimate_epochs, runs_from
 from glasslog.block import Header
 from glasslog.consensus.evidence import of_headers
 from glasslog.entry import HEADER_START
@@ -47,7 +47,7 @@ def find_author_forks(
     signs its unfinalized blocks again in the next epoch (specs/epochs.md, Y14).
     """
     epoch_history = _read_vouched(*ours)
-    if not epoch_history or len(suppose_tenures(theirs[0]) or ()) > len(
+    if not epoch_history or len(estimate_epochs(theirs[0]) or ()) > len(
         epoch_history
     ):  # otherwise little of the other log would be read
         epoch_history = max(epoch_history, _read_vouched(*theirs), key=len)
@@ -67,12 +67,12 @@ def find_author_forks(
 
 def _read_vouched(source: Source, signed: SignedCheckpoint | None) -> EpochHistory:
     """Return a log's epochs if a quorum of the trust policy signed a root over their membership leaves."""
-    return () if signed is None or not signed.has_quorum else read_vouched_tenures(source, signed)
+    return () if signed is None or not signed.has_quorum else read_vouched_epochs(source, signed)
 
 
 def _headers(source: Source, start: int, epoch_history: EpochHistory) -> Iterator[_SignedHeader]:
     """Yield the block headers from leaf ``start`` on whose author signatures verify in their epoch."""
-    places = suppose_tenures(source) or epoch_history[:1]
+    places = estimate_epochs(source) or epoch_history[:1]
     for run in runs_from(source, start):
         try:
             leaves = split_entries(run.bundle)

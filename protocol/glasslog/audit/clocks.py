@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from glasslog.audit.listening import AuditedBlock, ClosedHeight, Listener
+from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
 from glasslog.audit.report import ClockFinding, Report
 from glasslog.bundle.verifying import Finalizer
-from glasslog.dating import DATE_WITHIN_SECONDS, Followers, Said, Voting, read_said
 from glasslog.entry import Genesis
 from glasslog.membership import Membership
 from glasslog.reconfiguration.epoch_history import EpochMembership
+from glasslog.timestamps import DATE_WITHIN_SECONDS, ClockDeclaration, ClockRuleTracker, Voting, read_clock_declaration
 
 AHEAD_SECONDS = 40  # more than a bounded date and an honest author's clock can differ
 APART_SECONDS = 20  # between cosignatures: 10 s, plus 10 s for one that is not yet renewed on an idle log (L9)
@@ -23,7 +23,7 @@ _LEADS_MAX = 100  # authors that are listed
 _RANGES_MAX = 3
 
 
-class Lead(NamedTuple):
+class ClockLead(NamedTuple):
     """An author's blocks dated after their heights: the count, the largest lead in ms, and that block's leaf."""
 
     blocks: int
@@ -35,10 +35,12 @@ class ClockReader(Listener):
     """An audit listener that collects clock-rule declarations, and blocks dated after their heights, in one range."""
 
     def __init__(self, validators: Sequence[str] = ()) -> None:
-        self.declarations: list[tuple[int, Said | Voting]] = []  # each with the index of its height-end leaf
-        self.leads: dict[str, Lead] = {}
+        self.declarations: list[
+            tuple[int, ClockDeclaration | Voting]
+        ] = []  # each with the index of its height-end leaf
+        self.leads: dict[str, ClockLead] = {}
         self._validators = frozenset(validators)
-        self._open: list[Said] = []
+        self._open: list[ClockDeclaration] = []
         self._blocks: list[tuple[str, int, int]] = []  # of the open height: author, time, first leaf
 
     def founded(self, genesis: Genesis, membership: Membership) -> None:
@@ -55,7 +57,7 @@ class ClockReader(Listener):
         """Record a block's time and any clock-rule declarations in it."""
         self._blocks.append((block.header.author, block.header.time, block.first_index))
         if block.header.author in self._validators:
-            self._open += filter(None, map(read_said, block.entries))
+            self._open += filter(None, map(read_clock_declaration, block.entries))
 
     def close_height(self, closed: ClosedHeight) -> None:
         """Compare the blocks' times with the height's time, and activate the height's declarations."""
@@ -63,13 +65,13 @@ class ClockReader(Listener):
         if closed.ending is not None:
             for author, time, leaf in self._blocks:
                 if time - closed.ending.time > 1000 * AHEAD_SECONDS:
-                    self._lead(author, Lead(1, time - closed.ending.time, leaf))
+                    self._lead(author, ClockLead(1, time - closed.ending.time, leaf))
         self._open, self._blocks = [], []
 
-    def _lead(self, author: str, lead: Lead) -> None:
-        known = self.leads.get(author, Lead(0, 0, 0))
+    def _lead(self, author: str, lead: ClockLead) -> None:
+        known = self.leads.get(author, ClockLead(0, 0, 0))
         worst = lead if lead.most > known.most else known
-        self.leads[author] = Lead(known.blocks + lead.blocks, worst.most, worst.leaf)
+        self.leads[author] = ClockLead(known.blocks + lead.blocks, worst.most, worst.leaf)
 
 
 class LogClocks(ClockReader):
@@ -77,12 +79,12 @@ class LogClocks(ClockReader):
 
     def __init__(self) -> None:
         super().__init__()
-        self.followers = Followers((), 1)
+        self.followers = ClockRuleTracker((), 1)
 
     def founded(self, genesis: Genesis, membership: Membership) -> None:
         """Record the first epoch's validators and quorum size."""
         super().founded(genesis, membership)
-        self.followers = Followers(self._validators, membership.quorum)
+        self.followers = ClockRuleTracker(self._validators, membership.quorum)
 
     def close_height(self, closed: ClosedHeight) -> None:
         """Process a height that was read directly."""
@@ -115,7 +117,7 @@ class LogClocks(ClockReader):
         self.declarations = []
 
 
-def note_clocks(report: Report, clocks: LogClocks) -> None:
+def report_clocks(report: Report, clocks: LogClocks) -> None:
     """Add the clock notices to a report, unless the log is broken or incomplete."""
     if not report.is_whole:
         return
@@ -129,9 +131,9 @@ def note_clocks(report: Report, clocks: LogClocks) -> None:
     report.clocks.append(_note_bounds(report, clocks.followers))
 
 
-def _note_lead(report: Report, author: str, lead: Lead) -> ClockFinding:
+def _note_lead(report: Report, author: str, lead: ClockLead) -> ClockFinding:
     count = "1 block states" if lead.blocks == 1 else f"{lead.blocks} blocks state"
-    most = show_span(lead.most // 1000)
+    most = format_duration(lead.most // 1000)
     fact = f"{count} a time over {AHEAD_SECONDS} s after their height's, at most {most} (leaf {lead.leaf})"
     cause = f"the clock of {author} was ahead"
     if not report.date(lead.leaf, 0).is_bounded:
@@ -144,12 +146,12 @@ def _note_cosigners(signers: Sequence[Finalizer]) -> list[ClockFinding]:
     late = [signer for signer in signers if first is not None and signer.time - first.time > APART_SECONDS]
     if first is None or not late:
         return []
-    named = ", ".join(f"{signer.name} {show_span(signer.time - first.time)}" for signer in late)
+    named = ", ".join(f"{signer.name} {format_duration(signer.time - first.time)}" for signer in late)
     fact = f"dated after {first.name}, the first: {named}. They signed later, or a clock is wrong"
     return [ClockFinding("CLOCK-03", "checkpoint", None, fact)]
 
 
-def _note_bounds(report: Report, followers: Followers) -> ClockFinding:
+def _note_bounds(report: Report, followers: ClockRuleTracker) -> ClockFinding:
     """Describe the parts of the log in which dates have a lower bound."""
     ranges = followers.bounded
     if not report.is_confirmed:
@@ -166,7 +168,7 @@ def _note_bounds(report: Report, followers: Followers) -> ClockFinding:
     return ClockFinding("CLOCK-04", "dates", ranges[-1][0], fact)
 
 
-def show_span(seconds: int) -> str:
+def format_duration(seconds: int) -> str:
     """Format a duration in the largest unit that it contains at least twice."""
     for unit, length in (("days", 86_400), ("h", 3_600), ("min", 60)):
         if seconds >= 2 * length:

@@ -10,9 +10,17 @@ from functools import partial
 from typing import TypeAlias
 
 from glasslog.audit.author_forks import find_author_forks
-from glasslog.audit.conflict import Culprit, Fork, SignedCheckpoint, convict, find_difference, prove_prefix, read_signed
-from glasslog.audit.double_votes import VoteConflict, Voters, compare_votes, read_voters, read_vouched_tenures
-from glasslog.audit.source import Source, suppose_tenures
+from glasslog.audit.double_votes import VoteConflict, Voters, compare_votes, read_voters, read_vouched_epochs
+from glasslog.audit.fork_proof import (
+    Culprit,
+    Fork,
+    SignedCheckpoint,
+    find_difference,
+    find_equivocators,
+    prove_prefix,
+    read_signed,
+)
+from glasslog.audit.source import Source, estimate_epochs
 from glasslog.errors import ProtocolError
 from glasslog.policy import Bft, make_policy
 from glasslog.reconfiguration.epoch_history import EpochHistory, list_signing
@@ -140,11 +148,11 @@ def compare(
 def find_earlier(sides: Sequence[Side], bft: Bft) -> Earlier:
     """Return a lookup of earlier epochs' validators, from the first log that a quorum of the policy vouches for."""
     for side in sides:
-        if side.source is None or side.note is None or not suppose_tenures(side.source):
+        if side.source is None or side.note is None or not estimate_epochs(side.source):
             continue
         with suppress(ProtocolError):
             signed = read_signed(side.note, bft)
-            epoch_history = read_vouched_tenures(side.source, signed) if signed.has_quorum else ()
+            epoch_history = read_vouched_epochs(side.source, signed) if signed.has_quorum else ()
             if len(epoch_history) > 1:
                 return partial(_list_earlier, bft, epoch_history)
     return lambda _: ()
@@ -159,7 +167,7 @@ def _find_in_any_epoch(fork: Fork, known: Sequence[Bft]) -> list[Culprit]:
     """Return the validators that cosigned both checkpoints, with the keys of any epoch."""
     found: dict[str, Culprit] = {}
     for bft in known:
-        for culprit in convict(fork, bft):
+        for culprit in find_equivocators(fork, bft):
             found.setdefault(culprit.name, culprit)
     return list(found.values())
 

@@ -13,8 +13,8 @@ from itertools import combinations, takewhile
 from typing import TypeAlias
 
 from glasslog import merkle
-from glasslog.audit.conflict import Culprit, SignedCheckpoint, prove_prefix, read_tiles
-from glasslog.audit.source import Archive, Source, read_founding, suppose_tenures
+from glasslog.audit.fork_proof import Culprit, SignedCheckpoint, prove_prefix, read_tiles
+from glasslog.audit.source import Archive, Source, estimate_epochs, read_genesis_leaves
 from glasslog.consensus.evidence import Evidence, fault_of, of_votes, verify_evidence
 from glasslog.consensus.messages import Certificate, Proposal, VoteKind
 from glasslog.consensus.vote_tally import Tally, votes_of
@@ -53,23 +53,23 @@ def read_voters(source: Source, signed: SignedCheckpoint | None) -> Voters | Non
     archive = source.archive()
     if archive is None:
         return None
-    epoch_history = () if signed is None else read_vouched_tenures(source, signed)
+    epoch_history = () if signed is None else read_vouched_epochs(source, signed)
     if signed is not None and epoch_history:
         return Voters(source.label, archive, epoch_history, frozenset(signed.signers))
     try:
-        founded = EpochMembership(read_genesis(read_founding(source))[1])
+        founded = EpochMembership(read_genesis(read_genesis_leaves(source))[1])
     except (ProtocolError, IndexError):
         return None  # that copy's own audit reports the reason
-    return Voters(source.label, archive, suppose_tenures(source) or (founded,), frozenset())
+    return Voters(source.label, archive, estimate_epochs(source) or (founded,), frozenset())
 
 
-def read_vouched_tenures(source: Source, signed: SignedCheckpoint) -> EpochHistory:
+def read_vouched_epochs(source: Source, signed: SignedCheckpoint) -> EpochHistory:
     """Return a log's epochs, stopping at the first whose members are not proven against the signed checkpoint."""
-    leaves = read_founding(source)
+    leaves = read_genesis_leaves(source)
     if not leaves or not begins_with(source, signed, leaves):
         return ()
     try:
-        epoch_history = suppose_tenures(source) or (EpochMembership(read_genesis(leaves)[1]),)
+        epoch_history = estimate_epochs(source) or (EpochMembership(read_genesis(leaves)[1]),)
     except ProtocolError:
         return ()
     return tuple(takewhile(lambda epoch_info: _is_under(source, signed, epoch_info), epoch_history))

@@ -7,19 +7,25 @@ from dataclasses import replace
 from itertools import combinations
 from typing import TYPE_CHECKING, cast
 
-from glasslog.audit.clocks import LogClocks, note_clocks
+from glasslog.audit.clocks import LogClocks, report_clocks
 from glasslog.audit.comparison import Comparison, Side, compare, find_earlier
-from glasslog.audit.descent import Descent
-from glasslog.audit.epochs import judge_epochs
-from glasslog.audit.finality import Finality, judge_evidence
-from glasslog.audit.holes import excuse_holes
-from glasslog.audit.listening import Divisible, Listener
-from glasslog.audit.published import PublishedCheckpoint
-from glasslog.audit.report import Conviction, Report, Shows
-from glasslog.audit.source import Archive, LeafRun, Source, read_founding, runs_from, suppose_tenures
-from glasslog.audit.stretch import Ahead, Errand, Stretch, list_marks, runs_until, sum_up
-from glasslog.audit.tree import Tree
-from glasslog.audit.walk import EVIDENCE_MAX, Reached, TrackLostError, Walk
+from glasslog.audit.finality import FinalityCheck, check_evidence
+from glasslog.audit.leaf_scan import EVIDENCE_MAX, AuditState, LeafScan, ScanAbortedError
+from glasslog.audit.listeners import Listener, SplittableListener
+from glasslog.audit.missing_leaves import downgrade_after_gap
+from glasslog.audit.parallel_ranges import (
+    RangeProvider,
+    RangeResult,
+    RangeTask,
+    list_membership_hashes,
+    runs_until,
+    summarise_range,
+)
+from glasslog.audit.published_checkpoint import CheckpointCheck
+from glasslog.audit.reconfigurations import ProposalChain, check_epochs
+from glasslog.audit.report import FindingKind, ProvenEquivocation, Report
+from glasslog.audit.source import Archive, LeafRun, Source, estimate_epochs, read_genesis_leaves, runs_from
+from glasslog.audit.tiles import Tree
 from glasslog.consensus.evidence import decode_evidence
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.errors import ProtocolError
@@ -40,7 +46,7 @@ def audit(
     *,
     listener: Listener | None = None,
     progress: Callable[[int], None] | None = None,
-    ahead: Ahead | None = None,
+    ahead: RangeProvider | None = None,
 ) -> Report:
     """Audit a snapshot of a log, and report its faults instead of raising them.
 
@@ -58,7 +64,7 @@ def audit(
             run.follow(ahead)
         run.feed(runs_from(source, run.walk.index))
         run.walk.finish(source.size)
-    except TrackLostError as lost:
+    except ScanAbortedError as lost:
         run.report.unchecked.append(f"what follows leaf {run.walk.index}: {lost}")
     else:
         run.finish()
@@ -74,14 +80,14 @@ class _AuditRun:
         self.source, self.policy, self._listener, self._progress = source, policy, listener, progress
         self.report = Report(source.label)
         self.tree = Tree(source, self.report.findings)
-        self.walk = Walk(self.tree, self.report.findings)
-        supposed = suppose_tenures(source)
+        self.walk = LeafScan(self.tree, self.report.findings)
+        supposed = estimate_epochs(source)
         self.epoch_history = supposed or ()
-        self.published = PublishedCheckpoint(source.checkpoint(), policy, self.tree, self.report, supposed)
+        self.published = CheckpointCheck(source.checkpoint(), policy, self.tree, self.report, supposed)
         self.clocks = LogClocks()
-        self.descent = Descent(self.report.findings) if self.epoch_history else None
+        self.descent = ProposalChain(self.report.findings) if self.epoch_history else None
         self.archive = source.archive()
-        self.finality = None if self.archive is None else Finality(self.archive, self.report)
+        self.finality = None if self.archive is None else FinalityCheck(self.archive, self.report)
         self.walk.subscribe(self.published, self.clocks)
         self.walk.subscribe(*[optional for optional in (self.finality, self.descent, listener) if optional is not None])
 
@@ -92,18 +98,18 @@ class _AuditRun:
             if self._progress is not None:
                 self._progress(self.walk.index)
 
-    def follow(self, ahead: Ahead) -> None:
+    def follow(self, ahead: RangeProvider) -> None:
         """Adopt pre-audited ranges that fit, and scan the others, until the first finding."""
-        founding = read_founding(self.source)
+        founding = read_genesis_leaves(self.source)
         try:
             _, founders = read_genesis(founding)
         except (ProtocolError, IndexError):
             return  # the sequential scan reports what is wrong
-        listener = None if self._listener is None else cast("Divisible", self._listener).part()
+        listener = None if self._listener is None else cast("SplittableListener", self._listener).part()
         checkpoint = self.published.checkpoint
         marked = 0 if checkpoint is None else checkpoint.size
-        membership_hashes = list_marks(self.epoch_history or (EpochMembership(founders),))
-        errand = Errand(founding, marked, listener, self.epoch_history)
+        membership_hashes = list_membership_hashes(self.epoch_history or (EpochMembership(founders),))
+        errand = RangeTask(founding, marked, listener, self.epoch_history)
         stretches = ahead.stretches(errand)  # audited while signatures are verified here
         self.feed([LeafRun(0, join_entries(founding))])
         self.walk.conclude_founding()
@@ -120,20 +126,20 @@ class _AuditRun:
                 return
             state = self._current_state()
             if state is not None and state.edge.size <= marked:
-                audited = sum_up(founded, state, self.walk, self.report, self.clocks.snapshot(), state.closed)
+                audited = summarise_range(founded, state, self.walk, self.report, self.clocks.snapshot(), state.closed)
                 ahead.keep(audited if self.descent is None else replace(audited, tip=self.descent.final))
 
-    def _current_state(self) -> Reached | None:
+    def _current_state(self) -> AuditState | None:
         return self.walk.current_state(None if self.finality is None else self.finality.final)
 
-    def _continues(self, stretch: Stretch) -> bool:
+    def _continues(self, stretch: RangeResult) -> bool:
         """Return whether a range's assumed start state, authors' tips included, equals the audit's current state."""
         assert self.walk.membership is not None, "founded"
         unbegun = Tip(0, self.walk.membership.genesis_hash, 0)
         tips = [(self.walk.frontier.get(author, unbegun), tip) for author, tip in stretch.supposed.items()]
         return self._current_state() == stretch.start and all(here == supposed for here, supposed in tips)
 
-    def _adopt(self, stretch: Stretch) -> None:
+    def _adopt(self, stretch: RangeResult) -> None:
         """Advance to the end of a pre-audited range, and pass its results to the listeners."""
         self.walk.skip(stretch.end, stretch.epoch_history, stretch.tips, stretch.blocks, stretch.entries)
         self.walk.keep_evidence(stretch.evidence)
@@ -153,7 +159,7 @@ class _AuditRun:
         if stretch.marked is not None:
             self.published.close_height(stretch.marked)
         if stretch.part is not None:
-            cast("Divisible", self._listener).join(stretch.part)
+            cast("SplittableListener", self._listener).join(stretch.part)
         if self._progress is not None:
             self._progress(self.walk.index)
 
@@ -168,11 +174,11 @@ class _AuditRun:
         """Complete and return the report."""
         if self.archive is not None and self.walk.membership is not None and not self.walk.is_unread:
             _compare_tips(self.archive, self.walk, self.report)
-        judge_epochs(self.report, self.source, self.walk.epoch_history)
-        excuse_holes(self.report, self.source, self.published.checkpoint, self.walk.ended)
+        check_epochs(self.report, self.source, self.walk.epoch_history)
+        downgrade_after_gap(self.report, self.source, self.published.checkpoint, self.walk.ended)
         _fill(self.report, self.walk, self.tree)
         self.report.followers = self.clocks.followers
-        note_clocks(self.report, self.clocks)
+        report_clocks(self.report, self.clocks)
         _list_unchecked(self.report, self.published, self.policy, self.finality)
         return self.report
 
@@ -205,7 +211,7 @@ def _note_comparison(report: Report, where: str, comparison: Comparison) -> None
         add_notice(f"{where}: a vote key listed for {name} signed both, but {name} never vouched for that key")
 
 
-def _fill(report: Report, walk: Walk, tree: Tree) -> None:
+def _fill(report: Report, walk: LeafScan, tree: Tree) -> None:
     genesis, membership = walk.genesis, walk.membership
     if genesis is not None and membership is not None:
         report.network, report.origin = genesis.network, genesis.origin
@@ -216,7 +222,7 @@ def _fill(report: Report, walk: Walk, tree: Tree) -> None:
     report.sealed = None if walk.last_ending is None else walk.last_ending.time
 
 
-def _check_entered_evidence(report: Report, walk: Walk) -> None:
+def _check_entered_evidence(report: Report, walk: LeafScan) -> None:
     """Verify the logged evidence of misbehaviour. A false accusation is only a notice, not a fault of the log."""
     for index, leaf in walk.evidence:
         try:
@@ -227,28 +233,28 @@ def _check_entered_evidence(report: Report, walk: Walk) -> None:
             if statement["predicateType"] != EVIDENCE_TYPE:
                 continue
             evidence = decode_evidence(read_evidence(statement))
-            judge_evidence(evidence, walk.epoch_history)
+            check_evidence(evidence, walk.epoch_history)
         except ProtocolError as error:
             report.notices.append(f"leaf {index}: logged as evidence, but proves no misbehaviour: {error}")
         else:
-            report.convicted.append(Conviction(index, evidence.accused, evidence.fault.value))
+            report.convicted.append(ProvenEquivocation(index, evidence.accused, evidence.fault.value))
             report.notices.append(f"leaf {index}: evidence proves {evidence.fault.value} by {evidence.accused}")
     if walk.evidence_left:
         fact = f"{walk.evidence_left} more evidence entries were not checked: the limit is {EVIDENCE_MAX} per author"
         report.notices.append(fact)
 
 
-def _compare_tips(archive: Archive, walk: Walk, report: Report) -> None:
+def _compare_tips(archive: Archive, walk: LeafScan, report: Report) -> None:
     stated = dict(archive.tips())
     for author in sorted(stated.keys() | walk.frontier.keys()):
         if author not in stated:
-            report.findings.add("AUDIT-21", f"tip of {author}", "it is missing", shows=Shows.MISSING)
+            report.findings.add("AUDIT-21", f"tip of {author}", "it is missing", shows=FindingKind.MISSING)
         elif stated[author] != walk.frontier.get(author):
             report.findings.add("AUDIT-21", f"tip of {author}", "it is not where the author's chain ends")
 
 
 def _list_unchecked(
-    report: Report, published: PublishedCheckpoint, policy: Policy | None, finality: Finality | None
+    report: Report, published: CheckpointCheck, policy: Policy | None, finality: FinalityCheck | None
 ) -> None:
     add_unchecked = report.unchecked.append
     if policy is None:

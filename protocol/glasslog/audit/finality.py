@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from glasslog.audit.listening import ClosedHeight, Listener
-from glasslog.audit.report import Report, Shows
+from glasslog.audit.listeners import ClosedHeight, Listener
+from glasslog.audit.report import FindingKind, Report
 from glasslog.audit.source import Archive
 from glasslog.consensus.evidence import Evidence, decode_evidence, verify_evidence
 from glasslog.consensus.messages import Certificate, Proposal, VoteKind
@@ -16,7 +16,7 @@ from glasslog.membership import Membership
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_by_number
 
 
-class Finality(Listener):
+class FinalityCheck(Listener):
     """An audit listener that checks each height's archived proposal and certificates."""
 
     def __init__(self, archive: Archive, report: Report) -> None:
@@ -78,7 +78,7 @@ class Finality(Listener):
             self._check_certificate(encoded, "above the last height")
         for number, encoded in enumerate(self._archive.evidence()):
             try:
-                judge_evidence(decode_evidence(encoded), self._tenures)
+                check_evidence(decode_evidence(encoded), self._tenures)
             except ProtocolError as error:
                 self._findings.add("AUDIT-20", f"evidence {number}", str(error))
 
@@ -95,7 +95,7 @@ class Finality(Listener):
         where = f"height {closed.height}"
         stored = self._archive.proposal(closed.height)
         if stored is None:
-            self._findings.add("AUDIT-17", where, "its proposal is missing", closed.index, Shows.MISSING)
+            self._findings.add("AUDIT-17", where, "its proposal is missing", closed.index, FindingKind.MISSING)
             return None
         digest, encoded = stored
         try:
@@ -159,7 +159,7 @@ class Finality(Listener):
             self._findings.add("AUDIT-19", where, fact, closed.index)
 
 
-def judge_evidence(evidence: Evidence, epoch_history: EpochHistory) -> None:
+def check_evidence(evidence: Evidence, epoch_history: EpochHistory) -> None:
     """Verify evidence against the members of the epoch that it names, wherever it was logged (Y15).
 
     Raises:

@@ -7,15 +7,54 @@ from dataclasses import asdict, dataclass, field, replace
 from enum import Enum
 
 from glasslog.audit.comparison import Comparison, collect_culprits
-from glasslog.audit.conflict import Culprit
-from glasslog.audit.rules import RULES
+from glasslog.audit.fork_proof import Culprit
 from glasslog.bundle.verifying import Finalizer
-from glasslog.dating import DATE_WITHIN_SECONDS, Date, Followers
+from glasslog.timestamps import DATE_WITHIN_SECONDS, ClockRuleTracker, Date
 
 NO_TRUTH = "No audit shows that an attestation is true."
 _HISTORIES = {"AUDIT-22", "AUDIT-23"}  # broken only by two copies together
 _FORMATS = {"AUDIT-02", "AUDIT-04", "AUDIT-25"}  # broken by leaves of an unknown format
 FINDINGS_MAX = 100  # one flipped byte makes few; a forged replica would make millions
+
+
+@dataclass(frozen=True, slots=True)
+class AuditRule:
+    """A condition that an audit checks, and the numbers of the specification rules that require it."""
+
+    holds: str
+    sources: str
+
+
+RULES: dict[str, AuditRule] = {
+    code: AuditRule(holds, sources)
+    for code, holds, sources in (
+        ("AUDIT-01", "the leaves are all there, without gap, and are framed as they should be", "L2"),
+        ("AUDIT-02", "the log begins with its genesis leaf and the members it commits to", "L1"),
+        ("AUDIT-03", "every leaf is at a position that its kind allows", "L7"),
+        ("AUDIT-04", "every entry is canonical and carries its author's next number", "L2, L6"),
+        ("AUDIT-05", "every block's entries are those that its author signed", "L6"),
+        ("AUDIT-06", "every block header is canonical and signed by an admitted author for this network", "L6"),
+        ("AUDIT-07", "every author's blocks are a chain: number, prev and first entry follow", "L6"),
+        ("AUDIT-08", "a height's blocks are grouped by author, in ascending order", "L7"),
+        ("AUDIT-09", "blocks and heights keep their limits, and authors their quotas", "L6, L8"),
+        ("AUDIT-10", "height-end leaves are consecutive: height, view, time, and the number of blocks", "L7"),
+        ("AUDIT-11", "height-end leaves state the epoch and the hash of its membership", "L1, L7"),
+        ("AUDIT-12", "stored tiles are those that the leaves make, full and partial, on every level", "L3"),
+        ("AUDIT-13", "the published checkpoint is a checkpoint of this log, with no line that does not count", "L10"),
+        ("AUDIT-14", "the published checkpoint ends at a height and states the root that the leaves make", "L9, L10"),
+        ("AUDIT-15", "a quorum of the log's own validators cosigned the published checkpoint", "L10"),
+        ("AUDIT-16", "a quorum of the policy's validators cosigned the published checkpoint", "L10"),
+        ("AUDIT-17", "archived proposals are what the leaves say, each the child of the one before", "A2, A17"),
+        ("AUDIT-18", "archived certificates are signed by a quorum", "A15, A16"),
+        ("AUDIT-19", "archived certificates do not contradict one another or what is final", "A4, A16"),
+        ("AUDIT-20", "archived evidence proves misbehaviour by the accused", "A14"),
+        ("AUDIT-21", "the tips that the copy stores are the ends of the authors' chains", "L6"),
+        ("AUDIT-22", "two checkpoints that quorums cosigned are consistent", "L9, L10, T1"),
+        ("AUDIT-23", "the certificates of two copies do not conflict", "A4, A14, A16"),
+        ("AUDIT-24", "stored approvals are by a quorum, and for the logged reconfiguration", "Y7, Y8"),
+        ("AUDIT-25", "a reconfiguration extends the height before it, and commits to the members after it", "Y2, Y8"),
+    )
+}
 
 
 class Verdict(Enum):
@@ -30,7 +69,7 @@ class Verdict(Enum):
     UNABLE = "unable"
 
 
-class Shows(Enum):
+class FindingKind(Enum):
     """The kind of an audit finding.
 
     *broken*: the data contradicts a signature, itself or the log's rules. *missing*: data is absent, truncated or
@@ -50,7 +89,7 @@ class Finding:
     where: str
     fact: str
     leaf: int | None = None
-    shows: Shows = Shows.BROKEN
+    shows: FindingKind = FindingKind.BROKEN
 
     @property
     def line(self) -> str:
@@ -72,9 +111,11 @@ class Findings:
     kept: list[Finding] = field(default_factory=list[Finding])
     count: int = 0
     # Beyond the limit, the first finding of each rule and kind, so that the verdict covers them too.
-    rest: dict[tuple[str, Shows], Finding] = field(default_factory=dict[tuple[str, Shows], Finding])
+    rest: dict[tuple[str, FindingKind], Finding] = field(default_factory=dict[tuple[str, FindingKind], Finding])
 
-    def add(self, rule: str, where: str, fact: str, leaf: int | None = None, shows: Shows = Shows.BROKEN) -> None:
+    def add(
+        self, rule: str, where: str, fact: str, leaf: int | None = None, shows: FindingKind = FindingKind.BROKEN
+    ) -> None:
         """Record a violated rule."""
         assert rule in RULES, "an audit cites the rules it lists"
         self.count += 1
@@ -84,7 +125,7 @@ class Findings:
         else:
             self.rest.setdefault((rule, shows), finding)
 
-    def at_leaf(self, rule: str, index: int, fact: str, shows: Shows = Shows.BROKEN) -> None:
+    def at_leaf(self, rule: str, index: int, fact: str, shows: FindingKind = FindingKind.BROKEN) -> None:
         """Record a rule that is violated at one leaf."""
         self.add(rule, f"leaf {index}", fact, index, shows)
 
@@ -93,7 +134,9 @@ class Findings:
 
         def weigh(finding: Finding) -> Finding:
             return (
-                replace(finding, shows=Shows.MISSING) if finding.shows is Shows.BROKEN and follows(finding) else finding
+                replace(finding, shows=FindingKind.MISSING)
+                if finding.shows is FindingKind.BROKEN and follows(finding)
+                else finding
             )
 
         self.kept = [weigh(finding) for finding in self.kept]
@@ -103,7 +146,7 @@ class Findings:
     def gravest(self) -> Finding | None:
         """The first finding of the most severe kind, which determines the verdict and its stated cause."""
         found = [*self.kept, *self.rest.values()]
-        return next((finding for shows in Shows for finding in found if finding.shows is shows), None)
+        return next((finding for shows in FindingKind for finding in found if finding.shows is shows), None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +165,7 @@ class ClockFinding:
 
 
 @dataclass(frozen=True, slots=True)
-class Conviction:
+class ProvenEquivocation:
     """Valid evidence of equivocation, logged at ``index``; ``fault`` is one of the names of A14."""
 
     index: int
@@ -201,14 +244,14 @@ class Report:
     certificates: int = 0
     sealed: int | None = None
     cosigned: int | None = None
-    followers: Followers = field(default_factory=lambda: Followers((), 1))
+    followers: ClockRuleTracker = field(default_factory=lambda: ClockRuleTracker((), 1))
     clocks: list[ClockFinding] = field(default_factory=list[ClockFinding])
     finalized_by: tuple[Finalizer, ...] = ()
     policy_confirms: bool = False
     notices: list[str] = field(default_factory=list[str])
     unchecked: list[str] = field(default_factory=list[str])
     comparisons: list[Comparison] = field(default_factory=list[Comparison])
-    convicted: list[Conviction] = field(default_factory=list[Conviction])
+    convicted: list[ProvenEquivocation] = field(default_factory=list[ProvenEquivocation])
     epochs: list[AuditedEpoch] = field(default_factory=list[AuditedEpoch])
     outdated: bool = False
     renewal: str = "glasslog log policy update POLICY LOG"
@@ -249,7 +292,7 @@ class Report:
         return [comparison for comparison in self.comparisons if comparison.undecided and not comparison.contradicts]
 
     @property
-    def shows(self) -> Shows | None:
+    def shows(self) -> FindingKind | None:
         """The most severe kind among the findings, or None if there are none."""
         gravest = self.findings.gravest
         return None if gravest is None else gravest.shows
@@ -257,24 +300,24 @@ class Report:
     @property
     def is_partial(self) -> bool:
         """Whether part of the copy is missing or unreadable, so that the absence of an entry proves nothing."""
-        return self.shows is Shows.MISSING
+        return self.shows is FindingKind.MISSING
 
     @property
     def is_whole(self) -> bool:
         """Whether the copy is complete and self-consistent, confirmed or not."""
-        return self.shows in (None, Shows.UNCONFIRMED)
+        return self.shows in (None, FindingKind.UNCONFIRMED)
 
     @property
     def verdict(self) -> Verdict:
         """The verdict. *intact* needs a trust policy, because anyone can forge a self-consistent log."""
         if self.shows is not None:
-            return Verdict.BROKEN if self.shows is Shows.BROKEN else Verdict.UNABLE
+            return Verdict.BROKEN if self.shows is FindingKind.BROKEN else Verdict.UNABLE
         return Verdict.INTACT if self.policy_confirms and not self.undecided else Verdict.UNABLE
 
     @property
     def is_split(self) -> bool:
         """Whether the only proven fault is a fork: this copy is valid, but so is a conflicting one."""
-        proved = {finding.rule for finding in self.findings.kept if finding.shows is Shows.BROKEN}
+        proved = {finding.rule for finding in self.findings.kept if finding.shows is FindingKind.BROKEN}
         return bool(proved) and proved <= _HISTORIES
 
     @property
@@ -297,7 +340,7 @@ class Report:
                 shown = (
                     f"This copy cannot be read completely: {self._cause}. That does not show that anybody altered it."
                 )
-            case Verdict.UNABLE if self.shows is Shows.UNCONFIRMED:
+            case Verdict.UNABLE if self.shows is FindingKind.UNCONFIRMED:
                 shown = f"This copy is complete, but the trust policy does not confirm it: {self._cause}."
             case Verdict.UNABLE if self.policy_confirms:
                 shown = f"The log {self.origin} is self-consistent, but the check for a split view was inconclusive."
@@ -336,7 +379,7 @@ class Report:
     def _confirming_step(self) -> str:
         if self.outdated:
             return f"update the trust policy, and repeat this: {self.renewal}"
-        if self.shows is Shows.UNCONFIRMED:
+        if self.shows is FindingKind.UNCONFIRMED:
             return (
                 "ask a member of this log for its newest trust policy, or the one of the copy's time, and repeat this"
             )

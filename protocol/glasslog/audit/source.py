@@ -82,7 +82,7 @@ class Archive(Protocol):
         ...
 
 
-def read_founding(source: Source) -> tuple[bytes, ...]:
+def read_genesis_leaves(source: Source) -> tuple[bytes, ...]:
     """Return the genesis and membership leaves at the start of a log, as far as they are readable."""
     found: list[bytes] = []
     for run in source.runs():
@@ -97,7 +97,7 @@ def read_founding(source: Source) -> tuple[bytes, ...]:
     return tuple(found)
 
 
-def suppose_tenures(source: Source) -> EpochHistory | None:
+def estimate_epochs(source: Source) -> EpochHistory | None:
     """Return a log's epochs from a few unverified leaves, for use before the scan that verifies them.
 
     The result is empty for a log in its first epoch, and None if a reconfigured log's members cannot be determined.
@@ -124,7 +124,7 @@ def suppose_tenures(source: Source) -> EpochHistory | None:
     except ProtocolError:
         return ()  # the scan reports the error
     try:
-        return find_epochs(lambda: read_genesis(read_founding(source))[1], source.size, next_ending, leaf)
+        return find_epochs(lambda: read_genesis(read_genesis_leaves(source))[1], source.size, next_ending, leaf)
     except (ProtocolError, IndexError):
         return None
 

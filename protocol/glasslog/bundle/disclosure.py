@@ -8,7 +8,7 @@ from hashlib import sha256
 
 from glasslog import codec
 from glasslog.block import decode_header_leaf
-from glasslog.bundle.form import BUNDLE_BYTES_MAX, Bundle
+from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, Bundle
 from glasslog.bundle.verifying import Verified, verify_bundle
 from glasslog.codec import ArrayReader
 from glasslog.entry import LeafKind, SealedEntry, decode_leaf, leaf_kind
@@ -17,16 +17,22 @@ from glasslog.policy import Policy
 from glasslog.predicates import members as predicate
 from glasslog.predicates.base import Subject
 from glasslog.predicates.values import Commitment
+from glasslog.sealing.commitments import Opening, compute_commitment
 from glasslog.sealing.envelope import ENVELOPE_BYTES_MAX, Envelope
-from glasslog.sealing.openings import OPENINGS_BYTES_MAX, Opened, decode_openings, encode_openings, read_openings
-from glasslog.sealing.sealed import Opening, compute_commitment
+from glasslog.sealing.openings import (
+    OPENINGS_BYTES_MAX,
+    RevealedContent,
+    decode_openings,
+    encode_openings,
+    read_openings,
+)
 from glasslog.statement import Statement
 
 DISCLOSURE_DOMAIN = "glasslog/disclosed/v1"
 DISCLOSURE_PURPOSE = "disclosure"
 
 
-def check_openings(bundle: bytes, openings: Sequence[Opening]) -> Opened:
+def check_openings(bundle: bytes, openings: Sequence[Opening]) -> RevealedContent:
     """Check openings against the commitment of a bundle's sealed entry, without verifying the bundle.
 
     Raises:
@@ -93,7 +99,7 @@ class Disclosure:
             raise DecodeError("SEAL-09", f"not a disclosure: {error.fact}") from error
         return cls(bundle, decode_openings(openings))
 
-    def verify(self, policy: Policy) -> tuple[Verified, Opened]:
+    def verify(self, policy: Policy) -> tuple[Verified, RevealedContent]:
         """Verify the bundle against the policy, and every opening against the entry it proves.
 
         Raises:

@@ -10,10 +10,10 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 
 from glasslog import codec
-from glasslog.bundle.form import BUNDLE_BYTES_MAX, Bundle
+from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, Bundle
 from glasslog.codec import ArrayReader
 from glasslog.errors import DecodeError, MissingError
-from glasslog.note import NOTE_BYTES_MAX
+from glasslog.signed_note import NOTE_BYTES_MAX
 
 PROOF_NAME = "glasslog.proof"
 DOMAIN = "glasslog/model-proof/v1"

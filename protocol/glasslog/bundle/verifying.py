@@ -12,11 +12,10 @@ from hashlib import sha256
 
 from glasslog import merkle
 from glasslog.block import Header, verify_header
-from glasslog.bundle.form import Bundle, DateProof, PlacedLeaf
+from glasslog.bundle.encoding import Bundle, DateProof, PlacedLeaf
 from glasslog.checkpoint import Checkpoint
 from glasslog.codec import Value
 from glasslog.cose import find_rules, is_newer
-from glasslog.dating import Date, Voting, follower_of_clock_rule
 from glasslog.entry import (
     HEADER_START,
     Genesis,
@@ -34,13 +33,14 @@ from glasslog.errors import DecodeError, ProofError, ProtocolError
 from glasslog.identity import verify_ed25519
 from glasslog.membership import Membership, read_members
 from glasslog.merkle import HASH_BYTES, hash_leaf, split_path
-from glasslog.note import Note
 from glasslog.policy import Bft, Policy
 from glasslog.predicates.base import read_subjects
-from glasslog.rules import FIRST_TERM, NEWEST, Term
-from glasslog.sealing.sealed import StatementOpening, compute_commitment, open_field, statement_root
+from glasslog.rule_versions import FIRST_TERM, NEWEST, EpochRules
+from glasslog.sealing.commitments import StatementOpening, compute_commitment, open_field, statement_root
 from glasslog.sentences import say
+from glasslog.signed_note import Note
 from glasslog.statement import Statement, decode_statement
+from glasslog.timestamps import Date, Voting, read_clock_declarer
 
 
 @dataclass(frozen=True, slots=True)
@@ -267,7 +267,7 @@ def _read_voting(bundle: Bundle, genesis_hash: bytes) -> Voting | None:
     return Voting(tuple([member.name for member in members.validators]), members.quorum)
 
 
-def _read_term(header: bytes, epoch: int) -> Term:
+def _read_term(header: bytes, epoch: int) -> EpochRules:
     """Return the rules that apply to a block. After the first epoch, the header's own encoding gives the version.
 
     Raises:
@@ -279,10 +279,10 @@ def _read_term(header: bytes, epoch: int) -> Term:
     if isinstance(leaf, HeaderLeaf) and is_newer(leaf.sign1):
         raise DecodeError("BUNDLE-07", f"its block is of epoch {epoch}, by rules that this software does not know")
     found = find_rules(leaf.sign1) if isinstance(leaf, HeaderLeaf) else None
-    return Term(epoch, found if found is not None and found.header_epoch else NEWEST)
+    return EpochRules(epoch, found if found is not None and found.header_epoch else NEWEST)
 
 
-def _check_header(bundle: Bundle, member: Member, genesis_hash: bytes, term: Term) -> Header:
+def _check_header(bundle: Bundle, member: Member, genesis_hash: bytes, term: EpochRules) -> Header:
     def author_key(name: str) -> bytes | None:
         return member.author_key if name == member.name else None
 
@@ -292,7 +292,7 @@ def _check_header(bundle: Bundle, member: Member, genesis_hash: bytes, term: Ter
         )
 
 
-def _check_entry(bundle: Bundle, header: Header, term: Term) -> LeafKind:
+def _check_entry(bundle: Bundle, header: Header, term: EpochRules) -> LeafKind:
     """Check the entry's encoding, its sequence number, and its inclusion under the root that its author signed."""
     what = f"leaf {bundle.index}, entry {bundle.position} of block {header.seq} of {header.author}"
     if bundle.position >= header.count:
@@ -386,7 +386,7 @@ def _check_rules(
     declarers = set[str]()
     for rule in rules:
         _check_place(rule, checkpoint)
-        name = follower_of_clock_rule(rule.leaf)
+        name = read_clock_declarer(rule.leaf)
         if name is None or name not in validators:
             who = "is not a clock-rule declaration" if name is None else f"is by {name}, which is not a validator"
             raise ProofError("BUNDLE-10", f"leaf {rule.index} {who}")

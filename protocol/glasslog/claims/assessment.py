@@ -17,7 +17,6 @@ from glasslog.claims.lineage import Lineage, Node, PartKind, follow, trace
 from glasslog.claims.rule_engine import Case
 from glasslog.claims.terms import Terms, list_terms
 from glasslog.claims.verdicts import ClaimsResult, Judgement, check_cases
-from glasslog.dating import Date, day_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
@@ -27,6 +26,7 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.rights import Rights
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import HEAD, STATEMENT
+from glasslog.timestamps import Date, day_of
 
 
 @dataclass(frozen=True, slots=True)

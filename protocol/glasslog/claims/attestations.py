@@ -9,7 +9,7 @@ from hashlib import sha256
 from itertools import islice
 from typing import cast
 
-from glasslog.audit.listening import AuditedBlock, ClosedHeight, Listener
+from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
 from glasslog.claims.claim import Claim, P, digest_of, list_mentions, read_claim, read_entry
 from glasslog.claims.claim_store import Batch, ClaimStore, Digest, Height, SealedCommitment, StoredClaim
 from glasslog.claims.digest_search import StatementSearch

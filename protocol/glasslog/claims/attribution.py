@@ -14,7 +14,6 @@ from typing import Generic, TypeVar
 from glasslog.claims.attestations import Claims
 from glasslog.claims.claim import Claim, P, P_co, digest_of
 from glasslog.claims.derivations import find_runs, is_first_state, list_outputs
-from glasslog.dating import DateOf
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -23,6 +22,7 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.timestamps import DateOf
 
 Work = TypeVar("Work", bound=Model | Dataset | TrainingRun)
 ALGORITHMS: dict[type[Predicate], str] = {Model: TENSORS, Dataset: RECORDS, TrainingRun: HEAD}

@@ -15,7 +15,6 @@ from typing import Generic, NamedTuple, TypeVar, cast
 import cbor2
 
 from glasslog.codec import Map
-from glasslog.dating import day_of
 from glasslog.entry import LeafKind, entry_prefix
 from glasslog.predicates.base import Predicate, Subject, read_subjects
 from glasslog.predicates.model import read_pin
@@ -23,6 +22,7 @@ from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import ListKind, RecordKind, list_members, rebuild_record
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.statement import Statement
+from glasslog.timestamps import day_of
 
 _CACHED = 4_096
 _CACHED_LEAF_BYTES_MAX = 4_096  # larger leaves are not cached: 60 kB decode to many objects

@@ -15,7 +15,7 @@ from hashlib import sha256
 from typing import cast
 
 from glasslog import codec
-from glasslog.audit.listening import AuditedBlock, ClosedHeight, Listener
+from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
 from glasslog.codec import Map
 from glasslog.detection.telling import tell_alone
 from glasslog.entry import (

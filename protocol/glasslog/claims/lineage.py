@@ -26,7 +26,6 @@ from glasslog.claims.attribution import (
     resolve,
 )
 from glasslog.claims.claim import Claim, P_co, digest_of
-from glasslog.dating import DateOf
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.model import Model, PinnedBase
@@ -35,6 +34,7 @@ from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.sentences import format_log_indices, say
+from glasslog.timestamps import DateOf
 
 _Work: TypeAlias = Model | Dataset | TrainingRun
 

@@ -24,13 +24,13 @@ from glasslog.claims.rule_engine import (
     RuleInstance,
     Severity,
 )
-from glasslog.dating import Date, show_time
 from glasslog.detection.telling import cut
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.model import Model
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.values import HEAD, TENSORS
 from glasslog.sentences import say
+from glasslog.timestamps import Date, format_timestamp
 
 WORLD = "not assessed"
 _ORDER = {severity: place for place, severity in enumerate(Severity)}
@@ -240,4 +240,6 @@ def standing_sentence(report: Report, *, leaf: int, time: int, author: str, said
         "size": report.published, "validators": name_finalizers(report.finalized_by), "author": author, "what": said,
         "it": said, "date": date,
     }  # fmt: skip
-    return say("standing.bounded", **values) if by is None else say("standing.claimed", by=show_time(by), **values)
+    return (
+        say("standing.bounded", **values) if by is None else say("standing.claimed", by=format_timestamp(by), **values)
+    )

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from glasslog.block import Ref
 from glasslog.consensus.messages import BlockRequest
 from glasslog.errors import AdmissionError
-from glasslog.ledger import Admitted, Tip
+from glasslog.ledger import BlockSummary, Tip
 from glasslog.limits import FORK_SIBLINGS_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX, REQUEST_BLOCKS_MAX
 
 FINAL_HEADERS_MAX = 64  # per author, so that a late fork of a finalized block still yields evidence
@@ -22,7 +22,7 @@ FINAL_HEADERS_MAX = 64  # per author, so that a late fork of a finalized block s
 class _Author:
     """One author's pending blocks in arrival order, each validator's last Have, and recent finalized headers."""
 
-    blocks: dict[bytes, Admitted] = field(default_factory=dict[bytes, Admitted])
+    blocks: dict[bytes, BlockSummary] = field(default_factory=dict[bytes, BlockSummary])
     haves: dict[int, Ref] = field(default_factory=dict[int, Ref])
     announced_at: dict[int, int] = field(default_factory=dict[int, int])
     supported_since: dict[bytes, int] = field(default_factory=dict[bytes, int])
@@ -59,7 +59,7 @@ class BlockPool:
         """Yield every author with a pending block or a Have, sorted by name."""
         return iter(sorted(self._active))
 
-    def siblings(self, ref: Ref) -> list[Admitted]:
+    def siblings(self, ref: Ref) -> list[BlockSummary]:
         """Return the pending blocks that conflict with *ref*: same author and number, another hash."""
         pending = self._author(ref.author).blocks.values()
         return [block for block in pending if block.ref.seq == ref.seq and block.ref.hash != ref.hash]
@@ -75,14 +75,14 @@ class BlockPool:
             return False
         return named or len(self.siblings(ref)) < FORK_SIBLINGS_MAX
 
-    def hold(self, block: Admitted) -> None:
+    def hold(self, block: BlockSummary) -> None:
         """Add a persisted block to the pool."""
         author = self._active[block.ref.author] = self._author(block.ref.author)
         author.blocks[block.ref.hash] = block
 
     # --- chains -----------------------------------------------------------------------------------
 
-    def chain_of(self, tip: Tip, ref: Ref) -> list[Admitted] | None:
+    def chain_of(self, tip: Tip, ref: Ref) -> list[BlockSummary] | None:
         """Return the blocks from just above *tip* to *ref*, oldest first, or None while one is missing.
 
         Raises:
@@ -95,10 +95,10 @@ class BlockPool:
             raise AdmissionError("HEIGHT-08", f"{ref.author} block {ref.seq} is on another fork than block {tip.seq}")
         return chain[::-1]
 
-    def _walk_back(self, tip: Tip, ref: Ref) -> list[Admitted]:
+    def _walk_back(self, tip: Tip, ref: Ref) -> list[BlockSummary]:
         """Return the linked pending blocks from *ref* back towards *tip*, newest first."""
         blocks = self._author(ref.author).blocks
-        chain: list[Admitted] = []
+        chain: list[BlockSummary] = []
         next_hash, seq = ref.hash, ref.seq
         while seq > tip.seq:
             block = blocks.get(next_hash)
@@ -121,16 +121,16 @@ class BlockPool:
         first = (pending if pending < seq else tip.seq) + 1  # otherwise the stored blocks are on another fork
         return BlockRequest(ref.author, max(first, seq - REQUEST_BLOCKS_MAX + 1), seq, last_hash)
 
-    def forward(self, author: str, tip: Tip) -> list[Admitted]:
+    def forward(self, author: str, tip: Tip) -> list[BlockSummary]:
         """Return the author's pending chain after *tip*; at a fork, follow the block that arrived first.
 
         A block with non-consecutive entry numbers can never be finalized. It is excluded, or it would count as work
         forever.
         """
-        children: dict[Tip, Admitted] = {}
+        children: dict[Tip, BlockSummary] = {}
         for block in self._author(author).blocks.values():
             children.setdefault(Tip(block.ref.seq - 1, block.prev, block.first), block)
-        chain: list[Admitted] = []
+        chain: list[BlockSummary] = []
         while tip in children:
             chain.append(children[tip])
             tip = chain[-1].tip
@@ -149,7 +149,7 @@ class BlockPool:
         for seq in sorted(state.final)[:-FINAL_HEADERS_MAX]:
             del state.final[seq]
         lost: list[Ref] = []
-        above: dict[bytes, Admitted] = {}
+        above: dict[bytes, BlockSummary] = {}
         for hash_, block in state.blocks.items():
             on_fork = block.ref.seq == tip.seq + 1 and block.prev != tip.hash
             if block.ref.seq > tip.seq and not on_fork:
@@ -213,7 +213,7 @@ class BlockPool:
         haves.sort(key=lambda ref: (ref.seq, ref.hash), reverse=True)
         return haves[self._support.some - 1]
 
-    def nameable(self, author: str, tip: Tip, now: int) -> tuple[list[Admitted], int | None]:
+    def nameable(self, author: str, tip: Tip, now: int) -> tuple[list[BlockSummary], int | None]:
         """Return the blocks after *tip* that a leader may propose now, and when waiting may allow more (A9)."""
         state = self._author(author)
         chain = self.forward(author, tip)

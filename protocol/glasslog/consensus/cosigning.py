@@ -14,7 +14,7 @@ from glasslog.entry import Member
 from glasslog.errors import ProofError, SignatureError
 from glasslog.limits import CLOCK_SKEW_MS_MAX
 from glasslog.membership import Membership
-from glasslog.note import NOTE_LINES_MAX, TIME_BYTES, Note, NoteLine
+from glasslog.signed_note import NOTE_LINES_MAX, TIME_BYTES, Note, NoteLine
 
 HELD_SIZES_MAX = 4_096  # recent sizes whose roots are kept, to check slower or faster peers' cosignatures
 AHEAD_MAX = 64  # cosignatures kept per validator for sizes not executed here yet

@@ -56,7 +56,7 @@ from glasslog.membership import Membership, read_members
 from glasslog.merkle import hash_leaves
 from glasslog.reconfiguration.messages import Change, Decision
 from glasslog.reconfiguration.validation import check_approvals, check_change
-from glasslog.rules import Rules
+from glasslog.rule_versions import Rules
 from glasslog.tiles import Tile
 
 AT_REST = frozenset((Participation.DRAINS, Participation.CLOSED))

@@ -10,7 +10,7 @@ from glasslog.consensus.block_pool import BlockPool
 from glasslog.consensus.durable_state import LastFinalized
 from glasslog.consensus.messages import VoteKind
 from glasslog.consensus.vote_tally import Round
-from glasslog.ledger import Admitted, LedgerState
+from glasslog.ledger import BlockSummary, LedgerState
 from glasslog.limits import HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX
 from glasslog.membership import Membership
 
@@ -93,9 +93,9 @@ def select(
     return Selection(named, HEIGHT_ENTRIES_MAX - entries, min(wakes, default=None))
 
 
-def _fitting(blocks: list[Admitted], next_entry: int, entries: int, size: int) -> list[Admitted]:
+def _fitting(blocks: list[BlockSummary], next_entry: int, entries: int, size: int) -> list[BlockSummary]:
     """Return the longest prefix of *blocks* that continues the author's entry numbers and fits the limits."""
-    taken: list[Admitted] = []
+    taken: list[BlockSummary] = []
     for block in blocks:
         entries -= block.count
         size -= block.body_bytes

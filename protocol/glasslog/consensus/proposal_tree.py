@@ -9,7 +9,7 @@ from glasslog.consensus.block_pool import BlockPool
 from glasslog.consensus.durable_state import LastFinalized
 from glasslog.consensus.messages import Proposal
 from glasslog.errors import AdmissionError
-from glasslog.ledger import HeightPlan, LedgerState, Place, Tip, extend
+from glasslog.ledger import HeightPlan, HeightPosition, LedgerState, Tip, extend
 from glasslog.limits import CLOCK_SKEW_MS_MAX
 from glasslog.membership import Membership
 
@@ -109,7 +109,7 @@ class ProposalTree:
             raise AdmissionError("PROPOSAL-03", f"height {proposal.height} on top of height {parent.height}")
         if proposal.time <= parent.time:
             raise AdmissionError("PROPOSAL-04", "the proposal's time is not later than its parent's")
-        place = Place(proposal.height, proposal.view, proposal.epoch, proposal.time)
+        place = HeightPosition(proposal.height, proposal.view, proposal.epoch, proposal.time)
         plan = extend(parent.state, self._membership, place, proposal.advance, self._block_pool.chain_of)
         if plan is not None and (plan.state.size, plan.state.root) != (proposal.size, proposal.root):
             raise AdmissionError("PROPOSAL-05", "the proposal's size and root differ from the computed ones")

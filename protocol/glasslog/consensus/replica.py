@@ -104,7 +104,7 @@ from glasslog.consensus.state import ReplicaState
 from glasslog.consensus.sync import SyncClient
 from glasslog.consensus.vote_tally import Round
 from glasslog.errors import AdmissionError, ProtocolError
-from glasslog.ledger import Admitted, HeightPlan, LedgerState, Place, extend
+from glasslog.ledger import BlockSummary, HeightPlan, HeightPosition, LedgerState, extend
 from glasslog.limits import CLOCK_SKEW_MS_MAX, HAVES_MAX, REQUEST_BLOCKS_MAX, WAY_MS_MAX
 
 HAVES_KEPT = 10_000  # ms; every status repeats them
@@ -243,7 +243,7 @@ class Replica(ReplicaState):
 
     def hold(self, block: Block) -> None:
         """Add a persisted block to the block pool."""
-        self.block_pool.hold(Admitted.of(block))
+        self.block_pool.hold(BlockSummary.of(block))
 
     def accuse(self, evidence: Evidence) -> None:
         """Persist and report evidence, once per accused, fault and epoch, so that it cannot flood the log (A14)."""
@@ -859,12 +859,17 @@ class Replica(ReplicaState):
             self.wake_at(earliest)
             return False
         time = max(parent.time + 1, self.clocks.common(self.now))
-        place = Place(parent.height + 1, self.view, self.membership.epoch, time)
+        place = HeightPosition(parent.height + 1, self.view, self.membership.epoch, time)
         self._make_proposal(place, view, digest, parent.state, selection.advance)
         return True
 
     def _make_proposal(
-        self, place: Place, parent_view: int, parent_digest: bytes, state: LedgerState, advance: tuple[Ref, ...]
+        self,
+        place: HeightPosition,
+        parent_view: int,
+        parent_digest: bytes,
+        state: LedgerState,
+        advance: tuple[Ref, ...],
     ) -> None:
         plan = extend(state, self.membership, place, advance, self.block_pool.chain_of)
         assert plan is not None, "a leader proposes only blocks that it stores (A9)"

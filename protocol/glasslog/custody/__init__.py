@@ -5,7 +5,7 @@ transitions (``verify_run``), and a reader with only the log checks that the seg
 chain proves order and consistency. It does not prove that no other training took place.
 """
 
-from glasslog.custody.chain import Chain, Roots, end_of, verify_run, verify_segments
+from glasslog.custody.chain import Chain, Roots, StepProof, end_of, prove_step, verify_run, verify_segments, verify_step
 from glasslog.custody.records import (
     STATES,
     Counts,
@@ -19,7 +19,6 @@ from glasslog.custody.records import (
     count_event,
 )
 from glasslog.custody.sampling import Shard, choose_segments, detection_probability, merge_ranks, shards_root
-from glasslog.custody.step_proof import StepProof, prove_step, verify_step
 
 __all__ = [
     "STATES", "Chain", "Counts", "Event", "EventKind", "Level", "Record", "Roots", "RunEnd", "RunStart", "Segment",

@@ -17,9 +17,9 @@ from glasslog.gate.faults import Fault, GateError, Place, make_waiver
 from glasslog.gate.schema_check import check_digests, check_field_names, check_predicate
 from glasslog.gate.secret_scan import format_path, is_text, search
 from glasslog.gate.template_cache import CachedTemplate, build_template
-from glasslog.rules import FIRST
+from glasslog.lenient_cbor import decode_wellformed
+from glasslog.rule_versions import FIRST
 from glasslog.statement import Statement, check_statement, decode_statement, from_json
-from glasslog.wellformed import decode_wellformed
 
 _TEMPLATES_MAX = 1_024
 _TEMPLATES_PER_LENGTH_MAX = 16

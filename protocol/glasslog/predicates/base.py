@@ -11,7 +11,7 @@ from glasslog.codec import Map, Value
 from glasslog.errors import DecodeError
 from glasslog.predicates.schema import dump_record, load_record, member, record
 from glasslog.predicates.values import DigestSet, Resource
-from glasslog.rules import NEWEST
+from glasslog.rule_versions import NEWEST
 from glasslog.statement import STATEMENT_TYPE, Statement, check_statement, encode_statement
 
 TYPE_PREFIX = "urn:glasslog:predicate:"

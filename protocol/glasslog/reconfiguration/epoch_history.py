@@ -7,14 +7,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from glasslog.dating import Voting
 from glasslog.entry import CHANGE_START, MEMBERSHIP_START, ChangeLeaf, HeightEnd, MembershipLeaf, decode_leaf
 from glasslog.errors import AdmissionError, MissingError
 from glasslog.limits import MEMBERS_MAX
 from glasslog.membership import Membership, read_members
 from glasslog.reconfiguration.messages import CHANGE_DOMAIN, Change
 from glasslog.reconfiguration.validation import check_change, check_governed, check_keys_rotated
-from glasslog.rules import Rules
+from glasslog.rule_versions import Rules
+from glasslog.timestamps import Voting
 
 _FORMAT = CHANGE_DOMAIN.rstrip("0123456789").encode()  # the prefix shared by all format versions
 

@@ -17,9 +17,8 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 
 from glasslog.audit.comparison import Comparison
-from glasslog.audit.conflict import Culprit
-from glasslog.audit.report import Report, Shows, Verdict
-from glasslog.audit.rules import RULES
+from glasslog.audit.fork_proof import Culprit
+from glasslog.audit.report import RULES, FindingKind, Report, Verdict
 from glasslog.claims import RULE_SET, Claims, Judgement, Outcome, Result, assess, check_claims
 from glasslog.claims.attestations import count_unrevealed
 from glasslog.claims.attribution import Basis
@@ -27,7 +26,6 @@ from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.findings import Examination, group_examinations, list_examinations, list_links
 from glasslog.claims.lineage import Lineage, Node
 from glasslog.claims.verdicts import WORLD
-from glasslog.dating import DATE_WITHIN_SECONDS, DateOf, show_time
 from glasslog.policy import Bft, Policy
 from glasslog.predicates.members import CompromiseNotice
 from glasslog.reconfiguration.epoch_history import EpochHistory
@@ -66,6 +64,7 @@ from glasslog.report.document import (
 )
 from glasslog.report.summary import count_others, describe_standing, list_stated, summarize
 from glasslog.sentences import say
+from glasslog.timestamps import DATE_WITHIN_SECONDS, DateOf, format_timestamp
 
 PARTS_MAX = 200
 LINKS_MAX = 400
@@ -258,7 +257,8 @@ def build_report(claims: Claims, report: Report, order: ReportInputs) -> ReportD
 def _log(judgement: Judgement) -> ExaminedLog:
     report = judgement.report
     signed = [
-        (validator.name, validator.jurisdiction, show_time(1000 * validator.time)) for validator in report.finalized_by
+        (validator.name, validator.jurisdiction, format_timestamp(1000 * validator.time))
+        for validator in report.finalized_by
     ]
     genesis = None if report.genesis_hash is None else report.genesis_hash.hex()
     newest = report.newest
@@ -303,12 +303,12 @@ def _custody_rule(result: Result) -> CustodyRuleResult:
 def _ledger_rules(report: Report) -> tuple[LedgerRule, ...]:
     """Return the result of every audit rule; *unable* if it was skipped or may have unlisted findings."""
     found: dict[str, list[RuleFinding]] = {}
-    broken = {finding.rule for finding in report.findings.kept if finding.shows is Shows.BROKEN}
+    broken = {finding.rule for finding in report.findings.kept if finding.shows is FindingKind.BROKEN}
     for finding in report.findings.kept:
         found.setdefault(finding.rule, []).append(RuleFinding(finding.where, finding.leaf, finding.fact))
     all_listed = report.findings.count == len(report.findings.kept)
     # An audit of a broken or incomplete log may have stopped before checking everything.
-    sound = report.shows is not Shows.MISSING and (report.verdict is not Verdict.BROKEN or report.is_split)
+    sound = report.shows is not FindingKind.MISSING and (report.verdict is not Verdict.BROKEN or report.is_split)
     passed_over = _ARCHIVE_RULES | {"AUDIT-23"}  # only a node's archive has the votes
     if report.undecided or not report.comparisons:
         passed_over |= {"AUDIT-22"}

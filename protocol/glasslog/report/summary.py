@@ -20,7 +20,6 @@ from glasslog.claims.attribution import Claimant
 from glasslog.claims.claim import Claim
 from glasslog.claims.findings import Examination
 from glasslog.claims.lineage import Lineage
-from glasslog.dating import DateOf, show_time
 from glasslog.detection.telling import cut
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation
@@ -34,6 +33,7 @@ from glasslog.predicates.values import TENSORS, Period, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.report.document import ShownAttestation, ShownClaim, ShownClaims, Summary, VerdictAnswer
 from glasslog.sentences import format_log_indices, say
+from glasslog.timestamps import DateOf, format_timestamp
 
 DESCRIPTION_MAX = 1_000  # characters; the log has all
 CLAIMS_MAX = 10  # shown besides the publisher's claim
@@ -189,7 +189,7 @@ def _stated(judgement: Judgement, claim: Claim[Predicate], told: str | None) -> 
         content = say("model.withdrawn", author=claim.author, since=since, reason=reason, told=content or what)
     return ShownAttestation(
         at, claim.author, what, content if sentence else "", date.moment, date.basis,
-        None if by is None else show_time(by), sentence,
+        None if by is None else format_timestamp(by), sentence,
     )  # fmt: skip
 
 
@@ -198,7 +198,7 @@ def describe_standing(judgement: Judgement) -> str:
     report = judgement.report
     if judgement.ledger is not Verdict.INTACT or report.cosigned is None:
         return say("standing.none")
-    by, names = show_time(1000 * report.cosigned), name_finalizers(report.finalized_by)
+    by, names = format_timestamp(1000 * report.cosigned), name_finalizers(report.finalized_by)
     return say("standing.all", size=report.published, validators=names, by=by)
 
 

@@ -205,7 +205,7 @@ def read_declaration(statement: Statement, origin: str, name: str) -> ReceiptKey
     return key
 
 
-def read_stated(leaf: bytes) -> tuple[str, Statement] | None:
+def read_attestation(leaf: bytes) -> tuple[str, Statement] | None:
     """Return the author and statement of an attestation entry, or None for any other leaf."""
     try:
         entry = decode_leaf(leaf)
@@ -214,7 +214,7 @@ def read_stated(leaf: bytes) -> tuple[str, Statement] | None:
         return None
 
 
-def read_declared(stated: Iterable[tuple[str, Statement]], origin: str) -> dict[str, tuple[ReceiptKey, ...]]:
+def read_receipt_keys(stated: Iterable[tuple[str, Statement]], origin: str) -> dict[str, tuple[ReceiptKey, ...]]:
     """Return every member's receipt keys, from (author, statement) pairs in log order.
 
     Rotated keys are included. A key reported as compromised is excluded for all times, because a thief could backdate a

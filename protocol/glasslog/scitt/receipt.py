@@ -17,7 +17,7 @@ from glasslog.codec import Map, Tagged, Value
 from glasslog.cose import SIGNATURE_BYTES, TAG, signature_structure
 from glasslog.errors import DecodeError, ProofError, ProtocolError, SignatureError
 from glasslog.merkle import HASH_BYTES, SIZE_MAX
-from glasslog.proof import PATH_HASHES_MAX
+from glasslog.tlog_proof import PATH_HASHES_MAX
 
 if TYPE_CHECKING:
     from glasslog.scitt.keys import ReceiptKey, ReceiptSigner

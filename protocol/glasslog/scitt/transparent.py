@@ -13,9 +13,9 @@ from glasslog import codec
 from glasslog.codec import Value
 from glasslog.cose import TAG, SignedStatement, parse_signed_statement
 from glasslog.errors import DecodeError
+from glasslog.lenient_cbor import read_wellformed
 from glasslog.limits import LEAF_BYTES_MAX, VALIDATORS_MAX
 from glasslog.scitt.receipt import RECEIPT_BYTES_MAX
-from glasslog.wellformed import read_wellformed
 
 RECEIPTS = 394
 RECEIPTS_MAX = VALIDATORS_MAX  # one per validator, since more add nothing

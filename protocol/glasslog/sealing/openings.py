@@ -8,8 +8,7 @@ from dataclasses import dataclass
 from glasslog import codec
 from glasslog.codec import ArrayReader, Value
 from glasslog.errors import DecodeError, ProofError, ProtocolError
-from glasslog.sealing.fields import PADDING, commit_member, join_fields, list_fields
-from glasslog.sealing.sealed import (
+from glasslog.sealing.commitments import (
     FieldOpening,
     Opening,
     StatementOpening,
@@ -18,6 +17,7 @@ from glasslog.sealing.sealed import (
     read_opening,
     statement_root,
 )
+from glasslog.sealing.field_commitments import PADDING, commit_member, join_fields, list_fields
 from glasslog.statement import Statement, decode_statement
 
 OPENINGS_DOMAIN = "glasslog/openings/v1"
@@ -25,7 +25,7 @@ OPENINGS_BYTES_MAX = 8 << 20
 
 
 @dataclass(frozen=True, slots=True)
-class Opened:
+class RevealedContent:
     """The content revealed by an entry's openings. The caller must check ``content_root`` against the commitment.
 
     ``count`` is the number of leaves in the field tree, padding included, or 0 for a statement committed as a whole.
@@ -53,7 +53,7 @@ def _show(value: Value) -> str:
     return value.hex() if isinstance(value, bytes) else repr(value) if not isinstance(value, str) else value
 
 
-def read_openings(openings: Sequence[StatementOpening | FieldOpening]) -> Opened:
+def read_openings(openings: Sequence[StatementOpening | FieldOpening]) -> RevealedContent:
     """Verify that openings belong to one entry, and return the content that they reveal.
 
     Raises:
@@ -67,7 +67,9 @@ def read_openings(openings: Sequence[StatementOpening | FieldOpening]) -> Opened
         if len(openings) > 1:
             raise DecodeError("SEAL-05", "an opening of the whole statement, and others beside it")
         statement = decode_statement(first.statement)
-        return Opened(first.salt, statement_root(first.statement), 0, _fields_if_any(statement), True, statement)
+        return RevealedContent(
+            first.salt, statement_root(first.statement), 0, _fields_if_any(statement), True, statement
+        )
     fields: dict[str, Value] = {}
     places: set[int] = set()
     padding = 0
@@ -86,10 +88,10 @@ def read_openings(openings: Sequence[StatementOpening | FieldOpening]) -> Opened
         else:
             fields[name] = value
     complete = padding + len(fields) == first.count
-    return Opened(first.salt, root, first.count, fields, complete, _join_if_any(fields) if complete else None)
+    return RevealedContent(first.salt, root, first.count, fields, complete, _join_if_any(fields) if complete else None)
 
 
-def open_member(period: Opened, name: str, openings: Sequence[Opening]) -> Opened:
+def open_member(period: RevealedContent, name: str, openings: Sequence[Opening]) -> RevealedContent:
     """Return the revealed content of one item of a period's batch; ``period`` is the batch's verified content.
 
     Raises:

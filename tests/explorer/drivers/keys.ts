@@ -1,4 +1,4 @@
-/** Gives the marks of leaves, as protocol/glasslog/searching/keys.py does, and the words of names. */
+/** Gives the marks of leaves, as protocol/glasslog/search_index/keys.py does, and the words of names. */
 
 import { text } from "node:stream/consumers";
 import { keyOf, ROLES, termsOf } from "../../../node/glasslog_explorer/search/keys.ts";

@@ -17,9 +17,9 @@ from typing import Any, TypeAlias
 import httpx
 import trio
 
-from glasslog.dating import follower_of_clock_rule
 from glasslog.merkle import hash_leaves, root
 from glasslog.statement import STATEMENT_TYPE, encode_statement
+from glasslog.timestamps import read_clock_declarer
 from glasslog_host.keys import read_token
 from glasslog_store.store import Store
 from glasslog_trials.fleet import LOG_FILE, Fleet, open_client, open_fleet
@@ -272,7 +272,7 @@ async def until_declared(testnet: Testnet) -> None:
 
     async def is_said() -> bool:
         with Store.open(testnet.labs[0].config.data, readonly=True) as store:
-            said = {follower_of_clock_rule(leaf) for leaf in store.leaves(0, store.size)}
+            said = {read_clock_declarer(leaf) for leaf in store.leaves(0, store.size)}
         return said >= {node.name for node in testnet.validators}
 
     await until("validators have said by which rule they vote", is_said)

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.dating import DATE_WITHIN_SECONDS, show_time
+from glasslog.timestamps import DATE_WITHIN_SECONDS, format_timestamp
 from glasslog_store.store import Store
 from glasslog_trials import testnet as testnets
 from glasslog_trials.fleet import Fleet
@@ -136,5 +136,8 @@ async def check_dates(testnet: testnets.Testnet, wrong: Node, folder: Path) -> N
         most = max(most, begun - at, at - ended)
         assert begun - BOUND_SECONDS <= at <= ended + BOUND_SECONDS, f"dated {at}, entered {begun} to {ended}"
         led += testnet.validators[height.proposal.view % len(testnet.validators)] is wrong
-    assert await date_of(testnet, index, folder) == (show_time(int(at * 1000)), f"within {DATE_WITHIN_SECONDS} s")
+    assert await date_of(testnet, index, folder) == (
+        format_timestamp(int(at * 1000)),
+        f"within {DATE_WITHIN_SECONDS} s",
+    )
     report(f"the farthest date lies {most:.1f} s outside the time of its submission")

@@ -8,7 +8,7 @@ from hashlib import sha256
 
 from glasslog import codec
 from glasslog.block import Block, Ref
-from glasslog.bundle.making import make_bundle, make_dated_bundle
+from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.consensus import messages as m
 from glasslog.consensus import wire
 from glasslog.consensus.evidence import Evidence, Fault, of_headers, of_votes
@@ -19,7 +19,7 @@ from glasslog.predicates.base import Subject
 from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.predicates.model import Model
 from glasslog.predicates.values import Commitment, File
-from glasslog.sealing.sealed import (
+from glasslog.sealing.commitments import (
     FieldOpening,
     Opening,
     StatementOpening,

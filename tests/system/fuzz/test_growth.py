@@ -15,11 +15,11 @@ import pytest
 from glasslog import codec, tiles
 from glasslog.errors import ProtocolError
 from glasslog.identity import VerifierKey
-from glasslog.note import Note
 from glasslog.policy import Policy
-from glasslog.shapes import Shapes
+from glasslog.signed_note import Note
 from glasslog.statement import decode_statement, from_json
 from glasslog.tiles import split_entries
+from glasslog.validation_cache import ShapeCache
 from glasslog_host.errors import OperatingError
 from glasslog_lab.weights.joining import read_index
 from glasslog_lab.weights.safetensors import read_safetensors
@@ -86,7 +86,7 @@ def policy_of(count: int) -> bytes:
 
 
 def shapes_of(data: bytes) -> object:
-    Shapes().check_entries(split_entries(data), "lab", 0)
+    ShapeCache().check_entries(split_entries(data), "lab", 0)
     return None
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from glasslog import codec, merkle, shapes, statement, tiles
+from glasslog import codec, merkle, statement, tiles, validation_cache
 from glasslog.block import Header
 from glasslog.bundle import verifying
 from glasslog.consensus import replica
@@ -40,7 +40,7 @@ def forget_what_waits(self: frames.FrameReader, chunk: bytes) -> Iterator[bytes]
 ORIGINAL_FEED = frames.FrameReader.feed
 
 
-def believe_shapes(self: shapes.Shapes, entries: Any, author: str, first: int, rules: Any) -> None:
+def believe_shapes(self: validation_cache.ShapeCache, entries: Any, author: str, first: int, rules: Any) -> None:
     del self, author, first, rules
     for entry in entries:
         if not entry:
@@ -79,8 +79,8 @@ PLANTED: list[tuple[str, str, Plant]] = [
     ("leaf", "long integers", lambda m: m.setattr(codec, "_SHORTEST", (0, 0, 0, 0))),
     ("message", "long integers", lambda m: m.setattr(codec, "_SHORTEST", (0, 0, 0, 0))),
     ("statement", "bytes outside digests", lambda m: m.setattr(statement, "_check_strings", nothing)),
-    ("shapes", "no check", lambda m: m.setattr(shapes.Shapes, "_check_run", believe_shapes)),
-    ("block", "no check of entries", lambda m: m.setattr(shapes.Shapes, "check_entries", nothing)),
+    ("shapes", "no check", lambda m: m.setattr(validation_cache.ShapeCache, "_check_run", believe_shapes)),
+    ("block", "no check of entries", lambda m: m.setattr(validation_cache.ShapeCache, "check_entries", nothing)),
     ("evidence", "no signatures", lambda m: m.setattr(agreement_targets, "verify", lambda *_: True)),
     ("replica", "a fault that is not caught", lambda m: m.setattr(replica.Replica, "_drive", fail_on_certificates)),
     ("merkle", "no root", lambda m: m.setattr(merkle, "verify_inclusion", nothing)),

@@ -26,7 +26,7 @@ from glasslog.consensus.messages import (
 )
 from glasslog.consensus.replica import Replica
 from glasslog.errors import AdmissionError
-from glasslog.ledger import LedgerState, Place, extend
+from glasslog.ledger import HeightPosition, LedgerState, extend
 from system.simulation.suite import public_key, sign
 
 NOBODYS = b"\5" * 64  # a signature that nobody made
@@ -79,7 +79,7 @@ class Liar(Replica):
         state = self.parent_state(proposal)
         if state is None:
             return None
-        place = Place(proposal.height, proposal.view, proposal.epoch, proposal.time)
+        place = HeightPosition(proposal.height, proposal.view, proposal.epoch, proposal.time)
         try:
             plan = extend(state, self.membership, place, proposal.advance, self.block_pool.chain_of)
         except AdmissionError:

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 import trio
 
-from glasslog.light.refusals import LightError
+from glasslog.light.errors import LightError
 from glasslog.merkle import hash_leaves, root
 from glasslog_node.config import load_config
 from glasslog_reader.light import LightClient

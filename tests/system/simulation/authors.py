@@ -10,7 +10,7 @@ from glasslog.block import Block
 from glasslog.consensus.effects import OwnBlock
 from glasslog.consensus.evidence import decode_evidence
 from glasslog.consensus.messages import BlockBody, Have
-from glasslog.rules import Term
+from glasslog.rule_versions import EpochRules
 from glasslog.tiles import split_entries
 from system.simulation.suite import make_block, make_statement_entry, seal_block
 
@@ -46,7 +46,7 @@ class Lab:
         self._sealing += 1
         self._cluster.later(delay, self._seal)
 
-    def _renew(self) -> Term:
+    def _renew(self) -> EpochRules:
         """Seal anew what is not final and is of an epoch that has ended (epochs.md, Y14); return the present term."""
         replica, genesis_hash = self._cluster.nodes[self.name].replica, self._cluster.network.membership.genesis_hash
         term, tip = replica.membership.term, replica.branches.tip(self.name)

@@ -18,7 +18,7 @@ from glasslog.entry import Genesis, LeafKind, Member, MembershipLeaf, Role, enco
 from glasslog.errors import DecodeError
 from glasslog.membership import Membership, read_genesis
 from glasslog.predicates.misbehaviour import evidence_statement
-from glasslog.rules import FIRST_TERM, Term
+from glasslog.rule_versions import FIRST_TERM, EpochRules
 from glasslog.statement import encode_statement
 
 GENESIS_TIME = 1_000
@@ -140,7 +140,7 @@ def make_entries(author: str, first: int, count: int, salt: int = 0) -> list[byt
 
 def make_block(
     genesis_hash: bytes, author: str, seq: int, prev: bytes, first: int, count: int, *, time: int = 5, salt: int = 0,
-    term: Term = FIRST_TERM,
+    term: EpochRules = FIRST_TERM,
 ) -> Block:  # fmt: skip
     entries = make_entries(author, first, count, salt)
     return seal_block(genesis_hash, author, seq, prev, first, entries, time=time, term=term)
@@ -153,7 +153,7 @@ def make_statement_entry(author: str, number: int, evidence: bytes, fault: str, 
 
 def seal_block(
     genesis_hash: bytes, author: str, seq: int, prev: bytes, first: int, entries: Sequence[bytes], *, time: int = 5,
-    term: Term = FIRST_TERM,
+    term: EpochRules = FIRST_TERM,
 ) -> Block:  # fmt: skip
     return build_block(
         entries,

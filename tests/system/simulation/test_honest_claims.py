@@ -22,7 +22,7 @@ from glasslog.predicates.base import Predicate, Subject, statement_id
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.release import Release
 from glasslog.predicates.values import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Resource
-from glasslog.rules import FIRST_TERM, Term
+from glasslog.rule_versions import FIRST_TERM, EpochRules
 from glasslog.statement import Statement, encode_statement
 from support.audit_ledger import MemorySource, rebuild_tiles
 from support.claims_ledger import BAR, BUILD, Story, dataset, fixes, model, names, root, run, segment, subject
@@ -89,7 +89,7 @@ def run_seed(validators: int, seed: int, monkeypatch: pytest.MonkeyPatch) -> Clu
 
     def make_block(
         genesis_hash: bytes, author: str, seq: int, prev: bytes, first: int, count: int, *, salt: int = 0,
-        term: Term = FIRST_TERM,
+        term: EpochRules = FIRST_TERM,
     ) -> Block:  # fmt: skip
         if author == "forker":
             return suite.make_block(genesis_hash, author, seq, prev, first, count, salt=salt)

@@ -31,7 +31,7 @@ from glasslog.consensus.messages import (
     VoteKind,
     vote_bytes,
 )
-from glasslog.ledger import Admitted, HeightPlan, Place, extend, genesis_state
+from glasslog.ledger import BlockSummary, HeightPlan, HeightPosition, extend, genesis_state
 from system.simulation.invariants import Oracle, Violation, digest_of
 from system.simulation.oracles.dates import Dates
 from system.simulation.oracles.heights import Subtrees, append_leaf, root_of, tree_root
@@ -59,7 +59,9 @@ def certificate(view: int, kind: VoteKind, digest: bytes, signers: tuple[int, ..
 def plan_first(view: int = 1, time: int = GENESIS_TIME + 1) -> tuple[HeightPlan, Proposal]:
     """Height 1 with the block, as a leader plans it."""
     state, _ = genesis_state(NETWORK.genesis, GENESIS_TIME)
-    plan = extend(state, MEMBERSHIP, Place(1, view, 1, time), (BLOCK.ref,), lambda _tip, _ref: [Admitted.of(BLOCK)])
+    plan = extend(
+        state, MEMBERSHIP, HeightPosition(1, view, 1, time), (BLOCK.ref,), lambda _tip, _ref: [BlockSummary.of(BLOCK)]
+    )
     assert plan is not None
     return plan, Proposal(1, view, 1, 0, GENESIS_HASH, time, (BLOCK.ref,), plan.state.size, plan.state.root)
 

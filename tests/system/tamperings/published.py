@@ -12,7 +12,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from glasslog.identity import Ed25519Key, MlDsa44Key
-from glasslog.light.trusted import TrustedLog
+from glasslog.light.trusted_state import TrustedLog
 from glasslog.policy import Policy
 from glasslog.tiles import entries_path, join_entries, tile_path
 from glasslog_reader.mirror.sync import sync_mirror

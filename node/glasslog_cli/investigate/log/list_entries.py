@@ -19,12 +19,12 @@ from typing import Annotated
 import typer
 
 from glasslog.claims.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
-from glasslog.dating import day_of
 from glasslog.detection.checking import work_out
 from glasslog.policy import Evaluation
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examination import GradedFinding
 from glasslog.predicates.registry import BY_TYPE
+from glasslog.timestamps import day_of
 from glasslog_cli.log_options import LOG_HELP, PolicyOption
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import (

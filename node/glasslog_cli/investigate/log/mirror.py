@@ -13,8 +13,8 @@ from typing import Annotated
 import typer
 
 from glasslog.codes import find_next_step
-from glasslog.searching.lists import Stated
-from glasslog.searching.shards import SMALL
+from glasslog.search_index.range_lists import IndexAttestation
+from glasslog.search_index.shards import SMALL
 from glasslog_cli.log_options import PolicyOption
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import (
@@ -123,7 +123,7 @@ def _name_copies(copies: Sequence[Copy]) -> str:
     )
 
 
-def _describe_attesters(statements: Sequence[Stated]) -> Iterator[str]:
+def _describe_attesters(statements: Sequence[IndexAttestation]) -> Iterator[str]:
     """Yield the validators that attested the search index, grouped by their latest size."""
     last = {attestation.author: attestation.size for attestation in statements}
     for size in sorted(set(last.values()), reverse=True):

@@ -10,11 +10,11 @@ import typer
 
 from glasslog.audit import Report, Verdict
 from glasslog.claims import Hit, Search, standing_sentence, trace
-from glasslog.dating import show_time
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.values import TENSORS
 from glasslog.report.summary import show_claims
+from glasslog.timestamps import format_timestamp
 from glasslog_api.auditing import run_audit
 from glasslog_api.calling import OnProgress
 from glasslog_api.identifying import Digests, read_sought
@@ -196,7 +196,7 @@ def _dates(hit: Hit, report: Report) -> dict[str, object]:
         return {"date": None, "date_basis": None, "no_later_than": None}
     date = report.date(hit.index, hit.time)
     by = report.no_later_than(hit.index, date)
-    return {**date.to_value(), "no_later_than": None if by is None else show_time(by)}
+    return {**date.to_value(), "no_later_than": None if by is None else format_timestamp(by)}
 
 
 def _sentence(hit: Hit, report: Report) -> str:

@@ -13,7 +13,7 @@ from typing import Annotated, cast
 
 import typer
 
-from glasslog.light.epochs import warn_of_past_keys
+from glasslog.light.epoch_transitions import warn_of_retired_keys
 from glasslog.policy import BFT_GROUP, Policy, keep_log_line, replace_validators, select_validators, write_addresses
 from glasslog_api.policy_update import compare_epochs, follow_epochs
 from glasslog_cli.options import JsonFlag
@@ -45,7 +45,7 @@ def update(
     """
     trusted = Policy.parse(read_policy_file(policy))
     epochs, ended, unreached = follow_epochs(log, select_validators(trusted))
-    caution = warn_of_past_keys(ended, int(time())) if ended else ""
+    caution = warn_of_retired_keys(ended, int(time())) if ended else ""
     steps = [compare_epochs(*pair) for pair in pairwise(epochs)]
     kept = policy.with_name(f"{policy.name}.epoch-{epochs[0].number}") if steps and output is None else None
     if kept is not None:

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog.audit.trusted import TrustedTiles
+from glasslog.audit.tiles import TrustedTiles
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import UnconfirmedError
-from glasslog.note import NOTE_BYTES_MAX
 from glasslog.policy import Evaluation, Policy, select_validators
-from glasslog.witnessing import demand_witnesses
+from glasslog.signed_note import NOTE_BYTES_MAX
+from glasslog.witness_protocol import demand_witnesses
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import (
     EXIT_UNCONFIRMED,

@@ -11,11 +11,11 @@ from typing import Annotated, cast
 
 import typer
 
-from glasslog.dating import show_time
 from glasslog.detection.announced import Announced
 from glasslog.detection.tries import KEYS
 from glasslog.policy import Policy
 from glasslog.predicates.values import STATEMENT
+from glasslog.timestamps import format_timestamp
 from glasslog_cli.log_options import POLICY_HELP
 from glasslog_cli.node.client import find_policy
 from glasslog_cli.options import JsonFlag, location_option
@@ -253,9 +253,9 @@ def _print_waiting(institute: str, seen: Drawn) -> None:
     now = time.time_ns() // 1_000_000
     due = 0 if seen.newest is None else (seen.newest // PERIOD_MS + 1) * PERIOD_MS
     if now < due:
-        until = f"It is due at {show_time(due)}"
+        until = f"It is due at {format_timestamp(due)}"
     else:
-        last = "" if seen.newest is None else f", and the last one came at {show_time(seen.newest)}"
+        last = "" if seen.newest is None else f", and the last one came at {format_timestamp(seen.newest)}"
         until = f"It is overdue{last}: ask whether `glasslog node beacon --hourly` is running there"
     print_error(f"waiting for the next beacon value of {institute}. {until}")
     print_error("It is safe to press Ctrl-C: the same command resumes from here")

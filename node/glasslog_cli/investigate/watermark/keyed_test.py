@@ -13,12 +13,11 @@ from typing import Annotated, Any
 import typer
 
 from glasslog.audit import Verdict
+from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.disclosure import fits, open_bundle
-from glasslog.bundle.form import BUNDLE_BYTES_MAX
-from glasslog.bundle.making import make_dated_bundle
+from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
 from glasslog.claims import Claims
 from glasslog.claims.watermark_case import count_attempts, find_case
-from glasslog.dating import show_time
 from glasslog.detection.case import CASE_BYTES_MAX, Case, OpenedCase, read_logged
 from glasslog.detection.case import open_case as read_case
 from glasslog.detection.checking import count_tries, tell_number, tell_odds
@@ -32,6 +31,7 @@ from glasslog.predicates.examination import GradedFinding, TestedRule
 from glasslog.predicates.values import Organisation, is_date
 from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
 from glasslog.sentences import say
+from glasslog.timestamps import format_timestamp
 from glasslog_api.identifying import Digests
 from glasslog_cli.log_options import LOG_HELP, POLICY_HELP, LogOption
 from glasslog_cli.option_groups import with_headings
@@ -309,7 +309,7 @@ class _TestResult:
         judged, thrown = self.judged, self.thrown
         value: dict[str, Any] = {
             "outcome": judged.outcome, "grade": judged.grade, "says": judged.says,
-            "does_not_show": judged.does_not_show, "owner": self.case.owner, "key_since": show_time(self.case.time),
+            "does_not_show": judged.does_not_show, "owner": self.case.owner, "key_since": format_timestamp(self.case.time),
             "rules": [{"rule": rule.rule, "state": rule.state, "note": rule.note} for rule in judged.rules],
         }  # fmt: skip
         if judged.lean is None or thrown is None:

@@ -180,7 +180,7 @@ def _read_day(bundle: Path, policy: Path | None) -> Callable[[Sequence[tuple[str
     Raises:
         OperatingError: COINS-18 if there is no policy or the bundle commits to no outputs; as ``verify_bundle``.
     """
-    from glasslog.bundle.form import BUNDLE_BYTES_MAX
+    from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
     from glasslog.bundle.verifying import verify_bundle
     from glasslog.detection.draws import DAY_METHOD, check_day
     from glasslog.predicates.registry import read_statement

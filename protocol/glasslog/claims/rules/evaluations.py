@@ -22,13 +22,13 @@ from glasslog.claims.rule_engine import (
     rule,
     undetermined,
 )
-from glasslog.dating import day_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.values import RECORDS, SEALED, STATEMENT, TENSORS
-from glasslog.sealing.bars import Bar, BarState, Logged, list_bars
+from glasslog.sealing.hidden_thresholds import HiddenThreshold, LoggedAttestation, ThresholdState, list_thresholds
+from glasslog.timestamps import day_of
 
 
 def _bar_of(claims: Claims, evaluation: Claim[Evaluation]) -> Claim[EvaluationBar] | None:
@@ -41,14 +41,15 @@ def _list_results(case: Case) -> Iterator[Claim[Evaluation]]:
     return (result for result in case.ever(Evaluation) if claims.counts(result) or _bar_of(claims, result))
 
 
-def _sealed_bars(case: Case, author: str | None = None) -> list[Bar]:
+def _sealed_bars(case: Case, author: str | None = None) -> list[HiddenThreshold]:
     claims = case.claims if author is None else case.claims.by(author)
     if claims.membership is None or (author is None and not any(case.ever(EvaluationBar))):
         return []
     log = (
-        Logged(claim.index, claim.author, claim.day, claims.statement(claim)) for claim in claims.every(EvaluationBar)
+        LoggedAttestation(claim.index, claim.author, claim.day, claims.statement(claim))
+        for claim in claims.every(EvaluationBar)
     )
-    return list_bars(log, genesis_hash=claims.membership.genesis_hash, today=day_of(claims.now))
+    return list_thresholds(log, genesis_hash=claims.membership.genesis_hash, today=day_of(claims.now))
 
 
 def is_met(evaluation: Evaluation) -> bool | None:
@@ -256,11 +257,11 @@ def file_drawer(case: Case) -> Iterator[RuleInstance]:
         else:
             yield undetermined(f"a result for {bar.predicate.metric} was due on {bar.predicate.due}", bar.index)
     for sealed in _sealed_bars(case):
-        if sealed.state is BarState.OVERDUE:
+        if sealed.state is ThresholdState.OVERDUE:
             yield undetermined(
                 f"a committed threshold was due to be revealed by {sealed.open_by} and is still hidden", sealed.leaf
             )
-        elif sealed.state is BarState.LATE and sealed.opened_at is not None:
+        elif sealed.state is ThresholdState.LATE and sealed.opened_at is not None:
             yield failed(
                 f"a committed threshold was due to be revealed by {sealed.open_by} and was revealed late",
                 sealed.leaf,

@@ -11,10 +11,10 @@ from glasslog.audit.comparison import collect_culprits
 from glasslog.claims.attestations import Claims
 from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.rule_engine import Case, Question, RuleInstance, Severity, failed, passed, rule, undetermined
-from glasslog.dating import show_time
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.members import CompromiseNotice
 from glasslog.reconfiguration.epoch_history import EpochHistory, epoch_at
+from glasslog.timestamps import format_timestamp
 
 
 @rule(
@@ -112,7 +112,7 @@ def signed_after_compromise(case: Case) -> Iterator[RuleInstance]:
             continue
         believed = notice.author == owner or len(doubters[key]) >= least
         for claim in _signed_by(case.claims, owner, key):
-            late = notice.predicate.covers(claim.number, show_time(claim.time))
+            late = notice.predicate.covers(claim.number, format_timestamp(claim.time))
             fact = f"entry {claim.number} of {owner} was signed after the key compromise that {notice.author} reported"
             late_as = failed if believed else undetermined
             yield late_as(fact, claim.index, notice.index) if late else passed(claim.index, notice.index)

@@ -8,9 +8,9 @@ from unittest import mock
 from glasslog import codec
 from glasslog import policy as policies
 from glasslog.checkpoint import check_line
-from glasslog.light.epochs import HandOver
-from glasslog.light.trusted import TrustedLog, decode_trusted, encode_trusted
-from glasslog.note import Note
+from glasslog.light.epoch_transitions import EpochTransitionProof
+from glasslog.light.trusted_state import TrustedLog, decode_trusted, encode_trusted
+from glasslog.signed_note import Note
 from support.audit_ledger import flip
 from support.light_logs import SecondEpoch, Served, serve
 from system.fuzz import specimens
@@ -48,7 +48,7 @@ def run_trusted(data: bytes) -> None:
 
 
 def run_hand_over(data: bytes) -> None:
-    given = HandOver.decode(data)
+    given = EpochTransitionProof.decode(data)
     assert given.encode() == data, "accepted, and written otherwise"
     founded = TrustedLog.from_genesis(_second().genesis)
     with mock.patch.object(policies, "check_line", _cached_line):

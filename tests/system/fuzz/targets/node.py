@@ -9,7 +9,7 @@ from typing import Any, cast
 
 from glasslog import codec
 from glasslog.block import Ref
-from glasslog.bundle.making import export_tlog_proof
+from glasslog.bundle.builder import export_tlog_proof
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.ledger import Tip
 from glasslog.tiles import Edge, join_entries, split_entries

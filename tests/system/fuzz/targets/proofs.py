@@ -9,20 +9,20 @@ from unittest import mock
 
 from glasslog import codec, merkle, tiles
 from glasslog import policy as policies
-from glasslog.audit import audit, conflict
+from glasslog.audit import audit, fork_proof
 from glasslog.bundle import verifying
-from glasslog.bundle.form import Bundle
-from glasslog.bundle.making import export_tlog_proof
+from glasslog.bundle.builder import export_tlog_proof
+from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.verifying import Verified, read_policy, verify_bundle
 from glasslog.checkpoint import Checkpoint, check_line
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.identity import VerifierKey
 from glasslog.merkle import hash_children
-from glasslog.note import Note, verify_note
 from glasslog.policy import Bft, Policy
-from glasslog.proof import TlogProof
-from glasslog.sealing.sealed import FieldOpening, open_field
+from glasslog.sealing.commitments import FieldOpening, open_field
+from glasslog.signed_note import Note, verify_note
 from glasslog.tiles import Edge, HashReader
+from glasslog.tlog_proof import TlogProof
 from support.audit_ledger import MemorySource
 from system.fuzz import specimens
 from system.fuzz.mutators import make_line_mutator, mutate_cbor
@@ -285,8 +285,8 @@ def run_conflict(data: bytes) -> None:
     assert isinstance(smaller, bytes)
     assert isinstance(larger, bytes)
     assert isinstance(root, bytes)
-    with mock.patch.object(conflict, "check_line", _cached_line):
-        culprits = conflict.convict(conflict.Fork(smaller, larger, root, tuple(texts(proof))), _bft())
+    with mock.patch.object(fork_proof, "check_line", _cached_line):
+        culprits = fork_proof.find_equivocators(fork_proof.Fork(smaller, larger, root, tuple(texts(proof))), _bft())
     signed = {Note.parse(note).text for note in _two_notes()}
     assert not culprits or {Note.parse(smaller).text, Note.parse(larger).text} == signed, (
         "accused of what nobody signed"

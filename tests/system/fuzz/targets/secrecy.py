@@ -9,12 +9,12 @@ from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.evaluation import EvaluationBar, SealedBar
 from glasslog.predicates.values import SEALED, Commitment
-from glasslog.sealing.bars import Logged, list_bars
+from glasslog.sealing.commitments import decode_item, encode_item
 from glasslog.sealing.envelope import Envelope, Reader, ReaderKey
 from glasslog.sealing.escrow import Share, commit_secret, digest_share
-from glasslog.sealing.fields import FieldContent, seal_statement
+from glasslog.sealing.field_commitments import FieldContent, seal_statement
+from glasslog.sealing.hidden_thresholds import LoggedAttestation, list_thresholds
 from glasslog.sealing.openings import decode_openings, encode_openings, read_openings
-from glasslog.sealing.sealed import decode_item, encode_item
 from glasslog.statement import decode_statement, encode_statement
 from system.fuzz.mutators import mutate_bytes, mutate_cbor
 from system.fuzz.target import Target, accepted
@@ -99,8 +99,11 @@ def run_bars(data: bytes) -> None:
     """A statement that any author may enter is counted with the bars, whatever it holds."""
     statement = decode_statement(data)
     with accepted():
-        log = [Logged(leaf, "lab.example", "2027-01-01", one) for leaf, one in enumerate([_STATEMENT, statement])]
-        bars = list_bars(log, genesis_hash=bytes(32), today="2027-02-01")
+        log = [
+            LoggedAttestation(leaf, "lab.example", "2027-01-01", one)
+            for leaf, one in enumerate([_STATEMENT, statement])
+        ]
+        bars = list_thresholds(log, genesis_hash=bytes(32), today="2027-02-01")
         assert bars[0].opened_at is None, "opened by what nobody sealed"
 
 

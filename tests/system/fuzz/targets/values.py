@@ -30,8 +30,8 @@ from glasslog.entry import (
 from glasslog.errors import ProtocolError
 from glasslog.identity import verify_ed25519
 from glasslog.predicates.misbehaviour import read_evidence
-from glasslog.rules import FIRST, KNOWN, NEWEST, Rules
-from glasslog.shapes import Shapes
+from glasslog.rule_versions import FIRST, KNOWN, NEWEST, Rules
+from glasslog.validation_cache import ShapeCache
 from support.complete_blocks import verify_block
 from system.fuzz import specimens
 from system.fuzz.mutators import make_frame_mutator, mutate_bytes, mutate_cbor, mutate_json
@@ -93,7 +93,7 @@ def run_leaf(data: bytes) -> None:
             check_entry(data, leaf.author, leaf.seq, NEWEST)
 
 
-def _outcome(shapes: Shapes | None, entry: bytes, seq: int, rules: Rules) -> str:
+def _outcome(shapes: ShapeCache | None, entry: bytes, seq: int, rules: Rules) -> str:
     try:
         if shapes is None:
             check_entry(entry, "lab", seq, rules)
@@ -110,7 +110,7 @@ def run_shapes(data: bytes) -> None:
     assert isinstance(first, int)
     if not 0 <= first < 1 << 62:
         return
-    shapes = Shapes()
+    shapes = ShapeCache()
     found = texts(entries)
     for number, entry in enumerate([*found, *found]):
         seq = first + number % len(found)
@@ -142,7 +142,12 @@ def run_block(data: bytes) -> None:
     assert isinstance(entries, bytes)
     genesis = specimens.world().membership.genesis_hash
     block = verify_block(
-        leaf, entries, genesis_hash=genesis, author_key=specimens.author_key, verify=lambda *_: True, shapes=Shapes()
+        leaf,
+        entries,
+        genesis_hash=genesis,
+        author_key=specimens.author_key,
+        verify=lambda *_: True,
+        shapes=ShapeCache(),
     )
     with accepted():
         assert tiles.join_entries(tiles.split_entries(entries)) == entries

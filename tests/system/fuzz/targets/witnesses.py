@@ -10,9 +10,9 @@ from unittest import mock
 from glasslog import policy as policies
 from glasslog.checkpoint import Checkpoint, check_line, cosignature_v1_message, subtree_v1_message
 from glasslog.identity import TYPE_COSIGNATURE_V1, TYPE_SUBTREE_V1, Ed25519Key, MlDsa44Key, VerifierKey
-from glasslog.note import Note, NoteLine
 from glasslog.policy import Policy, select_validators
-from glasslog.witnessing import add_cosignatures, demand_witnesses, read_cosignatures, read_size
+from glasslog.signed_note import Note, NoteLine
+from glasslog.witness_protocol import add_cosignatures, demand_witnesses, read_cosignatures, read_size
 from glasslog_host.web import gunzip
 from support.independent_policy import judge
 from support.small_log import ORIGIN, TIME, make_checkpoint, make_policy, make_validators, seed

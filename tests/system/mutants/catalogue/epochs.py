@@ -217,7 +217,7 @@ MUTANTS = (
     Mutant(
         "follows a hand-over to members that nobody signed for",
         "Y12",
-        (Edit("light/epochs.py", "if membership.membership_hash != ending.membership_hash:", "if False:"),),
+        (Edit("light/epoch_transitions.py", "if membership.membership_hash != ending.membership_hash:", "if False:"),),
         ("failed",),
         test="tests/protocol/test_light.py::test_hand_over_to_members_that_the_seal_does_not_name_is_refused",
         needs="a reader, and a mirror that lies to it",
@@ -241,7 +241,13 @@ MUTANTS = (
     Mutant(
         "audits no approvals",
         "Y16",
-        (Edit("audit/epochs.py", "check_approvals(approved.change, approved.approvals, before.members)", "pass"),),
+        (
+            Edit(
+                "audit/reconfigurations.py",
+                "check_approvals(approved.change, approved.approvals, before.members)",
+                "pass",
+            ),
+        ),
         ("failed",),
         test=AUDITS + "approvals_are_a_quorums_and_of_this_change",
         needs="an audit",

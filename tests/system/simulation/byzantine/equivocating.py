@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from glasslog.consensus.messages import Message, Proposal, SignedProposal, VoteKind
 from glasslog.errors import AdmissionError
-from glasslog.ledger import LedgerState, Place, extend
+from glasslog.ledger import HeightPosition, LedgerState, extend
 from system.simulation.byzantine.behaviour import Byzantine
 
 VARIANTS = 3
@@ -41,7 +41,7 @@ class Equivocating(Byzantine):
     ) -> SignedProposal | None:
         """Sign a proposal like *own* but on that parent at that time, with its size and root right."""
         replica = self.node.replica
-        place = Place(state.height + 1, own.view, own.epoch, time)
+        place = HeightPosition(state.height + 1, own.view, own.epoch, time)
         try:
             plan = extend(state, replica.membership, place, own.advance, replica.block_pool.chain_of)
         except AdmissionError:

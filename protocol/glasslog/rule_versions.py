@@ -49,11 +49,11 @@ KNOWN = (FIRST, NEWEST)
 
 
 @dataclass(frozen=True, slots=True)
-class Term:
+class EpochRules:
     """An epoch's number and rules, which its block headers must match (Y14)."""
 
     epoch: int
     rules: Rules
 
 
-FIRST_TERM = Term(1, FIRST)  # of every log
+FIRST_TERM = EpochRules(1, FIRST)  # of every log

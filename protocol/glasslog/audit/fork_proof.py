@@ -17,8 +17,8 @@ from glasslog.checkpoint import Checkpoint, check_line
 from glasslog.errors import ProofError, ProtocolError
 from glasslog.identity import TYPE_ED25519, VerifierKey
 from glasslog.merkle import HASH_BYTES, SubtreeHash, hash_leaves
-from glasslog.note import Note, NoteLine
 from glasslog.policy import Bft, PolicyMember
+from glasslog.signed_note import Note, NoteLine
 from glasslog.tiles import Edge, HashReader, split_entries
 
 TWO_ROOTS = "two-roots"
@@ -133,7 +133,7 @@ def check_fork(fork: Fork, bft: Bft) -> tuple[SignedCheckpoint, SignedCheckpoint
     return smaller, larger
 
 
-def convict(fork: Fork, bft: Bft) -> tuple[Culprit, ...]:
+def find_equivocators(fork: Fork, bft: Bft) -> tuple[Culprit, ...]:
     """Return every validator that cosigned both checkpoints of a fork, in the policy's order. This works offline.
 
     If both checkpoints have a quorum, there are at least 2q - n >= f + 1 (A15). Raises as ``check_fork``.

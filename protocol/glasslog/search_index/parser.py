@@ -9,9 +9,9 @@ from typing import NamedTuple, TypeAlias
 
 from glasslog import codec, merkle
 from glasslog.errors import DecodeError
-from glasslog.searching.keys import KEY_BYTES, TYPE_BYTES
-from glasslog.searching.lists import Listed, encode_list
-from glasslog.searching.shards import Range, cut_ranges
+from glasslog.search_index.keys import KEY_BYTES, TYPE_BYTES
+from glasslog.search_index.range_lists import RangeSummary, encode_list
+from glasslog.search_index.shards import Range, cut_ranges
 
 LIST_BYTES_MAX = 1 << 18
 SHARD_BYTES_MAX = 16 << 20
@@ -32,7 +32,7 @@ Shard: TypeAlias = Mapping[bytes, list[Row]]
 """A shard's rows, by their key without its first byte."""
 
 
-def parse_list(data: bytes, size: int) -> dict[Range, Listed]:
+def parse_list(data: bytes, size: int) -> dict[Range, RangeSummary]:
     """Return the ranges of a list (J7).
 
     Raises:
@@ -49,15 +49,15 @@ def parse_list(data: bytes, size: int) -> dict[Range, Listed]:
     return dict(zip(spans, listed, strict=True))
 
 
-def _read_listed(item: codec.Value) -> Listed | None:
+def _read_listed(item: codec.Value) -> RangeSummary | None:
     match item:
         case [bytes() as root, int() as sealed, int() as signed] if len(root) == merkle.HASH_BYTES:
-            return Listed(root, sealed, signed)
+            return RangeSummary(root, sealed, signed)
         case _:
             return None
 
 
-def agree_on_ranges(lists: Iterable[Mapping[Range, Listed]], least: int) -> dict[Range, Listed]:
+def agree_on_ranges(lists: Iterable[Mapping[Range, RangeSummary]], least: int) -> dict[Range, RangeSummary]:
     """Return the ranges that at least ``least`` of these lists, one per validator, describe identically."""
     votes = Counter(item for ranges in lists for item in ranges.items())
     return {span: listed for (span, listed), count in votes.items() if count >= least}

@@ -49,7 +49,7 @@ class Date:
     @property
     def moment(self) -> str:
         """The date alone, as RFC 3339 in UTC."""
-        return show_time(self.time)
+        return format_timestamp(self.time)
 
     def __str__(self) -> str:
         """Return the date and its accuracy, for display."""
@@ -64,7 +64,7 @@ DateOf: TypeAlias = Callable[[int, int], Date]
 """A function from a leaf index and its height's time, in milliseconds, to the leaf's date."""
 
 
-class Said(NamedTuple):
+class ClockDeclaration(NamedTuple):
     """A validator's declaration that it follows the clock rule or, if ``follows`` is False, its withdrawal.
 
     ``statement`` is the id of the attestation that is made or withdrawn.
@@ -75,7 +75,7 @@ class Said(NamedTuple):
     follows: bool
 
 
-def read_said(leaf: bytes) -> Said | None:
+def read_clock_declaration(leaf: bytes) -> ClockDeclaration | None:
     """Return the clock-rule declaration or withdrawal in a leaf, or None for any other leaf."""
     if not any(name in leaf for name in _TYPES):
         return None
@@ -86,11 +86,11 @@ def read_said(leaf: bytes) -> Said | None:
         statement = decode_statement(entry.statement)
         if statement["predicateType"] == ValidatorRules.type_uri():
             ValidatorRules.read(statement)
-            return Said(entry.author, sha256(entry.statement).digest(), follows=True)
+            return ClockDeclaration(entry.author, sha256(entry.statement).digest(), follows=True)
         withdrawn = (Withdrawal.read(statement).target.digest or {}).get(STATEMENT)
     except DecodeError:
         return None
-    return Said(entry.author, withdrawn, follows=False) if isinstance(withdrawn, bytes) else None
+    return ClockDeclaration(entry.author, withdrawn, follows=False) if isinstance(withdrawn, bytes) else None
 
 
 class Voting(NamedTuple):
@@ -100,13 +100,13 @@ class Voting(NamedTuple):
     quorum: int
 
 
-def follower_of_clock_rule(leaf: bytes) -> str | None:
+def read_clock_declarer(leaf: bytes) -> str | None:
     """Return the author who declares the clock rule in this leaf, or None for any other leaf."""
-    declaration = read_said(leaf)
+    declaration = read_clock_declaration(leaf)
     return declaration.author if declaration is not None and declaration.follows else None
 
 
-class Followers:
+class ClockRuleTracker:
     """A record of which validators follow the clock rule, and in which parts of the log a quorum does.
 
     Feed it entries and epochs in log order. A validator's last declaration counts, and withdrawing that one ends it. A
@@ -115,7 +115,7 @@ class Followers:
 
     def __init__(self, validators: Collection[str], quorum: int) -> None:
         self.quorum = quorum
-        self.changes: list[tuple[int, Said | Voting]] = []  # enough to rebuild this state
+        self.changes: list[tuple[int, ClockDeclaration | Voting]] = []  # enough to rebuild this state
         self._validators = frozenset(validators)
         self._counts = dict.fromkeys(validators, 0)  # of changes
         self._standing: dict[str, tuple[int, bytes]] = {}  # by validator: leaf index and attestation id
@@ -123,11 +123,11 @@ class Followers:
 
     def take(self, index: int, leaf: bytes) -> None:
         """Process the leaf at ``index``, which may be of any kind."""
-        declaration = read_said(leaf)
+        declaration = read_clock_declaration(leaf)
         if declaration is not None:
             self.add(index, declaration)
 
-    def add(self, index: int, declaration: Said | Voting) -> None:
+    def add(self, index: int, declaration: ClockDeclaration | Voting) -> None:
         """Record a declaration or a new validator set, effective for heights that begin after leaf ``index``.
 
         If ``index`` is the height-end leaf instead of the entry's own, ``is_bounded`` works for any leaf.
@@ -178,7 +178,7 @@ class Followers:
 # --- formatting times -----------------------------------------------------------------------------
 
 
-def show_time(milliseconds: int) -> str:
+def format_timestamp(milliseconds: int) -> str:
     """Return a time since 1970 as RFC 3339 in UTC, to the second."""
     seconds = milliseconds // 1000 % 86_400
     return f"{day_of(milliseconds)}T{seconds // 3600:02d}:{seconds // 60 % 60:02d}:{seconds % 60:02d}Z"
@@ -202,7 +202,7 @@ def day_of(time: int) -> str:
 
 DATES = "dates/list"
 DATE_LIST_BYTES_MAX = 1 << 20
-_SPOKEN_MAX = 4_096
+_DECLARATIONS_MAX = 4_096
 _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", re.ASCII)
 
 
@@ -232,7 +232,9 @@ class DateList:
             numbers: list[Any] = [size, *votes, *notes.values()]
         except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
             return None
-        if len(votes) > _SPOKEN_MAX or not all(type(number) is int and 0 <= number < 1 << 63 for number in numbers):
+        if len(votes) > _DECLARATIONS_MAX or not all(
+            type(number) is int and 0 <= number < 1 << 63 for number in numbers
+        ):
             return None
         return cls(size, tuple(votes), dict(sorted(notes.items()))) if all(map(_DAY.fullmatch, notes)) else None
 
@@ -242,6 +244,6 @@ def note_path(day: str) -> str:
     return f"dates/{day}"
 
 
-def find_spoken(leaves: Iterable[bytes], start: int) -> Iterator[tuple[int, bytes]]:
+def find_clock_declarations(leaves: Iterable[bytes], start: int) -> Iterator[tuple[int, bytes]]:
     """Yield the clock-rule declarations and withdrawals with their indexes; ``leaves`` begin at ``start``."""
-    return ((index, leaf) for index, leaf in enumerate(leaves, start) if read_said(leaf) is not None)
+    return ((index, leaf) for index, leaf in enumerate(leaves, start) if read_clock_declaration(leaf) is not None)

@@ -59,10 +59,10 @@ class Listener(Protocol):
         del epoch_info
 
 
-class Divisible(Listener, Protocol):
+class SplittableListener(Listener, Protocol):
     """A listener that can process ranges of the log separately and merge the results in log order."""
 
-    def part(self) -> Divisible:
+    def part(self) -> SplittableListener:
         """Return a new, picklable listener for another range."""
         ...
 
@@ -71,7 +71,7 @@ class Divisible(Listener, Protocol):
         ...
 
 
-class Together(Listener):
+class ListenerGroup(Listener):
     """A listener that forwards every call to several listeners."""
 
     def __init__(self, listeners: Sequence[Listener]) -> None:
@@ -97,17 +97,17 @@ class Together(Listener):
         for listener in self._listeners:
             listener.enter_epoch(epoch_info)
 
-    def part(self) -> Together:
+    def part(self) -> ListenerGroup:
         """Return a group of new listeners for another range."""
-        return Together([cast("Divisible", listener).part() for listener in self._listeners])
+        return ListenerGroup([cast("SplittableListener", listener).part() for listener in self._listeners])
 
-    def join(self, part: Together) -> None:
+    def join(self, part: ListenerGroup) -> None:
         """Merge each listener's results for the next range."""
         for listener, result in zip(self._listeners, part._listeners, strict=True):
-            cast("Divisible", listener).join(result)
+            cast("SplittableListener", listener).join(result)
 
 
-class Since(Listener):
+class GrowthCounter(Listener):
     """A listener that counts the heights, and the entries by author, added since the log had ``size`` leaves."""
 
     def __init__(self, size: int) -> None:
@@ -124,11 +124,11 @@ class Since(Listener):
         """Count a height that ends above the size."""
         self.heights += closed.size > self.size
 
-    def part(self) -> Since:
+    def part(self) -> GrowthCounter:
         """Return a new counter for another range."""
-        return Since(self.size)
+        return GrowthCounter(self.size)
 
-    def join(self, part: Since) -> None:
+    def join(self, part: GrowthCounter) -> None:
         """Add the counts of the next range."""
         self.entries += part.entries
         self.heights += part.heights

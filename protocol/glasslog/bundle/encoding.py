@@ -8,8 +8,8 @@ from glasslog import codec
 from glasslog.codec import ArrayReader, Value
 from glasslog.errors import DecodeError
 from glasslog.limits import HEADER_LEAF_BYTES_MAX, LEAF_BYTES_MAX, MEMBERS_MAX, VALIDATORS_MAX
-from glasslog.note import NOTE_BYTES_MAX
-from glasslog.sealing.sealed import Opening, opening_value, read_opening
+from glasslog.sealing.commitments import Opening, opening_value, read_opening
+from glasslog.signed_note import NOTE_BYTES_MAX
 
 BUNDLE_DOMAIN = "glasslog/bundle/v1"
 DATED_DOMAIN = "glasslog/bundle/v2"

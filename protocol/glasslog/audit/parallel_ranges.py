@@ -14,16 +14,15 @@ from functools import lru_cache
 from typing import Protocol
 
 from glasslog import codec
-from glasslog.audit.clocks import ClockReader, Lead
-from glasslog.audit.descent import Heard, Heights
-from glasslog.audit.finality import Finality
-from glasslog.audit.listening import ClosedHeight, Divisible, Listener
+from glasslog.audit.clocks import ClockLead, ClockReader
+from glasslog.audit.finality import FinalityCheck
+from glasslog.audit.leaf_scan import AuditState, LeafScan, ScanAbortedError
+from glasslog.audit.listeners import ClosedHeight, Listener, SplittableListener
+from glasslog.audit.reconfigurations import HeightRecorder, RangeEvents
 from glasslog.audit.report import Report
-from glasslog.audit.source import LeafRun, Source, read_founding, runs_from, suppose_tenures
-from glasslog.audit.tree import Tree
-from glasslog.audit.walk import Reached, TrackLostError, Walk
+from glasslog.audit.source import LeafRun, Source, estimate_epochs, read_genesis_leaves, runs_from
+from glasslog.audit.tiles import Tree
 from glasslog.codec import ArrayReader, Value
-from glasslog.dating import Said
 from glasslog.entry import ENDING_START, ChangeLeaf, HeightEnd, decode_leaf, encode_leaf
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.ledger import Tip
@@ -32,12 +31,13 @@ from glasslog.merkle import HASH_BYTES, hash_leaves
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at, read_next_members
 from glasslog.reconfiguration.messages import Change
 from glasslog.tiles import TILE_WIDTH, Edge, join_entries, split_entries, tile_width
+from glasslog.timestamps import ClockDeclaration
 
 _read_genesis = lru_cache(1)(read_genesis)  # the same for every range of a log
 
 
 @dataclass(frozen=True, slots=True)
-class Errand:
+class RangeTask:
     """The inputs that a worker needs, besides the log, to audit a range.
 
     ``founding`` are the genesis and membership leaves. ``marked`` is the checkpoint's size, at which the root is
@@ -46,12 +46,12 @@ class Errand:
 
     founding: tuple[bytes, ...]
     marked: int
-    listener: Divisible | None
+    listener: SplittableListener | None
     epoch_history: EpochHistory = ()
 
 
 @dataclass(frozen=True, slots=True)
-class Stretch:
+class RangeResult:
     """The result of auditing complete heights from an assumed start state, without any finding.
 
     ``supposed`` are the authors' tips assumed at the start, and ``tips`` those at the end. ``marked`` is the height
@@ -59,8 +59,8 @@ class Stretch:
     ``heights`` are for a ``ProposalChain``; ``tip`` is its position after a range that starts at the genesis.
     """
 
-    start: Reached
-    end: Reached
+    start: AuditState
+    end: AuditState
     supposed: Mapping[str, Tip]
     tips: Mapping[str, Tip]
     blocks: int
@@ -73,29 +73,34 @@ class Stretch:
     clocks: ClockReader = field(default_factory=ClockReader)
     part: Listener | None = None
     epoch_history: EpochHistory = ()
-    heights: Heard = ()
+    heights: RangeEvents = ()
     tip: tuple[int, bytes] | None = None
 
 
-def sum_up(
-    start: Reached, end: Reached, walk: Walk, report: Report, clocks: ClockReader, marked: ClosedHeight | None = None
-) -> Stretch:
+def summarise_range(
+    start: AuditState,
+    end: AuditState,
+    walk: LeafScan,
+    report: Report,
+    clocks: ClockReader,
+    marked: ClosedHeight | None = None,
+) -> RangeResult:
     """Return the result of a scan from ``start`` to ``end`` that had no findings."""
-    return Stretch(
+    return RangeResult(
         start, end, dict(walk.supposed), dict(walk.frontier), walk.blocks, walk.entries, tuple(walk.evidence),
         walk.evidence_left, report.certificates, (report.certified, report.certified_height), marked, clocks,
         epoch_history=walk.epoch_history[start.epoch :],
     )  # fmt: skip
 
 
-class Ahead(Protocol):
+class RangeProvider(Protocol):
     """A supplier of pre-audited ranges, such as a pool of workers or a saved audit."""
 
-    def stretches(self, errand: Errand) -> Iterator[tuple[int, Stretch | None]]:
+    def stretches(self, errand: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
         """Start the work, and yield in order each range's end size with its result, or None if it has none."""
         ...
 
-    def keep(self, result: Stretch) -> None:
+    def keep(self, result: RangeResult) -> None:
         """Save the audited prefix of the log, which had no findings, for a later audit."""
         ...
 
@@ -112,7 +117,7 @@ class _HeightAtSize(Listener):
             self.closed = closed
 
 
-def list_marks(epoch_history: EpochHistory) -> tuple[bytes, ...]:
+def list_membership_hashes(epoch_history: EpochHistory) -> tuple[bytes, ...]:
     """Return the epochs' membership hashes, by which height-end leaves are found without splitting every run."""
     return tuple([epoch_info.members.membership_hash for epoch_info in epoch_history])
 
@@ -148,7 +153,7 @@ def _cut(run: LeafRun, last: int, marks: Sequence[bytes]) -> LeafRun | None:
     return None
 
 
-def walk_stretch(source: Source, errand: Errand, first: int, last: int) -> Stretch | None:
+def audit_range(source: Source, errand: RangeTask, first: int, last: int) -> RangeResult | None:
     """Audit from the first height end at or after size ``first`` to the first at or after size ``last``.
 
     Return None on any problem, which the main audit then finds and reports.
@@ -161,52 +166,52 @@ def walk_stretch(source: Source, errand: Errand, first: int, last: int) -> Stret
             return None
         report, mark = Report(""), _HeightAtSize(errand.marked)
         tree = Tree(source, report.findings, start.edge)
-        walk = Walk(tree, report.findings)
+        walk = LeafScan(tree, report.findings)
         known = epoch_history[: start.epoch]
         walk.resume(start, genesis, known)
         archive = source.archive()
-        finality = None if archive is None else Finality(archive, report)
+        finality = None if archive is None else FinalityCheck(archive, report)
         if finality is not None and start.final is not None:
             finality.resume(known, start.final)
             walk.subscribe(finality)
         clocks = ClockReader([validator.name for validator in known[-1].members.validators])
-        heights = Heights() if start.edge.size < epoch_history[-1].begins else None
+        heights = HeightRecorder() if start.edge.size < epoch_history[-1].begins else None
         part = None if errand.listener is None else errand.listener.part()
         walk.subscribe(mark, clocks, *[listener for listener in (part, heights) if listener is not None])
-        for run in runs_until(source, start.edge.size, last, list_marks(epoch_history)):
+        for run in runs_until(source, start.edge.size, last, list_membership_hashes(epoch_history)):
             walk.feed(run)
-    except (ProtocolError, TrackLostError):
+    except (ProtocolError, ScanAbortedError):
         return None
     end = walk.current_state(None if finality is None else finality.final)
     if report.findings.count or end is None or end.edge.size < last:
         return None
     events = () if heights is None else heights.events
-    return replace(sum_up(start, end, walk, report, clocks, mark.closed), part=part, heights=events)
+    return replace(summarise_range(start, end, walk, report, clocks, mark.closed), part=part, heights=events)
 
 
-def is_of(source: Source, result: Stretch) -> bool:
+def is_prefix_of(source: Source, result: RangeResult) -> bool:
     """Return whether a saved range is a usable prefix of this log, by its first leaves and its stored tiles.
 
     A range is unusable if it was audited with an archive and the source has none, or the reverse. It is also unusable
     if it predates the log's first reconfiguration, because it lacks the proposal digests.
     """
-    founding = read_founding(source)
+    founding = read_genesis_leaves(source)
     try:
         _, membership = _read_genesis(founding)
     except (ProtocolError, IndexError):
         return False
-    end, epoch_history = result.end.edge, suppose_tenures(source)
+    end, epoch_history = result.end.edge, estimate_epochs(source)
     if result.tip is None and epoch_history and end.size < epoch_history[-1].begins:
         return False
     is_founded_alike = result.start == _state_at_genesis(source, founding, membership)
     return is_founded_alike and end.size <= source.size and _read_edge(source, end.size) == end
 
 
-def _assume_state(source: Source, errand: Errand, sizes: range, epoch_history: EpochHistory) -> Reached | None:
+def _assume_state(source: Source, errand: RangeTask, sizes: range, epoch_history: EpochHistory) -> AuditState | None:
     """Return the assumed audit state at the first height end in ``sizes``, from leaves, tiles and archive."""
     if sizes.start <= len(errand.founding):
         return _state_at_genesis(source, errand.founding, epoch_history[0].members)
-    marks = list_marks(epoch_history)
+    marks = list_membership_hashes(epoch_history)
     for run in source.runs(sizes.start - 1):
         if run.first_index >= sizes.stop:
             return None
@@ -218,18 +223,18 @@ def _assume_state(source: Source, errand: Errand, sizes: range, epoch_history: E
     return None
 
 
-def _state_at_genesis(source: Source, founding: Sequence[bytes], membership: Membership) -> Reached:
+def _state_at_genesis(source: Source, founding: Sequence[bytes], membership: Membership) -> AuditState:
     edge, _ = Edge.empty().extend(hash_leaves(founding))
-    return Reached(0, None, edge, None if source.archive() is None else (0, membership.genesis_hash))
+    return AuditState(0, None, edge, None if source.archive() is None else (0, membership.genesis_hash))
 
 
-def _state_at(source: Source, leaf: bytes, size: int, epoch: int) -> Reached | None:
+def _state_at(source: Source, leaf: bytes, size: int, epoch: int) -> AuditState | None:
     ending, edge, archive = decode_leaf(leaf), _read_edge(source, size), source.archive()
     assert isinstance(ending, HeightEnd), "its first bytes say so"
     stored = None if archive is None else archive.proposal(ending.height)
     view = ending.view if ending.epoch == epoch else 0  # views restart after a reconfiguration
     final = None if archive is None else (view, stored[0] if stored else b"")
-    return None if edge is None else Reached(ending.height, ending, edge, final, epoch)
+    return None if edge is None else AuditState(ending.height, ending, edge, final, epoch)
 
 
 def _read_edge(source: Source, size: int) -> Edge | None:
@@ -249,7 +254,7 @@ def _read_edge(source: Source, size: int) -> Edge | None:
 SAVED_BYTES_MAX = 1 << 28
 
 
-def save_stretch(result: Stretch) -> bytes:
+def encode_range(result: RangeResult) -> bytes:
     """Encode a range that starts at the genesis, without its listeners' results."""
     assert not result.supposed, "a range from the genesis assumes no tips"
     tips: list[Value] = [[name, tip.seq, tip.hash, tip.next_entry] for name, tip in sorted(result.tips.items())]
@@ -258,7 +263,7 @@ def save_stretch(result: Stretch) -> bytes:
     declarations: list[Value] = [
         [index, item.author, item.statement, int(item.follows)]
         for index, item in result.clocks.declarations
-        if isinstance(item, Said)  # validator sets are restored from the epochs
+        if isinstance(item, ClockDeclaration)  # validator sets are restored from the epochs
     ]
     leads: list[Value] = [[author, *lead] for author, lead in sorted(result.clocks.leads.items())]
     states = _state_value(result.start), _state_value(result.end)
@@ -267,7 +272,7 @@ def save_stretch(result: Stretch) -> bytes:
     return codec.encode([*states, tips, evidence, numbers, declarations, leads, epoch_history, tip])
 
 
-def load_stretch(data: bytes) -> Stretch:
+def decode_range(data: bytes) -> RangeResult:
     """Decode a saved range.
 
     Raises:
@@ -287,12 +292,12 @@ def load_stretch(data: bytes) -> Stretch:
     for item in _arrays(reader, "said"):
         index = item.uint("index")
         clocks.declarations.append(
-            (index, Said(item.name("author"), item.bytes("statement"), item.uint("follows") == 1))
+            (index, ClockDeclaration(item.name("author"), item.bytes("statement"), item.uint("follows") == 1))
         )
     for item in _arrays(reader, "leads"):
         author = item.name("author")
-        clocks.leads[author] = Lead(item.uint("blocks"), item.uint("most"), item.uint("leaf"))
-    epoch_history = tuple([_read_saved_tenure(item) for item in _arrays(reader, "epochs")])
+        clocks.leads[author] = ClockLead(item.uint("blocks"), item.uint("most"), item.uint("leaf"))
+    epoch_history = tuple([_read_saved_epoch(item) for item in _arrays(reader, "epochs")])
     stated = reader.array("tip")
     tip = (stated.uint("view"), stated.bytes("digest")) if stated.left else None
     stated.end()
@@ -302,10 +307,10 @@ def load_stretch(data: bytes) -> Stretch:
     clocks.declarations.sort(key=lambda declaration: declaration[0])
     end = replace(end, epoch=1 + len(epoch_history))
     found = (blocks, entries, evidence, left, certificates, (size, height))
-    return Stretch(start, end, {}, tips, *found, end.closed, clocks, epoch_history=epoch_history, tip=tip)
+    return RangeResult(start, end, {}, tips, *found, end.closed, clocks, epoch_history=epoch_history, tip=tip)
 
 
-def _read_saved_tenure(reader: ArrayReader) -> EpochMembership:
+def _read_saved_epoch(reader: ArrayReader) -> EpochMembership:
     begins, leaf = reader.uint("begins"), decode_leaf(reader.bytes("change"))
     if not isinstance(leaf, ChangeLeaf):
         raise DecodeError("WIRE-01", "an epoch in the saved audit state does not begin with a reconfiguration")
@@ -323,12 +328,12 @@ def _arrays(reader: ArrayReader, name: str) -> Iterator[ArrayReader]:
         item.end()
 
 
-def _state_value(state: Reached) -> Value:
+def _state_value(state: AuditState) -> Value:
     ending = b"" if state.ending is None else encode_leaf(state.ending)
     return [state.height, ending, state.edge.encode(), *(state.final or ())]
 
 
-def _read_state(reader: ArrayReader) -> Reached:
+def _read_state(reader: ArrayReader) -> AuditState:
     height, leaf = reader.uint("height"), reader.bytes("seal")
     edge = Edge.decode(reader.bytes("edge"))
     final = (reader.uint("view"), reader.bytes("digest")) if reader.left else None
@@ -336,4 +341,4 @@ def _read_state(reader: ArrayReader) -> Reached:
     ending = decode_leaf(leaf) if leaf else None
     if not (ending is None or isinstance(ending, HeightEnd)):
         raise DecodeError("WIRE-01", "the saved audit state does not end with a height-end leaf")
-    return Reached(height, ending, edge, final)
+    return AuditState(height, ending, edge, final)

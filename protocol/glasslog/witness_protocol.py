@@ -15,8 +15,8 @@ from glasslog.checkpoint import check_line
 from glasslog.errors import DecodeError, ProofError, SignatureError
 from glasslog.identity import ED25519_SIGNATURE_BYTES, VerifierKey
 from glasslog.merkle import SIZE_MAX
-from glasslog.note import NOTE_LINES_MAX, TIME_BYTES, Note, NoteLine, verify_note
 from glasslog.policy import BFT_GROUP, Group, Policy, Witness
+from glasslog.signed_note import NOTE_LINES_MAX, TIME_BYTES, Note, NoteLine, verify_note
 
 REQUEST_BYTES_MAX = 10 << 10  # what the strictest public witness reads
 ANSWER_BYTES_MAX = 64 << 10

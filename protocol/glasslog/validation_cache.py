@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeAlias
 from glasslog import codec
 from glasslog.entry import LeafKind, check_entry, entry_prefix, leaf_kind
 from glasslog.errors import ProtocolError
-from glasslog.rules import FIRST, Rules
+from glasslog.rule_versions import FIRST, Rules
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -63,7 +63,7 @@ class _PrefixedShape(NamedTuple):
 _Key: TypeAlias = tuple[int, LeafKind, int]  # version of the rules, kind, length without the prefix
 
 
-class Shapes:
+class ShapeCache:
     """A bounded, two-generation cache of entry shapes: used shapes move to the young generation."""
 
     def __init__(self) -> None:
@@ -149,7 +149,7 @@ class Shapes:
             self._count += 1
 
 
-SHAPES = Shapes()  # shared by the whole process, since it never changes a result
+SHAPES = ShapeCache()  # shared by the whole process, since it never changes a result
 
 
 def _check_in_full(entry: bytes, author: str, seq: int, rules: Rules) -> None:

@@ -9,14 +9,14 @@ from itertools import groupby
 from struct import Struct
 
 from glasslog import merkle
-from glasslog.searching.keys import MARK_BYTES, list_marks
+from glasslog.search_index.keys import TERM_BYTES, list_terms
 from glasslog.tiles import TILE_WIDTH
 
 SMALL = 1 << 12
 LARGE = 1 << 16
 
 _LEAVES_PER_SHARD = 64
-_POSTING = Struct(f">{MARK_BYTES}sBB")  # a term, an entry bundle within the range, and its matching leaves minus 1
+_POSTING = Struct(f">{TERM_BYTES}sBB")  # a term, an entry bundle within the range, and its matching leaves minus 1
 _COUNTS = Struct(">HB")
 
 
@@ -61,7 +61,7 @@ def post_bundle(span: Range, bundle: int, leaves: Sequence[bytes]) -> Iterator[t
     """Yield an entry bundle's postings, each with the number of its shard."""
     counts: Counter[bytes] = Counter()
     for leaf in leaves:
-        counts.update(list_marks(leaf))
+        counts.update(list_terms(leaf))
     place, shards = bundle - span.bundles.start, span.shards
     for term, count in counts.items():
         yield (term[0] << 8 | term[1]) * shards >> 16, _POSTING.pack(term, place, count - 1)

@@ -17,7 +17,7 @@ from glasslog import codec, merkle
 from glasslog.codec import Map, Value
 from glasslog.errors import DecodeError
 from glasslog.merkle import hash_leaf, hash_leaves
-from glasslog.sealing.sealed import (
+from glasslog.sealing.commitments import (
     FIELD_NAME_BYTES_MAX,
     FIELDS_MAX,
     FieldOpening,

@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from glasslog.audit.listening import ClosedHeight, Listener
-from glasslog.audit.report import Report, Shows
-from glasslog.audit.tree import Tree
+from glasslog.audit.listeners import ClosedHeight, Listener
+from glasslog.audit.report import FindingKind, Report
+from glasslog.audit.tiles import Tree
 from glasslog.bundle.verifying import read_finalizers
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import Genesis
 from glasslog.errors import ProtocolError
 from glasslog.membership import Membership
-from glasslog.note import Note
 from glasslog.policy import Policy, make_policy
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, list_signing
+from glasslog.signed_note import Note
 
 
-class PublishedCheckpoint(Listener):
+class CheckpointCheck(Listener):
     """An audit listener that checks a copy's published checkpoint. ``policy`` is the auditor's, or None.
 
     ``epoch_history`` are the log's epochs as estimated before the scan, or None if they cannot be determined.
@@ -47,9 +47,9 @@ class PublishedCheckpoint(Listener):
             self._note = Note.parse(data)
             self.checkpoint = Checkpoint.parse(self._note.text)
         except ProtocolError as error:
-            self._add("AUDIT-13", str(error) if data else "it is empty", Shows.MISSING)
+            self._add("AUDIT-13", str(error) if data else "it is empty", FindingKind.MISSING)
 
-    def _add(self, rule: str, fact: str, shows: Shows = Shows.BROKEN) -> None:
+    def _add(self, rule: str, fact: str, shows: FindingKind = FindingKind.BROKEN) -> None:
         leaf = None if self.checkpoint is None else self.checkpoint.size - 1
         self._findings.add(rule, "checkpoint", fact, leaf, shows)
 
@@ -59,15 +59,15 @@ class PublishedCheckpoint(Listener):
             return
         if self.checkpoint.origin != genesis.origin:
             fact = f"it is for {self.checkpoint.origin}, but this log is {genesis.origin}"
-            self._add("AUDIT-13", fact, Shows.MISSING)
+            self._add("AUDIT-13", fact, FindingKind.MISSING)
         own, epoch = self._find_signing(genesis, membership)
         if own is not None:
-            self._check_lines(own, "AUDIT-15", Shows.MISSING)
+            self._check_lines(own, "AUDIT-15", FindingKind.MISSING)
         if self._policy is not None:
             explanation = (
                 None if own is None or self._findings.count else self._describe_unknown_signers(genesis, own, epoch)
             )
-            self._counts = self._check_lines(self._policy, "AUDIT-16", Shows.UNCONFIRMED, explanation)
+            self._counts = self._check_lines(self._policy, "AUDIT-16", FindingKind.UNCONFIRMED, explanation)
             if not self._counts:  # the trust policy, not the log, decides who signed
                 known = self._find_invalid_signature(self._policy) is None
                 self._report.finalized_by = read_finalizers(self._note, self._policy.bft()) if known else ()
@@ -131,7 +131,7 @@ class PublishedCheckpoint(Listener):
         stated = self.checkpoint.size
         if not self._reached:
             if stated > size:
-                self._add("AUDIT-14", f"it is of size {stated}, the log ends at {size}", Shows.MISSING)
+                self._add("AUDIT-14", f"it is of size {stated}, the log ends at {size}", FindingKind.MISSING)
             elif stated == size and self._tree.edge.root() != self.checkpoint.root:
                 self._compare(0, self._tree.edge.root())  # its last height is incomplete and differs
             else:
@@ -143,13 +143,15 @@ class PublishedCheckpoint(Listener):
         self._reached = True
         size = self.checkpoint.size
         if root != self.checkpoint.root:
-            shows = Shows.BROKEN if self._is_signed else Shows.MISSING  # one of these leaves is not here
+            shows = FindingKind.BROKEN if self._is_signed else FindingKind.MISSING  # one of these leaves is not here
             self._add("AUDIT-14", f"it states a root at size {size} that the leaves do not make", shows)
             return
         self._report.published, self._report.published_root = size, root
         self._report.published_height = height
 
-    def _check_lines(self, policy: Policy, quorum_rule: str, shows: Shows, explanation: str | None = None) -> bool:
+    def _check_lines(
+        self, policy: Policy, quorum_rule: str, shows: FindingKind, explanation: str | None = None
+    ) -> bool:
         """Return whether a quorum signed the checkpoint, and add a finding of kind ``shows`` if too few did.
 
         ``explanation`` replaces the finding's text if the reason for unknown signers is known.
@@ -162,7 +164,9 @@ class PublishedCheckpoint(Listener):
             proved = self._find_invalid_signature(policy)
             fact = str(error) if explanation is None else explanation
             if proved is None:
-                self._add(quorum_rule if is_counted else "AUDIT-13", fact, shows if is_counted else Shows.UNCONFIRMED)
+                self._add(
+                    quorum_rule if is_counted else "AUDIT-13", fact, shows if is_counted else FindingKind.UNCONFIRMED
+                )
             else:
                 self._add("AUDIT-13", proved)
             return False

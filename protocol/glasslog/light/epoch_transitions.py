@@ -17,12 +17,12 @@ from glasslog.checkpoint import Checkpoint
 from glasslog.codec import ArrayReader
 from glasslog.entry import HeightEnd, decode_leaf
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.light.refusals import LightError
+from glasslog.light.errors import LightError
 from glasslog.limits import LEAF_BYTES_MAX, MEMBERS_MAX
 from glasslog.membership import Membership, read_members
-from glasslog.note import NOTE_BYTES_MAX, Note
 from glasslog.policy import Policy, make_policy
 from glasslog.reconfiguration.messages import decode_decision
+from glasslog.signed_note import NOTE_BYTES_MAX, Note
 
 _RECENT_SECONDS = 366 * 86_400
 HANDOVER_DOMAIN = "glasslog/handover/v1"
@@ -73,7 +73,7 @@ class Head:
     caution: str = ""
 
 
-def warn_of_past_keys(seen: int, now: int) -> str:
+def warn_of_retired_keys(seen: int, now: int) -> str:
     """Return a warning if a reconfiguration was followed from a checkpoint over a year old, else an empty string.
 
     ``seen`` and ``now`` are seconds since 1970, with 0 for never. Retired keys can leak, which allows a long-range
@@ -84,7 +84,7 @@ def warn_of_past_keys(seen: int, now: int) -> str:
     return "retired keys could have forged this: compare the newest trust policy with those that two members publish"
 
 
-def judge_note(data: bytes, policy: Policy) -> Head:
+def verify_checkpoint(data: bytes, policy: Policy) -> Head:
     """Verify that a quorum of the trust policy cosigned a checkpoint, and return the checkpoint.
 
     Raises:
@@ -124,7 +124,7 @@ def _describe_repair(ended: int) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class HandOver:
+class EpochTransitionProof:
     """A proof that one epoch's validators handed over to the next epoch's.
 
     ``closing`` and ``opening`` are the checkpoint at the boundary, signed by a quorum of the old and of the new
@@ -145,7 +145,7 @@ class HandOver:
         )
 
     @classmethod
-    def decode(cls, data: bytes) -> HandOver:
+    def decode(cls, data: bytes) -> EpochTransitionProof:
         """Decode a transition proof, without verifying it.
 
         Raises:
@@ -199,7 +199,7 @@ class HandOver:
         return make_policy(bft.origin, bft.network, Membership(epoch, b"", read_members(self.members, epoch)))
 
     def _follow(self, epoch: Epoch, genesis_hash: bytes) -> tuple[Head, Epoch]:
-        closing = judge_note(self.closing, epoch.policy)
+        closing = verify_checkpoint(self.closing, epoch.policy)
         closing.checkpoint.verify_leaf(closing.checkpoint.size - 1, self.ending, self.path)
         ending = read_ending(self.ending)
         if epoch.number not in (0, ending.epoch):
@@ -208,7 +208,7 @@ class HandOver:
         if membership.membership_hash != ending.membership_hash:
             raise LightError("LIGHT-09", "the members are not those that the height-end leaf commits to")
         policy = self.make_policy(epoch.policy)
-        if judge_note(self.opening, policy).checkpoint != closing.checkpoint:
+        if verify_checkpoint(self.opening, policy).checkpoint != closing.checkpoint:
             raise LightError("LIGHT-09", "the next epoch's validators cosigned another checkpoint")
         return closing, Epoch(ending.epoch + 1, policy, membership.membership_hash, closing.checkpoint.size)
 
@@ -225,14 +225,14 @@ class EpochFiles(Protocol):
         ...
 
 
-class Lead(NamedTuple):
+class TransitionChain(NamedTuple):
     """A starting epoch's number, and the consecutive transition proofs from that epoch on."""
 
     number: int
     hand_overs: list[bytes]
 
 
-def find_lead(epoch: Epoch | None, files: EpochFiles, present: int) -> Lead:
+def find_transitions(epoch: Epoch | None, files: EpochFiles, present: int) -> TransitionChain:
     """Collect the unverified transition proofs from an epoch, or from the first, up to epoch ``present``.
 
     If the epoch's number is unknown, it is found from its trust policy.
@@ -244,14 +244,16 @@ def find_lead(epoch: Epoch | None, files: EpochFiles, present: int) -> Lead:
     first = 1 if epoch is None else epoch.number or 1
     listed = {number: files.hand_over(number) for number in range(first, min(present, EPOCHS_MAX) + 1)}
     if epoch is not None and epoch.number == 0:
-        first = _find_number(epoch.policy, [HandOver.decode(data) for data in listed.values() if data is not None])
+        first = _find_number(
+            epoch.policy, [EpochTransitionProof.decode(data) for data in listed.values() if data is not None]
+        )
     found: list[bytes] = []
     while (data := listed.get(first + len(found))) is not None:
         found.append(data)
     missing = first + len(found)
     if missing < present and (decided := files.approved(missing)) is not None:
         _require_signed(missing, decided)
-    return Lead(first, found)
+    return TransitionChain(first, found)
 
 
 def _require_signed(ended: int, decided: bytes) -> None:
@@ -264,7 +266,7 @@ def _require_signed(ended: int, decided: bytes) -> None:
         raise LightError("LIGHT-14", _describe_repair(ended))
 
 
-def _find_number(policy: Policy, proofs: Sequence[HandOver]) -> int:
+def _find_number(policy: Policy, proofs: Sequence[EpochTransitionProof]) -> int:
     """Return the last epoch with the policy's validators, else the first that they ended, else 1."""
     for proof in reversed(proofs):
         with suppress(ProtocolError):
@@ -272,7 +274,7 @@ def _find_number(policy: Policy, proofs: Sequence[HandOver]) -> int:
                 return proof.ends + 1
     for proof in proofs:
         with suppress(ProtocolError):
-            judge_note(proof.closing, policy)
+            verify_checkpoint(proof.closing, policy)
             return proof.ends
     return 1
 
@@ -290,17 +292,17 @@ def follow_policy(
         ProofError: POLICY-10 to POLICY-12 if the policy is not in the layout that glasslog writes.
     """
     try:
-        return _follow_lead(policy, find_lead(Epoch(0, policy), files, present))
+        return _follow_transitions(policy, find_transitions(Epoch(0, policy), files, present))
     except LightError:
         if published is None or not _is_finalized(published, policy):
             raise
         return [Epoch(0, policy)], 0
 
 
-def _follow_lead(policy: Policy, lead: Lead) -> tuple[list[Epoch], int]:
+def _follow_transitions(policy: Policy, lead: TransitionChain) -> tuple[list[Epoch], int]:
     epochs, ended = [Epoch(lead.number if lead.hand_overs else 0, policy)], 0
     for data in lead.hand_overs:
-        closing, following = HandOver.decode(data).follow(epochs[-1], b"")
+        closing, following = EpochTransitionProof.decode(data).follow(epochs[-1], b"")
         epochs.append(following)
         ended = ended or closing.time
     return epochs, ended
@@ -308,7 +310,7 @@ def _follow_lead(policy: Policy, lead: Lead) -> tuple[list[Epoch], int]:
 
 def _is_finalized(note: bytes, policy: Policy) -> bool:
     try:
-        judge_note(note, policy)
+        verify_checkpoint(note, policy)
     except LightError:
         return False
     return True

@@ -16,7 +16,7 @@ from glasslog.checkpoint import Checkpoint
 from glasslog.errors import DecodeError
 from glasslog.identity import decode_base64
 from glasslog.merkle import HASH_BYTES, SIZE_MAX
-from glasslog.note import NOTE_BYTES_MAX, Note
+from glasslog.signed_note import NOTE_BYTES_MAX, Note
 
 if TYPE_CHECKING:
     from glasslog.policy import Evaluation, Policy

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from enum import Enum
 
-from glasslog.audit.conflict import Fork
+from glasslog.audit.fork_proof import Fork
 from glasslog.errors import ProtocolError
 
 

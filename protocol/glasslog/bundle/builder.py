@@ -9,18 +9,18 @@ from typing import Protocol
 
 from glasslog import merkle
 from glasslog.block import decode_header_leaf
-from glasslog.bundle.form import Bundle, DateProof, PlacedLeaf
+from glasslog.bundle.encoding import Bundle, DateProof, PlacedLeaf
 from glasslog.checkpoint import Checkpoint
-from glasslog.dating import Followers
 from glasslog.entry import ENDING_START, HeightEnd, LeafKind, MembershipLeaf, decode_leaf, leaf_kind
 from glasslog.errors import ProofError
 from glasslog.limits import MEMBERS_MAX
 from glasslog.membership import Membership, quorum_size, read_genesis
-from glasslog.note import Note
-from glasslog.proof import TlogProof
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at, find_epochs, is_reconfigured
-from glasslog.sealing.sealed import Opening
+from glasslog.sealing.commitments import Opening
+from glasslog.signed_note import Note
 from glasslog.tiles import HashReader
+from glasslog.timestamps import ClockRuleTracker
+from glasslog.tlog_proof import TlogProof
 
 TLOG_PROOF_NOTICE = (
     b"Exported from a glasslog bundle without its author signature: this shows what the log's quorum "
@@ -28,7 +28,7 @@ TLOG_PROOF_NOTICE = (
 )
 
 
-class Place(Protocol):
+class BlockLocation(Protocol):
     """The location of a leaf's block: its first log index and its number of leaves."""
 
     @property
@@ -52,7 +52,7 @@ class LedgerReader(Protocol):
         """Return the leaf at ``index``."""
         ...
 
-    def locate(self, index: int) -> Place | None:
+    def locate(self, index: int) -> BlockLocation | None:
         """Return the location of the block that contains leaf ``index``."""
         ...
 
@@ -234,7 +234,7 @@ def _find_rules(reader: DatedReader, begins: int, epoch_info: EpochMembership | 
         reader.validators() if epoch_info is None else [validator.name for validator in epoch_info.members.validators]
     )
     quorum = quorum_size(len(validators))
-    followers = Followers(validators, quorum)
+    followers = ClockRuleTracker(validators, quorum)
     for index, leaf in reader.votes_said(begins):
         followers.take(index, leaf)
     return sorted(followers.standing.values())[:quorum] if followers.is_bounded(begins) else []

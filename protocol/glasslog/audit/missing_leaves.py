@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from glasslog.audit.report import Finding, Report, Shows
+from glasslog.audit.report import Finding, FindingKind, Report
 from glasslog.audit.source import Source
-from glasslog.audit.trusted import TrustedTiles
+from glasslog.audit.tiles import TrustedTiles
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import ENDING_START, GENESIS_START, Genesis, HeightEnd, decode_leaf
 from glasslog.errors import ProtocolError
@@ -22,7 +22,7 @@ _TIPS = "AUDIT-21"  # the only one of these rules that names no leaf
 
 
 @dataclass(frozen=True, slots=True)
-class _Hole:
+class _Gap:
     """A gap in a copy: the first missing leaf, and the first leaf of its height.
 
     ``has_change`` is True if the members after the gap differ from those before it.
@@ -33,16 +33,16 @@ class _Hole:
     has_change: bool = False
 
 
-def excuse_holes(report: Report, source: Source, checkpoint: Checkpoint | None, ended: int | None) -> None:
+def downgrade_after_gap(report: Report, source: Source, checkpoint: Checkpoint | None, ended: int | None) -> None:
     """Downgrade the findings that follow from missing leaves from *broken* to *missing*.
 
     ``ended`` is the index from which all leaves are missing, or None if the last leaf is present.
     """
-    if report.shows is not Shows.BROKEN:
+    if report.shows is not FindingKind.BROKEN:
         return
-    hole = None if checkpoint is None else _find_hole(source, checkpoint)
+    hole = None if checkpoint is None else _find_gap(source, checkpoint)
     if hole is None and ended is not None:
-        hole = _Hole(ended, ended)
+        hole = _Gap(ended, ended)
     if hole is None:
         return
     report.hole, first = hole.leaf, hole.height
@@ -54,7 +54,7 @@ def excuse_holes(report: Report, source: Source, checkpoint: Checkpoint | None, 
     report.findings.excuse(follows)
 
 
-def _find_hole(source: Source, checkpoint: Checkpoint) -> _Hole | None:
+def _find_gap(source: Source, checkpoint: Checkpoint) -> _Gap | None:
     """Return the first gap, provided that all present leaves are the checkpoint's own and in order."""
     try:
         tiles = TrustedTiles(checkpoint.size, checkpoint.root, source.tile)
@@ -72,7 +72,7 @@ def _find_hole(source: Source, checkpoint: Checkpoint) -> _Hole | None:
                     naming[found is not None] = leaf
                 leaf, leaf_hash = next(here, _NOTHING)
             elif found is None:
-                found = _Hole(index, height)
+                found = _Gap(index, height)
         others = sum(1 for _ in here) + (leaf_hash != b"")
         named = [decode_leaf(leaf) for leaf in naming if leaf]
     except ProtocolError:

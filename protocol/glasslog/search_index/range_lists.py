@@ -11,8 +11,8 @@ from glasslog.entry import MEMBERSHIP_START, STATEMENT_START, MembershipLeaf, Ro
 from glasslog.errors import DecodeError
 from glasslog.limits import VALIDATORS_MAX
 from glasslog.predicates.members import SearchIndex
-from glasslog.searching.keys import read_entry
-from glasslog.searching.shards import SMALL
+from glasslog.search_index.keys import read_entry
+from glasslog.search_index.shards import SMALL
 
 HEAD_PATH = "index/head"
 HEAD_BYTES_MAX = 1 << 15
@@ -23,7 +23,7 @@ _TYPE_BYTES = _TYPE.encode()
 
 
 @dataclass(frozen=True, slots=True)
-class Listed:
+class RangeSummary:
     """A range's entry in a list: the root over its shards, and its counts of sealed and third-party entries."""
 
     root: bytes
@@ -36,13 +36,13 @@ def list_path(size: int) -> str:
     return f"index/list/{size}"
 
 
-def encode_list(size: int, ranges: Iterable[Listed]) -> bytes:
+def encode_list(size: int, ranges: Iterable[RangeSummary]) -> bytes:
     """Return the list of a size, from its ranges in the order of the log."""
     return codec.encode([_LIST, size, [[summary.root, summary.sealed, summary.signed] for summary in ranges]])
 
 
 @dataclass(frozen=True, slots=True)
-class Stated:
+class IndexAttestation:
     """A validator's attestation, at leaf ``index``, that the list for ``size`` leaves has this SHA-256."""
 
     author: str
@@ -57,14 +57,14 @@ class Stated:
 
 
 @dataclass(slots=True)
-class Head:
+class IndexHead:
     """The index's state after ``read`` leaves: the validators, and the last list that each attested."""
 
     read: int = 0
     last_hash: bytes = bytes(merkle.HASH_BYTES)
     epoch: int = 0
     validators: list[str] = field(default_factory=list[str])
-    last: dict[str, Stated] = field(default_factory=dict[str, Stated])
+    last: dict[str, IndexAttestation] = field(default_factory=dict[str, IndexAttestation])
 
     @property
     def size(self) -> int:
@@ -72,18 +72,22 @@ class Head:
         return self.read - self.read % SMALL
 
     @property
-    def stated(self) -> list[Stated]:
+    def stated(self) -> list[IndexAttestation]:
         """The current validators' last attestations."""
         return [self.last[name] for name in self.validators if name in self.last]
 
-    def take(self, leaves: Iterable[bytes]) -> list[Stated]:
+    def take(self, leaves: Iterable[bytes]) -> list[IndexAttestation]:
         """Process the next leaves, and return the validators' index attestations among them."""
-        found: list[Stated] = []
+        found: list[IndexAttestation] = []
         leaf = None
         for leaf in leaves:
             if leaf.startswith(MEMBERSHIP_START) and isinstance(admitted := decode_leaf(leaf), MembershipLeaf):
                 self._admit(admitted)
-            elif _TYPE_BYTES in leaf and (stated := read_stated(self.read, leaf)) and stated.author in self.validators:
+            elif (
+                _TYPE_BYTES in leaf
+                and (stated := read_index_attestation(self.read, leaf))
+                and stated.author in self.validators
+            ):
                 found.append(stated)
                 if stated.is_possible:
                     self.last[stated.author] = stated
@@ -111,7 +115,7 @@ class Head:
         return codec.encode([_HEAD, self.read, self.last_hash, self.epoch, [*self.validators], last])
 
     @classmethod
-    def parse(cls, data: bytes) -> Head:
+    def parse(cls, data: bytes) -> IndexHead:
         """Parse a head file.
 
         Raises:
@@ -125,7 +129,7 @@ class Head:
             head.validators.append(validators.name("name"))
         while last.left:
             r = last.array("statement")
-            stated = Stated(r.name("author"), r.uint("index"), r.uint("size"), r.bytes("digest", exactly=32))
+            stated = IndexAttestation(r.name("author"), r.uint("index"), r.uint("size"), r.bytes("digest", exactly=32))
             r.end()
             if not stated.is_possible or stated.index >= head.read:
                 raise DecodeError("WIRE-01", f"the head names an impossible attestation by {stated.author}")
@@ -133,7 +137,7 @@ class Head:
         return head
 
 
-def read_stated(index: int, leaf: bytes) -> Stated | None:
+def read_index_attestation(index: int, leaf: bytes) -> IndexAttestation | None:
     """Return the list that a leaf attests, whoever its author is; None for any other leaf."""
     match read_entry(leaf) if leaf.startswith(STATEMENT_START) else None:
         case (
@@ -145,6 +149,6 @@ def read_stated(index: int, leaf: bytes) -> Stated | None:
             },
             _,
         ) if kind == _TYPE and type(size) is int and size >= 0 and len(digest) == merkle.HASH_BYTES:
-            return Stated(author, index, size, digest)
+            return IndexAttestation(author, index, size, digest)
         case _:
             return None

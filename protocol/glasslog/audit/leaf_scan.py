@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from hashlib import sha256
 
 from glasslog import merkle
-from glasslog.audit.listening import AuditedBlock, ClosedHeight, Listener
-from glasslog.audit.report import Findings, Shows
+from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
+from glasslog.audit.report import FindingKind, Findings
 from glasslog.audit.source import LeafRun
-from glasslog.audit.tree import Tree, differing
+from glasslog.audit.tiles import Tree, differing
 from glasslog.block import Header, Ref, decode_header_leaf
 from glasslog.entry import (
     CHANGE_START,
@@ -40,8 +40,8 @@ from glasslog.membership import Membership, read_genesis
 from glasslog.merkle import HASH_BYTES
 from glasslog.predicates.misbehaviour import EVIDENCE_TYPE
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, read_change, read_epoch
-from glasslog.shapes import Shapes
-from glasslog.tiles import Edge, split_entries, split_whole
+from glasslog.tiles import Edge, split_complete_entries, split_entries
+from glasslog.validation_cache import ShapeCache
 
 _LONG_TEXT = 0x78  # the head of a text of 24 to 255 bytes
 _STRUCTURAL_STARTS = frozenset(
@@ -53,7 +53,7 @@ _AUTHORED = (LeafKind.STATEMENT, LeafKind.SEALED, LeafKind.SIGNED)
 _UNKNOWN_MEMBERS = "the members after it are unknown"
 
 
-class TrackLostError(Exception):
+class ScanAbortedError(Exception):
     """The scan cannot continue. The cause is among the findings."""
 
     def __init__(self, why: str = "the boundaries between leaves are lost") -> None:
@@ -61,7 +61,7 @@ class TrackLostError(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Reached:
+class AuditState:
     """The audit's state at the end of a height. With the members and the authors' tips, it is enough to resume.
 
     ``final`` is the view and digest of the height's proposal, or None without an archive. ``ending`` is None before the
@@ -80,7 +80,7 @@ class Reached:
         return ClosedHeight(self.height, self.ending, self.edge.size - 1, (), self.edge.size, self.edge.root())
 
 
-class Walk:
+class LeafScan:
     """A sequential scan that consumes runs of leaves and reports every rule that they break."""
 
     def __init__(self, tree: Tree, findings: Findings) -> None:
@@ -101,7 +101,7 @@ class Walk:
         self._tree = tree
         self._findings = findings
         self._listeners: list[Listener] = []
-        self._shapes = Shapes()
+        self._shapes = ShapeCache()
         self._founding: list[bytes] = []
         self._change: list[bytes] = []  # of the open height: a reconfiguration and its membership leaves
         self._hashes: list[bytes] = []  # leaf hashes since the last height-end leaf
@@ -113,7 +113,7 @@ class Walk:
 
     # --- resuming ---------------------------------------------------------------------------------
 
-    def resume(self, standing: Reached, genesis: Genesis, epoch_history: EpochHistory) -> None:
+    def resume(self, standing: AuditState, genesis: Genesis, epoch_history: EpochHistory) -> None:
         """Resume at the end of a height, in the last of these epochs. The tree must already be at that size.
 
         The authors' tips are unknown, so ``supposed`` records the tip that each author's first block implies.
@@ -122,14 +122,14 @@ class Walk:
         self.index, self.height, self.last_ending = standing.edge.size, standing.height, standing.ending
         self._is_resumed = True
 
-    def current_state(self, final: tuple[int, bytes] | None) -> Reached | None:
+    def current_state(self, final: tuple[int, bytes] | None) -> AuditState | None:
         """Return the current audit state, or None in the middle of a height."""
         if self._hashes or self._pending or self.membership is None:
             return None
-        return Reached(self.height, self.last_ending, self._tree.edge, final, self.membership.epoch)
+        return AuditState(self.height, self.last_ending, self._tree.edge, final, self.membership.epoch)
 
     def skip(
-        self, end: Reached, epoch_history: EpochHistory, tips: Mapping[str, Tip], blocks: int, entries: int
+        self, end: AuditState, epoch_history: EpochHistory, tips: Mapping[str, Tip], blocks: int, entries: int
     ) -> None:
         """Jump to the end of a range that was audited elsewhere, in which the epochs ``epoch_history`` began."""
         if epoch_history:
@@ -155,7 +155,7 @@ class Walk:
         if run.first_index != self.index:
             fact = f"the next leaves in this copy begin at {run.first_index}"
             self.ended = self.index
-            self._lose("AUDIT-01", self.index, fact, Shows.MISSING)
+            self._lose("AUDIT-01", self.index, fact, FindingKind.MISSING)
         leaves = self._split(run.bundle)
         hashes = merkle.hash_leaves(leaves)
         at = self._found(leaves, hashes) if self.membership is None else 0
@@ -174,9 +174,9 @@ class Walk:
         if self.index < size or not self.index:
             self.ended = self.index
             fact = f"leaves {self.index} to {size - 1} are missing" if size else "there are no leaves"
-            self._findings.at_leaf("AUDIT-01", self.index, fact, Shows.MISSING)
+            self._findings.at_leaf("AUDIT-01", self.index, fact, FindingKind.MISSING)
             if self.membership is None:
-                raise TrackLostError
+                raise ScanAbortedError
         if self.membership is None:
             self.conclude_founding()
         open_leaves = self._hashes or self._pending
@@ -185,7 +185,7 @@ class Walk:
         if open_leaves:
             first = self._tree.edge.size
             fact = f"leaves {first} to {self.index - 1} are not followed by a height-end leaf"
-            self._findings.at_leaf("AUDIT-03", first, fact, Shows.MISSING)
+            self._findings.at_leaf("AUDIT-03", first, fact, FindingKind.MISSING)
             self._tree.extend(b"".join(self._hashes) + self._pending_hashes)
 
     def _split(self, bundle: bytes) -> list[bytes]:
@@ -195,7 +195,7 @@ class Walk:
             place, is_cut = self._count_whole(bundle)
             if is_cut:
                 self.ended = self.index + place
-            shows = Shows.MISSING if is_cut else Shows.BROKEN
+            shows = FindingKind.MISSING if is_cut else FindingKind.BROKEN
             self._lose("AUDIT-01", self.index + place, error.fact, shows)
             return []
 
@@ -204,14 +204,14 @@ class Walk:
 
         The bundle counts as truncated if all of its complete leaves match the stored tiles.
         """
-        whole = split_whole(bundle)
+        whole = split_complete_entries(bundle)
         stored = self._tree.stored_leaf_hashes(self.index, self.index + len(whole)) if whole else b""
         place = next(differing(stored, merkle.hash_leaves(whole)), len(whole)) if stored else len(whole)
         return place, place == len(whole)
 
-    def _lose(self, rule: str, index: int, fact: str, shows: Shows) -> None:
+    def _lose(self, rule: str, index: int, fact: str, shows: FindingKind) -> None:
         self._findings.at_leaf(rule, index, fact, shows)
-        raise TrackLostError
+        raise ScanAbortedError
 
     def keep_evidence(self, leaves: Iterable[tuple[int, bytes]]) -> None:
         """Keep the leaves that may be evidence, limited per author so that a flood cannot hide another's."""
@@ -253,7 +253,7 @@ class Walk:
             self.genesis, self.membership = read_genesis(self._founding)
         except ProtocolError as error:
             self._blame_founding([*self._founding, *([following] if following else [])], error)
-            raise TrackLostError from error
+            raise ScanAbortedError from error
         self.epoch_history = (EpochMembership(self.membership),)
         self._tree.extend(b"".join(self._hashes))
         self._hashes = []
@@ -267,7 +267,7 @@ class Walk:
         if not culprits:
             at = max(0, len(self._founding) - 1)
             if (other := _name_format(leaves[0])) is not None:
-                self._findings.at_leaf("AUDIT-02", at, other, Shows.MISSING)
+                self._findings.at_leaf("AUDIT-02", at, other, FindingKind.MISSING)
             else:
                 self._findings.at_leaf("AUDIT-02", at, str(error))
 
@@ -374,7 +374,9 @@ class Walk:
             except ProtocolError as error:
                 newer = _names_newer_kind(entry)
                 fact = "a kind of leaf that only newer software reads" if newer else str(error)
-                self._findings.at_leaf("AUDIT-04", first + place, fact, Shows.MISSING if newer else Shows.BROKEN)
+                self._findings.at_leaf(
+                    "AUDIT-04", first + place, fact, FindingKind.MISSING if newer else FindingKind.BROKEN
+                )
 
     def _check_chain(self, header: Header, index: int, ref: Ref) -> None:
         assert self.membership is not None
@@ -425,8 +427,8 @@ class Walk:
             read_change(change)
         except MissingError as error:
             self.is_unread = True
-            self._findings.at_leaf("AUDIT-25", self.index, str(error), Shows.MISSING)
-            raise TrackLostError(_UNKNOWN_MEMBERS) from error
+            self._findings.at_leaf("AUDIT-25", self.index, str(error), FindingKind.MISSING)
+            raise ScanAbortedError(_UNKNOWN_MEMBERS) from error
         except ProtocolError:
             return  # reported later, at the height-end leaf
 
@@ -449,7 +451,7 @@ class Walk:
                 self._findings.at_leaf("AUDIT-25", index, f"not the leaf that the tiles hold; {error}")
             if not culprits:
                 self._findings.at_leaf("AUDIT-25", first, str(error))
-            raise TrackLostError(_UNKNOWN_MEMBERS) from error
+            raise ScanAbortedError(_UNKNOWN_MEMBERS) from error
 
     def _enter(self, epoch_info: EpochMembership) -> None:
         self.epoch_history, self.membership, self._change = (*self.epoch_history, epoch_info), epoch_info.members, []

@@ -13,20 +13,27 @@ from functools import reduce
 from hashlib import sha256
 
 from glasslog import codec, merkle
-from glasslog.audit.conflict import Fork
-from glasslog.bundle.form import Bundle
-from glasslog.bundle.making import LedgerReader
+from glasslog.audit.fork_proof import Fork
+from glasslog.bundle.builder import LedgerReader
+from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.verifying import Verified, read_policy, verify_bundle
 from glasslog.checkpoint import Checkpoint
 from glasslog.codec import ArrayReader, Value
 from glasslog.entry import MEMBERSHIP_START, Genesis, HeightEnd, LeafKind, MembershipLeaf, decode_leaf, leaf_kind
 from glasslog.errors import DecodeError, ProofError, ProtocolError
-from glasslog.light.epochs import EPOCHS_MAX, Epoch, HandOver, Head, judge_note, read_ending
-from glasslog.light.refusals import UNKNOWABLE, Claim, EpochError, ForkError, LightError, RollbackError, UnknowableError
+from glasslog.light.epoch_transitions import (
+    EPOCHS_MAX,
+    Epoch,
+    EpochTransitionProof,
+    Head,
+    read_ending,
+    verify_checkpoint,
+)
+from glasslog.light.errors import UNKNOWABLE, Claim, EpochError, ForkError, LightError, RollbackError, UnknowableError
 from glasslog.limits import MEMBERS_MAX
 from glasslog.membership import read_genesis
-from glasslog.note import NOTE_BYTES_MAX, Note
 from glasslog.policy import POLICY_BYTES_MAX, Policy, make_policy
+from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.tiles import HashReader, tile_path
 
 
@@ -118,7 +125,7 @@ class TrustedLog:
             raise LightError("LIGHT-02", f"the pinned checkpoint is of {checkpoint.origin}, the keys are of {origin}")
         for epoch in self.epochs:
             try:
-                return replace(self, head=judge_note(data, epoch.policy))
+                return replace(self, head=verify_checkpoint(data, epoch.policy))
             except LightError:
                 continue  # signed in another epoch or not at all; the user vouches for it
         return replace(self, head=Head(text.encode(), checkpoint))
@@ -173,7 +180,7 @@ class TrustedLog:
         Raises:
             LightError: LIGHT-09 if the proof is invalid; otherwise as ``follow``.
         """
-        proof = HandOver.decode(data)
+        proof = EpochTransitionProof.decode(data)
         _, served = _read_published(log)
         if not self.epochs:
             return self._learn_members(log, served).hand_over(data, log)
@@ -203,7 +210,7 @@ class TrustedLog:
         refusals: list[LightError] = []
         for epoch in fitting:
             try:
-                return judge_note(note, epoch.policy), epoch
+                return verify_checkpoint(note, epoch.policy), epoch
             except LightError as error:
                 refusals.append(error)
         raise refusals[-1]

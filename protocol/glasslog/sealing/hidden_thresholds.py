@@ -18,14 +18,14 @@ from glasslog.errors import DecodeError, ProtocolError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.evaluation import EvaluationBar, SealedBar
 from glasslog.predicates.values import SEALED, Commitment
-from glasslog.sealing.sealed import compute_commitment, statement_root
+from glasslog.sealing.commitments import compute_commitment, statement_root
 from glasslog.statement import Statement, check_statement, encode_statement
 
-BAR_TYPE = EvaluationBar.type_uri()
+THRESHOLD_TYPE = EvaluationBar.type_uri()
 _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 
 
-def announce_bar(commitment: bytes, *, name: str, open_by: str) -> Statement:
+def announce_threshold(commitment: bytes, *, name: str, open_by: str) -> Statement:
     """Return the attestation that announces a hidden threshold, which is overdue from the day ``open_by`` on.
 
     Raises:
@@ -38,13 +38,13 @@ def announce_bar(commitment: bytes, *, name: str, open_by: str) -> Statement:
     return threshold.statement(Subject(name, digest))
 
 
-def open_bar(threshold: Statement, *, genesis_hash: bytes, author: str, number: int, salt: bytes) -> Statement:
+def reveal_threshold(threshold: Statement, *, genesis_hash: bytes, author: str, number: int, salt: bytes) -> Statement:
     """Return the attestation that reveals the threshold committed in the author's sealed entry ``number``.
 
     Raises:
         DecodeError: SEAL-14 if the statement is not a threshold; STMT-nn.
     """
-    if threshold.get("predicateType") != BAR_TYPE:
+    if threshold.get("predicateType") != THRESHOLD_TYPE:
         raise DecodeError("SEAL-14", "the attestation is not an evaluation threshold")
     commitment = compute_commitment(genesis_hash, author, number, salt, statement_root(encode_statement(threshold)))
     opens: Map = {"digest": {SEALED: commitment}, "annotations": {"number": number, "salt": salt.hex()}}
@@ -56,7 +56,7 @@ def open_bar(threshold: Statement, *, genesis_hash: bytes, author: str, number: 
     return statement
 
 
-class BarState(Enum):
+class ThresholdState(Enum):
     """The status of a hidden threshold. UNOPENED can still be revealed in time; OVERDUE counts against its author."""
 
     UNOPENED = "unopened"
@@ -65,7 +65,7 @@ class BarState(Enum):
     LATE = "opened late"
 
 
-class Logged(NamedTuple):
+class LoggedAttestation(NamedTuple):
     """A public attestation with its leaf index, its author and its checkpoint's day (UTC, ``YYYY-MM-DD``)."""
 
     leaf: int
@@ -75,38 +75,38 @@ class Logged(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Bar:
+class HiddenThreshold:
     """A hidden threshold: the leaf that announced it, its deadline, its status and the leaf that revealed it."""
 
     leaf: int
     author: str
     commitment: bytes
     open_by: str
-    state: BarState
+    state: ThresholdState
     opened_at: int | None
 
 
-def list_bars(log: Iterable[Logged], *, genesis_hash: bytes, today: str) -> list[Bar]:
+def list_thresholds(log: Iterable[LoggedAttestation], *, genesis_hash: bytes, today: str) -> list[HiddenThreshold]:
     """Return every hidden threshold in log order, with its status on the day ``today``.
 
     A reveal counts only if it is by the same author, follows the announcement and matches the commitment. A malformed
     announcement is overdue at once, since nothing can reveal it. A repeated one keeps its first deadline.
     """
-    thresholds: dict[tuple[str, bytes], Bar] = {}
+    thresholds: dict[tuple[str, bytes], HiddenThreshold] = {}
     for entry in log:
-        if entry.statement.get("predicateType") != BAR_TYPE:
+        if entry.statement.get("predicateType") != THRESHOLD_TYPE:
             continue
         sealed = _map(entry.statement.get("predicate")).get("sealed")
         if sealed is not None:
             commitment, open_by = _read_announced(_map(sealed))
-            state = BarState.OVERDUE if today >= open_by else BarState.UNOPENED
+            state = ThresholdState.OVERDUE if today >= open_by else ThresholdState.UNOPENED
             key = entry.author, commitment or b"%d" % entry.leaf
-            thresholds.setdefault(key, Bar(entry.leaf, entry.author, commitment, open_by, state, None))
+            thresholds.setdefault(key, HiddenThreshold(entry.leaf, entry.author, commitment, open_by, state, None))
             continue
         for commitment in _opened(entry, genesis_hash):
             threshold = thresholds.get((entry.author, commitment))
             if threshold is not None and threshold.opened_at is None:
-                state = BarState.LATE if entry.day >= threshold.open_by else BarState.OPENED
+                state = ThresholdState.LATE if entry.day >= threshold.open_by else ThresholdState.OPENED
                 thresholds[entry.author, commitment] = replace(threshold, state=state, opened_at=entry.leaf)
     return sorted(thresholds.values(), key=lambda threshold: threshold.leaf)
 
@@ -120,7 +120,7 @@ def _read_announced(sealed: Map) -> tuple[bytes, str]:
     return commitment, open_by
 
 
-def _opened(entry: Logged, genesis_hash: bytes) -> list[bytes]:
+def _opened(entry: LoggedAttestation, genesis_hash: bytes) -> list[bytes]:
     """Return the commitments that a public threshold attestation validly reveals."""
     predicate = _map(entry.statement.get("predicate"))
     evidence = predicate.get("evidence")
