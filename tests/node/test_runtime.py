@@ -13,33 +13,33 @@ import trio
 import trio.lowlevel
 import trio.testing
 
-from glasslog.agreement.effects import (
+from glasslog.block import Ref
+from glasslog.bundle.builder import make_bundle
+from glasslog.bundle.verifying import read_policy, verify_bundle
+from glasslog.consensus.effects import (
     Audience,
     AuthorRecovered,
     Broadcast,
-    Finalized,
     Halt,
+    HeightFinalized,
     Persist,
     Record,
     Send,
     StateRecovered,
 )
-from glasslog.agreement.messages import ChainRequest, Have, RunRequest, Status, Vote, VoteKind
-from glasslog.agreement.wire import decode_message, encode_message
-from glasslog.block import Ref
-from glasslog.bundle.making import make_bundle
-from glasslog.bundle.verifying import read_policy, verify_bundle
+from glasslog.consensus.messages import ChainRequest, Have, RunRequest, Status, Vote, VoteKind
+from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.cose import sign1
 from glasslog.ledger import Tip
 from glasslog_host.errors import StoreError
-from glasslog_node.batches import read_cose_batch, read_json_batch
 from glasslog_node.network.transport import Lane, MessageReceived, TransportEvent
 from glasslog_node.node import assemble
+from glasslog_node.operations.health import HealthMonitor
+from glasslog_node.operations.telemetry import Metrics
 from glasslog_node.outbox import Outbox
 from glasslog_node.runtime import Runtime, take_waiting
-from glasslog_node.telemetry import Metrics
-from glasslog_node.view import RuntimeView
-from glasslog_store.operator_requests import Wishes
+from glasslog_node.submission.batches import read_cose_batch, read_json_batch
+from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.spool import AdoptTip, Stage
 from glasslog_store.store import Store
 from glasslog_trials import testnet as testnets
@@ -78,9 +78,9 @@ async def running(
                 stack.enter_context(store)
                 transport = hub.transport(node.name)
                 runtimes[node.name] = assemble(node.config, testnet.genesis, store, transport, Metrics())
-                runtime, wishes = runtimes[node.name], Wishes(node.config.data)
+                runtime, wishes = runtimes[node.name], OperatorRequests(node.config.data)
                 epoch = runtime.replica.membership.epoch
-                runtime.wishes, runtime.last_line = wishes.list(epoch), wishes.last_line(epoch)
+                runtime.operator_requests, runtime.last_line = wishes.list(epoch), wishes.last_line(epoch)
                 runtime.keep_line = wishes.keep_line
                 await nursery.start(runtime.run)
             yield runtimes
@@ -154,7 +154,7 @@ async def test_two_of_four_stop_and_say_who_is_missing(testnet: testnets.Testnet
         with trio.fail_after(PATIENCE):
             while not validator.replica.has_work():
                 await trio.sleep(0.01)
-        (cause,) = RuntimeView(validator).status().causes
+        (cause,) = HealthMonitor(validator).status().causes
         assert str(cause).startswith("QUORUM-01 2 of 3 validators needed")
         assert all(f"{node.name} ({node.jurisdiction})" in cause.fact for node in missing)
         assert validator.replica.branches.floor.height == 0
@@ -195,7 +195,7 @@ async def test_garbage_is_counted_against_its_sender_and_survived(testnet: testn
                     await trio.sleep(0.01)
             rogue.send(names, encode_message(Status(1, 1, 0, 7, 9, 0)))
             for node in nodes.values():  # a right message after the wrong ones is still taken in
-                while rogue.name not in node.replica.catchup.statuses:
+                while rogue.name not in node.replica.peers.statuses:
                     await trio.sleep(0.01)
         assert {len(faults(node)) for node in nodes.values()} == {4}
         assert all(node.replica.halted is None for node in nodes.values())
@@ -246,7 +246,7 @@ class RecordingShell:
     def __init__(self) -> None:
         self.heard: list[object] = []
 
-    def finalized(self, height: Finalized) -> None:
+    def finalized(self, height: HeightFinalized) -> None:
         self.heard.append(height)
 
     def halted(self, halt: Halt) -> None:
@@ -261,7 +261,7 @@ def new_outbox(store: HeldStore, transport: RecordingTransport, shell: Recording
 async def test_nothing_leaves_before_what_was_persisted_earlier_is_durable() -> None:
     store, transport, shell = HeldStore(), RecordingTransport(), RecordingShell()
     outbox = new_outbox(store, transport, shell)
-    final = Finalized(1, 2, bytes(32), 3, ())
+    final = HeightFinalized(1, 2, bytes(32), 3, ())
     first, second = StateRecovered(1), StateRecovered(2)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(outbox.run)

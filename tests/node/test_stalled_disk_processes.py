@@ -17,10 +17,10 @@ from support.running_testnet import COMMAND, wait_until
 # The real command, except that every sync blocks in the kernel for as long as the test holds a file lock.
 NODE_WITH_BLOCKING_SYNC = """
 import fcntl, os, sys
-from glasslog_node import view
+from glasslog_node.operations import health
 from glasslog_cli.__main__ import main
 
-view.DISK_STALL_SECONDS = 0.5
+health.DISK_STALL_SECONDS = 0.5
 lock_path, real_sync = sys.argv.pop(1), os.fdatasync
 
 def sync(descriptor):

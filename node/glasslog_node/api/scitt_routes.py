@@ -144,14 +144,14 @@ def scitt_write_routes(
                 registration = Registration(None)
         seconds = min(_read_wait(request), writes.wait_seconds_max)
         if not seconds:
-            return _pending_response(303, locate_pending_response(digest))
+            return _pending_response(303, locate_pending(digest))
         if registration.index is None:
             with trio.move_on_after(seconds):
                 await writes.submissions.wait(submission_key(digest), Stage.PUBLISHED)
             registration = await service.find(digest) or registration
         size = log.published_size
         if registration.index is None or registration.index >= size:
-            return _pending_response(303, locate_pending_response(digest))
+            return _pending_response(303, locate_pending(digest))
         return _receipt(201, prove_inclusion(log, await service.sign(size), registration.index), registration.index)
 
     return [Route("/entries", register, methods=["POST"])]
@@ -190,7 +190,7 @@ def read_entry_id(text: str) -> int | bytes:
     raise RequestError("SCITT-02", fact, status=400)
 
 
-def locate_pending_response(digest: bytes) -> str:
+def locate_pending(digest: bytes) -> str:
     """Return the path of a pending entry: the two halves of its digest as decimal numbers.
 
     pyscitt follows only locations of the form ``/entries/NUMBER.NUMBER``; other clients treat them as opaque.
