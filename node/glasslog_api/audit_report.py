@@ -14,9 +14,9 @@ from glasslog.report import ReportDocument, ReportInputs
 from glasslog.report.document import Software
 from glasslog.signed_note import NOTE_BYTES_MAX
 from glasslog.timestamps import format_timestamp
-from glasslog_api.assessing import read_claims
-from glasslog_api.comparing import require_distinct
-from glasslog_api.identifying import read_roots
+from glasslog_api.assess_model import read_claims
+from glasslog_api.fork_detection import require_distinct
+from glasslog_api.model_digests import read_roots
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import cannot_write, read_small

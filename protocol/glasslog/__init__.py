@@ -29,13 +29,13 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from glasslog_api.assessing import AssessResult, assess
-    from glasslog_api.attesting_datasets import DatasetAttestation, attest_dataset
-    from glasslog_api.attesting_models import ModelAttestation, attest_model
-    from glasslog_api.auditing import AuditResult, audit
-    from glasslog_api.publishing import Publication, publish
-    from glasslog_api.verdict import VerificationError, VerifiedModel
-    from glasslog_api.verifying import verify
+    from glasslog_api.assess_model import AssessResult, assess
+    from glasslog_api.attest.dataset import DatasetAttestation, attest_dataset
+    from glasslog_api.attest.model import ModelAttestation, attest_model
+    from glasslog_api.audit_log import AuditResult, audit
+    from glasslog_api.publish.release import Publication, publish
+    from glasslog_api.verify.model import verify
+    from glasslog_api.verify.result import VerificationError, VerifiedModel
     from glasslog_host.errors import OperatingError
     from glasslog_lab.datasets.options import ReadOptions, Table
 
@@ -46,22 +46,22 @@ __all__ = [
 ]  # fmt: skip
 
 _MODULES = {
-    "AssessResult": "glasslog_api.assessing",
-    "AuditResult": "glasslog_api.auditing",
-    "DatasetAttestation": "glasslog_api.attesting_datasets",
-    "ModelAttestation": "glasslog_api.attesting_models",
+    "AssessResult": "glasslog_api.assess_model",
+    "AuditResult": "glasslog_api.audit_log",
+    "DatasetAttestation": "glasslog_api.attest.dataset",
+    "ModelAttestation": "glasslog_api.attest.model",
     "OperatingError": "glasslog_host.errors",
-    "Publication": "glasslog_api.publishing",
+    "Publication": "glasslog_api.publish.release",
     "ReadOptions": "glasslog_lab.datasets.options",
     "Table": "glasslog_lab.datasets.options",
-    "VerificationError": "glasslog_api.verdict",
-    "VerifiedModel": "glasslog_api.verdict",
-    "assess": "glasslog_api.assessing",
-    "attest_dataset": "glasslog_api.attesting_datasets",
-    "attest_model": "glasslog_api.attesting_models",
-    "audit": "glasslog_api.auditing",
-    "publish": "glasslog_api.publishing",
-    "verify": "glasslog_api.verifying",
+    "VerificationError": "glasslog_api.verify.result",
+    "VerifiedModel": "glasslog_api.verify.result",
+    "assess": "glasslog_api.assess_model",
+    "attest_dataset": "glasslog_api.attest.dataset",
+    "attest_model": "glasslog_api.attest.model",
+    "audit": "glasslog_api.audit_log",
+    "publish": "glasslog_api.publish.release",
+    "verify": "glasslog_api.verify.model",
 }
 
 if not TYPE_CHECKING:  # type checkers use the imports above, and so still report a misspelt name

@@ -12,10 +12,10 @@ import pytest
 
 import glasslog
 from glasslog.predicates.model import pin_base
-from glasslog_api.assessing import assess
-from glasslog_api.attesting_datasets import attest_dataset
-from glasslog_api.attesting_models import attest_model
-from glasslog_api.auditing import audit
+from glasslog_api.assess_model import assess
+from glasslog_api.attest.dataset import attest_dataset
+from glasslog_api.attest.model import attest_model
+from glasslog_api.audit_log import audit
 from glasslog_host.contexts import Context, edit_contexts
 from glasslog_host.errors import OperatingError
 from glasslog_lab.locations import resolve

@@ -13,8 +13,8 @@ import pytest
 
 from glasslog.predicates.values import RECORDS, TENSORS
 from glasslog.tensors import content_root
-from glasslog_api.attesting_datasets import attest_dataset, index_dataset
-from glasslog_api.attesting_models import attest_model
+from glasslog_api.attest.dataset import attest_dataset, index_dataset
+from glasslog_api.attest.model import attest_model
 from glasslog_host.errors import OperatingError
 from glasslog_lab.locations import resolve
 from support.hub_server import Hub, serve_hub
@@ -120,7 +120,7 @@ def test_api_does_not_import_the_command_line() -> None:
     program = """
 import sys, glasslog
 glasslog.attest_model("tuned", base_model="base"), glasslog.attest_dataset("data", source="other")
-import glasslog_api.assessing, glasslog_api.auditing
+import glasslog_api.assess_model, glasslog_api.audit_log
 print(sorted({"typer", "rich", "glasslog_cli"} & sys.modules.keys()))
 """
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=120, check=False)

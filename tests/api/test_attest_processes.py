@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from glasslog.predicates.values import STATEMENT, TENSORS
-from glasslog_api.assessing import assess
-from glasslog_api.attesting_datasets import attest_dataset
-from glasslog_api.attesting_models import attest_model
-from glasslog_api.auditing import audit
-from glasslog_api.verdict import VerificationError
-from glasslog_api.verifying import verify
+from glasslog_api.assess_model import assess
+from glasslog_api.attest.dataset import attest_dataset
+from glasslog_api.attest.model import attest_model
+from glasslog_api.audit_log import audit
+from glasslog_api.verify.model import verify
+from glasslog_api.verify.result import VerificationError
 from glasslog_host.errors import OperatingError
 from support.running_testnet import run_testnet
 from support.s3_server import S3Server, serve_s3

@@ -31,7 +31,7 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.values import HEAD, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.statement import Statement, from_json
-from glasslog_api import release_plan
+from glasslog_api.publish import plan
 from glasslog_cli.__main__ import run
 from glasslog_trials.testnet import Testnet as Network
 from glasslog_trials.testnet import new_testnet
@@ -361,7 +361,7 @@ def test_dry_run_shows_exactly_what_is_sent_and_a_rerun_sends_nothing(
     kinds = [each.kind for each in published.attestations]
     assert kinds == ["dataset", "dataset", "run", "segment", "model", "evaluation", "release"]
     assert str(tmp_path).encode() not in (folder / "glasslog.proof").read_bytes()
-    monkeypatch.setattr(release_plan, "today", lambda: "2999-01-01")
+    monkeypatch.setattr(plan, "today", lambda: "2999-01-01")
     assert not any(each.is_new for each in glasslog.publish(folder, **options).attestations)
     shutil.rmtree("glasslog-records")
     assert not any(each.is_new for each in glasslog.publish(folder, name="dry@1", license="MIT").attestations)
@@ -459,7 +459,7 @@ def test_version_is_not_reused_until_the_error_is_withdrawn(network: Network, mo
     with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-05 .* other files"):
         glasslog.publish(folder, name="corrected@1", license="MIT")
     withdraw(network, STATEMENT, first.attestations[-1].id, "error")
-    monkeypatch.setattr(release_plan, "today", lambda: "2999-01-01")
+    monkeypatch.setattr(plan, "today", lambda: "2999-01-01")
     with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-05 you withdrew exactly this release"):
         glasslog.publish("old", name="corrected@1", license="MIT")
     glasslog.publish(folder, name="corrected@1", license="MIT")

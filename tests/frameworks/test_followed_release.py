@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner, Result
 
-from glasslog_api.statement_lookup import read_statements
+from glasslog_api.attest.attestation_lookup import read_statements
 from glasslog_cli.app import build_app
 from support.audit_ledger import LAB, World, write_tiles_folder
 

@@ -17,7 +17,7 @@ from typer.testing import CliRunner
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.import_record import ImportRecord
 from glasslog.statement import Statement, encode_statement, from_json, to_json
-from glasslog_api.statement_lookup import read_statements
+from glasslog_api.attest.attestation_lookup import read_statements
 from glasslog_cli.output import explain
 from glasslog_cli.publish.destination import PUBLISHABLE
 from glasslog_cli.publish.export_formats import export

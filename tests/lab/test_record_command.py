@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog_api.attesting_datasets import attest_dataset
+from glasslog_api.attest.dataset import attest_dataset
 from glasslog_lab.recorder.inputs import BaseInput, RunInputs
 from glasslog_lab.weights.measuring import measure
 from support.hub_server import Hub, serve_hub

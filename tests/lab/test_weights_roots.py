@@ -14,7 +14,7 @@ import pytest
 import glasslog
 from glasslog.predicates.values import TENSORS
 from glasslog.tensors import content_root
-from glasslog_api.identifying import read_model, read_roots, read_sought
+from glasslog_api.model_digests import read_model, read_roots, resolve_digests
 from glasslog_host.errors import OperatingError
 from glasslog_lab.weights.contents import find_tensors
 from glasslog_lab.weights.dtypes import BITS
@@ -221,7 +221,7 @@ def test_reading_1_gives_the_released_root_and_find_searches_by_it(tmp_path: Pat
     assert glasslog.attest_model(path, reading=1).content_root == released.hex()
     assert "'loss'" in glasslog.attest_model(path).notes[0]
     assert read_roots(path) == [root_of(MODEL), released]
-    assert released in read_sought(path)[0].values()
+    assert released in resolve_digests(path)[0].values()
 
 
 META = named("torch._utils", "_rebuild_meta_tensor_no_storage") + b")R"
@@ -286,7 +286,7 @@ def test_root_of_a_side_file_is_reproducible_and_is_not_searched_for(tmp_path: P
     write(tmp_path, {"ckpt.data-00000-of-00001": bytes(9_000), **NORMALIZER})
     assert measure(tmp_path, reading=1).content_root == measure(tmp_path, main="normalizer.pt").content_root
     assert measure(tmp_path, reading=1).content_root == root_of(SIDE)
-    assert read_sought(tmp_path)[0] == {"sha256": sha256(bytes(9_000)).digest()}
+    assert resolve_digests(tmp_path)[0] == {"sha256": sha256(bytes(9_000)).digest()}
 
 
 HUB = {"model.safetensors": make_safetensors(MODEL), "config.json": b"{}"}
@@ -338,7 +338,7 @@ def test_pipeline_has_one_root_over_its_components(tmp_path: Path) -> None:
         "v1-5-pruned.ckpt": FIRST,
     }
     whole = {f"unet.{name}": MODEL[name] for name in MODEL} | {f"text_encoder.{name}": OTHER[name] for name in OTHER}
-    assert read_sought(write(tmp_path, files))[0][TENSORS] == root_of(whole)
+    assert resolve_digests(write(tmp_path, files))[0][TENSORS] == root_of(whole)
     assert b"".join(find_tensors(tmp_path)["text_encoder.fc.bias"].read_bytes()) == OTHER["fc.bias"].data
     assert measure(tmp_path / "unet").content_root == root_of(MODEL)
 

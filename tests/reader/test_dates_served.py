@@ -14,7 +14,7 @@ from glasslog.bundle.encoding import is_dated
 from glasslog.bundle.verifying import Verified, verify_bundle
 from glasslog.errors import ProofError
 from glasslog.timestamps import DateList
-from glasslog_api.proving import make_from_log
+from glasslog_api.proof_bundles import make_from_log
 from glasslog_cli.__main__ import run
 from glasslog_node.api.app import public_app, serve
 from glasslog_reader.mirror.sync import sync_mirror

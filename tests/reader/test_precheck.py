@@ -13,7 +13,7 @@ from glasslog.bundle.verifying import verify_bundle
 from glasslog.claims import Judgement, Outcome, Question, trace
 from glasslog.predicates.values import HEAD, RECORDS, TENSORS
 from glasslog.statement import Statement
-from glasslog_api.releases import list_releases
+from glasslog_api.logged_releases import list_releases
 from glasslog_reader.lookup import Entry, open_lookup
 from glasslog_reader.precheck import Problem, find_problems, make_claims, precheck
 from support.audit_ledger import LAB, OTHER_LAB, World

@@ -23,7 +23,7 @@ from glasslog.predicates.base import Subject
 from glasslog.predicates.schema import dump_record
 from glasslog.predicates.values import RECORDS, Organisation
 from glasslog.records import Blinding, Inclusion, encode_proof
-from glasslog_api.cases import list_files, read_case
+from glasslog_api.attest.overlap_case import list_files, read_case
 from glasslog_cli.log_options import CaseFolder, CasePolicy
 from glasslog_cli.options import JsonFlag, location_argument, location_option
 from glasslog_cli.output import (

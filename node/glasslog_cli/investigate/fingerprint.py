@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from glasslog_api.identifying import read_model
+from glasslog_api.model_digests import read_model
 from glasslog_cli.log_options import LogOption, PolicyOption
 from glasslog_cli.options import location_argument, location_option
 from glasslog_cli.output import (

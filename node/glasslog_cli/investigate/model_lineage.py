@@ -20,8 +20,8 @@ from glasslog.predicates.values import TENSORS
 from glasslog.report.summary import show_claims
 from glasslog.sentences import format_log_indices, say
 from glasslog.timestamps import DateOf
-from glasslog_api.assessing import AssessDetails, assess
-from glasslog_api.proving import Proof, describe_proofs
+from glasslog_api.assess_model import AssessDetails, assess
+from glasslog_api.proof_bundles import Proof, describe_proofs
 from glasslog_cli.log_options import LogOption, PolicyOption, Publisher
 from glasslog_cli.options import JsonFlag, location_argument
 from glasslog_cli.output import (

@@ -15,7 +15,7 @@ from glasslog.bundle.encoding import Bundle, is_dated
 from glasslog.errors import ProtocolError
 from glasslog.sealing.commitments import FieldOpening, Opening, open_field
 from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
-from glasslog_api.proving import make_from_log
+from glasslog_api.proof_bundles import make_from_log
 from glasslog_cli.node.client import connect, find_policy
 from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption
 from glasslog_cli.output import print_json, print_line

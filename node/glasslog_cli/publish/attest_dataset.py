@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from glasslog_api import attesting_datasets
+from glasslog_api.attest import dataset
 from glasslog_cli.log_options import (
     CaseBeside,
     LookedUpIn,
@@ -112,7 +112,7 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
     options = replace(read_as.read(), order=order, normal=normal, normal_fields=tuple(normal_field or ()), empty=empty)
     check_destination(to)
     with show_stages() as on_progress:
-        attested = attesting_datasets.attest_dataset(
+        attested = dataset.attest_dataset(
             path, source=source, name=name, version=version, license=license, size=size, consent=consent,
             origin=origin, language=language, derived_from=derived_from, rights=rights, facts=facts,
             croissant=read_as.croissant, options=options, index=index, from_index=from_index, plain=plain,

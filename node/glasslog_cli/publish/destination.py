@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from glasslog.gate.faults import Waive
     from glasslog.rule_versions import Rules
     from glasslog.statement import Statement
-    from glasslog_api.statement_lookup import Places
+    from glasslog_api.attest.attestation_lookup import LookupSources
     from glasslog_lab.client import Receipt
 
 
@@ -127,11 +127,11 @@ class Destination:
         """Whether a destination or a dry run was requested."""
         return self.show_public or any(target is not None for target in (self.output, self.spool, self.node))
 
-    def find_sources(self, log: str | None, policy: Path | None) -> Places:
+    def find_sources(self, log: str | None, policy: Path | None) -> LookupSources:
         """Return the sources in which a command looks up references. Their notes go to standard error."""
-        from glasslog_api.statement_lookup import Places
+        from glasslog_api.attest.attestation_lookup import LookupSources
 
-        return Places(log, policy, self.node, self.token_file, self.spool, print_error)
+        return LookupSources(log, policy, self.node, self.token_file, self.spool, print_error)
 
 
 def with_destination(command: Callable[..., None]) -> Callable[..., None]:
@@ -211,7 +211,7 @@ def _read_waivers(to: Destination) -> frozenset[str]:
 
 def _warn_of_contradictions(statements: Sequence[Statement], to: Destination, *, apart: bool) -> None:
     """Print warnings about contradictions. Segments sent by ``attest run --follow`` are too frequent to check."""
-    from glasslog_api.warning import list_warnings
+    from glasslog_api.attest.contradiction_warnings import list_warnings
 
     if not apart or any(":training-segment:" not in str(statement["predicateType"]) for statement in statements):
         for line in list_warnings(statements, to.node):

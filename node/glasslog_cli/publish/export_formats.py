@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, cast
 import typer
 
 from glasslog.statement import Statement, to_json
-from glasslog_api.statement_lookup import FILE_BYTES_MAX, parse_statements, read_file
+from glasslog_api.attest.attestation_lookup import FILE_BYTES_MAX, parse_statements, read_file
 from glasslog_cli.option_groups import with_headings
 from glasslog_cli.options import location_argument
 from glasslog_cli.output import (
@@ -109,7 +109,7 @@ def _gather_inputs(
 ) -> tuple[list[Statement], list[LoggedStatement]]:
     """Return all input statements, and separately those that were read from a log or a bundle."""
     from glasslog.bundle.encoding import BUNDLE_HEADS
-    from glasslog_api.proving import make_from_log
+    from glasslog_api.proof_bundles import make_from_log
     from glasslog_lab.formats.logged import read_logged, read_trusted
 
     trusted = None if log is None else read_trusted(policy)

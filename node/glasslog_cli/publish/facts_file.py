@@ -21,7 +21,7 @@ from glasslog.predicates.registry import list_misspelt
 from glasslog.predicates.schema import ValueKind, list_members
 from glasslog.predicates.watermark import Random
 from glasslog.statement import JSON_BYTES_MAX, STATEMENT_TYPE, Statement, from_json
-from glasslog_api.references import say_resource
+from glasslog_api.attest.references import parse_resource
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small
 from glasslog_host.texts import TextError, parse_table
@@ -63,7 +63,7 @@ def read_subjects(words: Sequence[str]) -> list[Subject]:
     """
     found = list[Subject]()
     for word in words:
-        named = _read_location(word) or say_resource(word)
+        named = _read_location(word) or parse_resource(word)
         if named.digest is None:
             shown = mask_credentials(word) if is_url(word) else word
             raise OperatingError("ATTEST-03", f"the subject {shown[:80]!r} is neither a digest nor a file")

@@ -29,7 +29,7 @@ from glasslog.predicates.schema import (
 )
 from glasslog.predicates.values import Commitment, Organisation, Resource
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog_api.references import References, may_be_taken
+from glasslog_api.attest.references import References, can_be_inherited
 from glasslog_cli.log_options import (
     LookedUpIn,
     TrustedIn,
@@ -123,7 +123,7 @@ def _option(predicate: type[Predicate], member: RecordMember) -> Any:  # noqa: A
     kind: ValueKind = member.kind.item if isinstance(member.kind, ListKind) else member.kind
     what = "an attestation's file, id or log entry; a digest, URI or name"
     what = what if (predicate, member.field) in REFERENCES else explain_kind(kind)[0]
-    needed = " [required unless --about supplies it]" if may_be_taken(predicate, member.field) else " [required]"
+    needed = " [required unless --about supplies it]" if can_be_inherited(predicate, member.field) else " [required]"
     text = f"{member.doc} ({what})" + (needed if member.required else "")
     if isinstance(kind, BoolKind):
         return Annotated[bool | None, typer.Option(f"{name}/--no-{name[2:]}", help=text)]

@@ -10,7 +10,7 @@ import typer
 
 from glasslog.predicates.model import Model
 from glasslog.statement import Statement
-from glasslog_api.statement_lookup import read_statements
+from glasslog_api.attest.attestation_lookup import read_statements
 from glasslog_cli.options import location_option
 from glasslog_cli.output import (
     print_error,

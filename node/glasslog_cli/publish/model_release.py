@@ -27,7 +27,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.progress import Steps, show_stages
 
 if TYPE_CHECKING:
-    from glasslog_api.publishing import Publication
+    from glasslog_api.publish.release import Publication
 
 _SOURCES = "public-dataset, licensed-private, other-private, crawled, user-data, synthetic or other"
 
@@ -116,7 +116,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     The log is permanent: preview with --dry-run. Nothing is sent if the attestations contradict each other or the log,
     and running the command again logs nothing twice.
     """
-    from glasslog_api.publishing import publish
+    from glasslog_api.publish.release import publish
 
     if no_run and run is not None:
         refuse("PUBLISH-01", "--run and --no-run exclude each other", "leave out one of them")

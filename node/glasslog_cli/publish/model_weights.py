@@ -133,14 +133,14 @@ def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
     The root does not depend on the file format or sharding. With --run, the attestation names the recorded step that
     the model comes from; if there is none, nothing is attested and the exit status is 1.
     """
-    from glasslog_api import attesting_models
-    from glasslog_api.origin import NoOriginError
+    from glasslog_api.attest import model
+    from glasslog_api.attest.model_origin import NoOriginError
 
     check_destination(to)
     is_slow_or_watched = sys.stderr.isatty() or any(map(is_url, [path, *(base_model or ()), *(made_from or ())]))
     try:
         with show_stages() as on_progress:
-            attested = attesting_models.attest_model(
+            attested = model.attest_model(
                 path, name=name, version=version, license=license, architecture=architecture, description=description,
                 tokenizer=tokenizer, base_model=base_model, base_model_relation=base_model_relation, run=run,
                 made_from=made_from, operation=operation, step_proof=step_proof, recipe=recipe, digests=digest,

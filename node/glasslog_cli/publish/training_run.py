@@ -14,8 +14,8 @@ from glasslog.errors import ProtocolError
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.statement import Statement
-from glasslog_api.references import References
-from glasslog_api.statement_lookup import Places
+from glasslog_api.attest.attestation_lookup import LookupSources
+from glasslog_api.attest.references import References
 from glasslog_cli.log_options import (
     LookedUpIn,
     TrustedIn,
@@ -134,7 +134,7 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     check_command(command)
     inputs = RunInputs()
     if base is not None or data:
-        from glasslog_api.run_inputs import measure_inputs
+        from glasslog_api.attest.run_inputs import measure_inputs
 
         with show_stages() as on_progress:
             inputs = measure_inputs(
@@ -270,11 +270,11 @@ def attest_run(
     _follow(path, facts, base, to)
 
 
-def _read_parent(word: str, places: Places) -> tuple[Resource, Weights | bytes]:
+def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | bytes]:
     """Return the reference to a run's base model, and the base's weights or, failing that, its content root."""
     from glasslog.predicates.model import pin_base
-    from glasslog_api.run_inputs import measure_base
-    from glasslog_api.statement_lookup import find_statements
+    from glasslog_api.attest.attestation_lookup import find_statements
+    from glasslog_api.attest.run_inputs import measure_base
     from glasslog_lab.derivation.weights import Weights
     from glasslog_lab.locations import is_url, resolve
     from glasslog_lab.weights.containers import is_weights
@@ -385,9 +385,9 @@ def replay(
         raise typer.Exit(EXIT_DIVERGED)
 
 
-def _resolve_references(field: str, words: Sequence[str], places: Places | None = None) -> list[Resource]:
+def _resolve_references(field: str, words: Sequence[str], places: LookupSources | None = None) -> list[Resource]:
     """Resolve a run's datasets or parent to their roots, with the attestation's id where known."""
-    references, found = References(places or Places(on_note=print_error)), list[Resource]()
+    references, found = References(places or LookupSources(on_note=print_error)), list[Resource]()
     algorithm = RECORDS if field == "datasets" else TENSORS
     for word in words:
         for resource in references.refer(TrainingRun, field, word, many=field == "datasets", digits=algorithm):

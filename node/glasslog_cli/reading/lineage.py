@@ -14,8 +14,8 @@ from glasslog.claims import Claims, Lineage, list_terms, trace
 from glasslog.claims.findings import list_examinations, list_links
 from glasslog.report.builder import PARTS_MAX, truncate_lineage
 from glasslog.report.summary import show_claims
-from glasslog_api.assessing import read_claims
-from glasslog_api.identifying import read_roots
+from glasslog_api.assess_model import read_claims
+from glasslog_api.model_digests import read_roots
 from glasslog_cli.investigate.model_lineage import describe_lineage
 from glasslog_cli.log_options import LogOption, PolicyOption, Publisher
 from glasslog_cli.options import location_argument

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from glasslog.claims.rule_engine import Result
     from glasslog.claims.verdicts import Judgement
     from glasslog.timestamps import Date
-    from glasslog_api.calling import OnProgress
+    from glasslog_api.arguments import OnProgress
     from glasslog_reader.auditing.auditor import Auditor
 
 _DATED = 2  # the most log indices of a finding that are printed with dates; JSON dates all
@@ -81,7 +81,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
 
     Exit status: 0 intact, 1 broken, 2 not read completely, 3 not confirmed by the trust policy.
     """
-    from glasslog_api.auditing import audit
+    from glasslog_api.audit_log import audit
 
     if since is not None and state is not None:  # a usage error, which has no JSON form
         refuse("VERIFY-05", "--since and --state are both given")
@@ -118,11 +118,11 @@ def run_audit(
     *,
     auditor: Auditor | None = None,
 ) -> tuple[Report, float]:
-    """Call ``glasslog_api.auditing.run_audit`` with progress on standard error."""
-    from glasslog_api import auditing
+    """Call ``glasslog_api.audit_log.run_audit`` with progress on standard error."""
+    from glasslog_api import audit_log
 
     with show_audit_progress() as on_progress:
-        return auditing.run_audit(target, policy, against, listener, auditor=auditor, on_progress=on_progress)
+        return audit_log.run_audit(target, policy, against, listener, auditor=auditor, on_progress=on_progress)
 
 
 @contextmanager

@@ -8,8 +8,8 @@ from typing import Any, NoReturn
 
 import typer
 
-from glasslog_api.verdict import REFUSED, ReleaseFacts, VerificationError, VerifiedModel
-from glasslog_api.verifying import verify
+from glasslog_api.verify.model import verify
+from glasslog_api.verify.result import REFUSED, ReleaseFacts, VerificationError, VerifiedModel
 from glasslog_cli.output import (
     colour,
     print_error,

@@ -71,7 +71,7 @@ def read_steps_roots(text: str | None, statement: Path | None) -> list[bytes]:
     from glasslog.errors import ProtocolError
     from glasslog.predicates.training import TrainingSegment
     from glasslog.predicates.values import STEPS
-    from glasslog_api.statement_lookup import read_statements
+    from glasslog_api.attest.attestation_lookup import read_statements
     from glasslog_lab.weights.sides import parse_root
 
     if (text is None) == (statement is None):

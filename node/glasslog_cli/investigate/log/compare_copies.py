@@ -15,7 +15,7 @@ from glasslog.audit import Comparison, Relation
 from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.comparison import collect_culprits
 from glasslog.audit.fork_proof import TWO_ROOTS, Culprit
-from glasslog_api.comparing import EVIDENCE_LIMIT, run_comparison, write_evidence
+from glasslog_api.fork_detection import EVIDENCE_LIMIT, run_comparison, write_evidence
 from glasslog_cli.log_options import EvidenceOut
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import (

@@ -15,10 +15,10 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.values import TENSORS
 from glasslog.report.summary import show_claims
 from glasslog.timestamps import format_timestamp
-from glasslog_api.auditing import run_audit
-from glasslog_api.calling import OnProgress
-from glasslog_api.identifying import Digests, read_sought
-from glasslog_api.proving import Proof, describe_proofs, require_policy, write_proofs
+from glasslog_api.arguments import OnProgress
+from glasslog_api.audit_log import run_audit
+from glasslog_api.model_digests import Digests, resolve_digests
+from glasslog_api.proof_bundles import Proof, describe_proofs, require_policy, write_proofs
 from glasslog_cli.log_options import LogOption, PolicyOption
 from glasslog_cli.options import JsonFlag, location_argument
 from glasslog_cli.output import (
@@ -55,7 +55,7 @@ def command(
     require_policy(policy, proofs)
     used = describe_policy(policy)
     with show_audit_progress() as on_progress:
-        digests, algorithm = read_sought(sought, on_progress)
+        digests, algorithm = resolve_digests(sought, on_progress)
         search = Search(digests.values(), algorithm)
         report, _ = run_audit(log, policy, (), search, on_progress=on_progress)
         claim_lines, claims = _read_competing_claims(search, report, log, policy, on_progress)

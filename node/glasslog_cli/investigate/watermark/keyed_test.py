@@ -32,7 +32,7 @@ from glasslog.predicates.values import Organisation, is_date
 from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
 from glasslog.sentences import say
 from glasslog.timestamps import format_timestamp
-from glasslog_api.identifying import Digests
+from glasslog_api.model_digests import Digests
 from glasslog_cli.log_options import LOG_HELP, POLICY_HELP, LogOption
 from glasslog_cli.option_groups import with_headings
 from glasslog_cli.options import JsonFlag

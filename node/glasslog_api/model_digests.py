@@ -11,7 +11,7 @@ from threading import Lock
 from typing import TYPE_CHECKING
 
 from glasslog.predicates.values import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS
-from glasslog_api.calling import OnProgress, StrPath
+from glasslog_api.arguments import OnProgress, StrPath
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.locations import Location, as_location, is_url, mask_credentials
 from glasslog_lab.progress import READING_BYTES, count_steps
@@ -37,7 +37,7 @@ _NAMES = {name.lower(): name for name in _LENGTHS}
 Digests = Mapping[str, bytes]
 
 
-def read_sought(sought: StrPath, on_progress: OnProgress | None = None) -> tuple[Digests, str | None]:
+def resolve_digests(sought: StrPath, on_progress: OnProgress | None = None) -> tuple[Digests, str | None]:
     """Return the digests of ``[ALGORITHM:]HEX`` or of the model at a location, and the algorithm if one is given.
 
     The digests are keyed by algorithm, or by ``any`` if it is unknown. If 0.1.0 or 0.2.0 gave the weights another root,
@@ -93,7 +93,7 @@ def read_roots(sought: StrPath, on_progress: OnProgress | None = None) -> list[b
     """Return a model's content root, followed by the root that 0.1.0 and 0.2.0 computed if that differs.
 
     Raises:
-        OperatingError: As ``read_sought``; FIND-03 if the weights have no content root, or the digest is of another
+        OperatingError: As ``resolve_digests``; FIND-03 if the weights have no content root, or the digest is of another
             kind.
     """
     text, cause = os.fspath(sought), ""
@@ -101,7 +101,7 @@ def read_roots(sought: StrPath, on_progress: OnProgress | None = None) -> list[b
         location, measured = _measure(text, on_progress)
         digests, cause = _list_search_digests(location, measured), f"; {measured.no_root}"
     else:
-        digests = read_sought(sought)[0]
+        digests = resolve_digests(sought)[0]
     root = digests.get(TENSORS, digests.get("any"))
     if root is None or len(root) != 32:
         text = mask_credentials(text) if is_url(text) else text

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from glasslog_api.calling import OnNote
-from glasslog_api.statement_lookup import read_file
+from glasslog_api.arguments import OnNote
+from glasslog_api.attest.attestation_lookup import read_file
 from glasslog_host.errors import as_operating
 from glasslog_host.files import cannot_read, read_small
 

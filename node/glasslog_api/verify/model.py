@@ -22,18 +22,18 @@ from glasslog.predicates.values import STATEMENT, TENSORS
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import to_json
 from glasslog.timestamps import format_timestamp
-from glasslog_api.calling import OneOrMany, OnProgress, StrPath, ignore_progress, list_values, translate_errors
-from glasslog_api.demands import Demands
-from glasslog_api.model_files import DOWNLOAD_AGAIN, ModelFiles
-from glasslog_api.releases import (
+from glasslog_api.arguments import OneOrMany, OnProgress, StrPath, ignore_progress, list_values, translate_errors
+from glasslog_api.logged_releases import (
     ATTESTATION_ONLY,
-    Released,
+    LoggedRelease,
     list_releases,
     list_subject_digests,
     read_digest,
     select,
 )
-from glasslog_api.verdict import REFUSED, UNDETERMINED, Reason, VerificationError, VerifiedModel
+from glasslog_api.verify.model_files import DOWNLOAD_AGAIN, ModelFiles
+from glasslog_api.verify.requirements import Requirements
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, VerifiedModel
 from glasslog_host.contexts import Setting, describe_policy, find_selected, resolve_explicit, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small
@@ -51,7 +51,7 @@ class _Evidence:
     """Verified entries of one checkpoint, and the releases among them that the model may be, most likely first."""
 
     entries: Sequence[Entry]
-    candidates: Sequence[Released]
+    candidates: Sequence[LoggedRelease]
     origin: str
     size: int
     time_ms: int
@@ -101,7 +101,7 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
     used = None
     try:
         with translate_errors():
-            demands = Demands.parse(publisher, name, list_values(license), list_values(require))
+            demands = Requirements.parse(publisher, name, list_values(license), list_values(require))
             setting = resolve_policy(policy) or refuse(
                 "VERIFY-02", "no trust policy is given", "add --policy FILE, which you get from the log's members"
             )
@@ -213,7 +213,7 @@ def _open_proof(location: Location, given: StrPath | None, policy: Path, publish
     return _Evidence(entries, own[::-1], first.origin, first.size, 1_000 * first.no_later_than, proof)
 
 
-def _search_log(files: ModelFiles, given: StrPath | None, log: str, policy: Path, demands: Demands) -> _Evidence:
+def _search_log(files: ModelFiles, given: StrPath | None, log: str, policy: Path, demands: Requirements) -> _Evidence:
     """Find the publisher's releases in the log. A proof file only helps to find them and to name what differs."""
     from glasslog_reader.lookup import open_lookup
 
@@ -298,7 +298,7 @@ def _reject_unreleased(
     _reject("not-released", fact, "do not load it; check the publisher's name, and download the model again")
 
 
-def _list_compromised(lookup: Lookup, candidates: Sequence[Released]) -> Iterator[int]:
+def _list_compromised(lookup: Lookup, candidates: Sequence[LoggedRelease]) -> Iterator[int]:
     """Yield the log indices of releases signed with a key that the publisher reported as compromised (V8)."""
     for entry in (released.entry for released in candidates):
         member, leaf = decode_leaf(Bundle.decode(lookup.bundle(entry.index)).member), decode_leaf(entry.leaf)
@@ -312,8 +312,8 @@ def _list_compromised(lookup: Lookup, candidates: Sequence[Released]) -> Iterato
 
 
 def _choose(
-    files: ModelFiles, evidence: _Evidence, demands: Demands, *, weights_only: bool, is_offline: bool
-) -> Released:
+    files: ModelFiles, evidence: _Evidence, demands: Requirements, *, weights_only: bool, is_offline: bool
+) -> LoggedRelease:
     """Return a release that passes every check; otherwise refuse with the reasons for the closest one."""
     compare = files.compare_weights if weights_only else files.compare
     compared = [(released, compare(released, evidence.proof)) for released in evidence.candidates]
@@ -324,7 +324,7 @@ def _choose(
         for pair in (() if differences or weights_only else released.list_withdrawals(evidence.entries))
         if pair[1].reason not in ATTESTATION_ONLY
     ]
-    refused: list[tuple[list[Reason], list[Reason], Released]] = []
+    refused: list[tuple[list[Reason], list[Reason], LoggedRelease]] = []
     for released, differences in compared:
         later = [pair for pair in for_cause if pair[0].index > released.entry.index]
         objections = list(_list_objections(released, evidence, later))
@@ -336,18 +336,18 @@ def _choose(
     raise VerificationError(REFUSED, [*objections, *differences], released.summarize(evidence.entries))
 
 
-def _recompute(files: ModelFiles, released: Released, evidence: _Evidence, made_from: Sequence[str]) -> list[str]:
+def _recompute(files: ModelFiles, released: LoggedRelease, evidence: _Evidence, made_from: Sequence[str]) -> list[str]:
     if not made_from:
         return []
-    from glasslog_api.redoing import redo_derivations  # lazy: it needs NumPy
+    from glasslog_api.verify.derivations import recompute_derivations  # lazy: it needs NumPy
     from glasslog_lab.derivation.weights import Weights
 
     model = Weights(files.location, files.read_weights(released))
-    return redo_derivations(model, released, evidence.entries, evidence.proof, made_from)
+    return recompute_derivations(model, released, evidence.entries, evidence.proof, made_from)
 
 
 def _list_objections(
-    released: Released, evidence: _Evidence, further: Sequence[tuple[Entry, Withdrawal]]
+    released: LoggedRelease, evidence: _Evidence, further: Sequence[tuple[Entry, Withdrawal]]
 ) -> Iterator[Reason]:
     publisher = released.entry.author
     for entry, withdrawal in dict([*released.list_withdrawals(evidence.entries), *further]).items():

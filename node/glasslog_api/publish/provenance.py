@@ -11,7 +11,7 @@ from typing import Any
 from glasslog.predicates.model import pin_base
 from glasslog.predicates.values import TENSORS, Resource
 from glasslog.statement import Statement
-from glasslog_api.calling import OnNote
+from glasslog_api.arguments import OnNote
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import TextError, parse_table, quote
 from glasslog_lab.derivation.linking import link_files, link_model, link_start

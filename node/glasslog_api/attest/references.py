@@ -20,7 +20,7 @@ from glasslog.predicates.registry import BY_TYPE, PredicateType, read_statement
 from glasslog.predicates.schema import ListKind, RecordKind, RecordMember, list_members
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, Commitment, Organisation, Resource
 from glasslog.statement import Statement
-from glasslog_api.statement_lookup import Places, find_in_default_log, find_statements, is_id
+from glasslog_api.attest.attestation_lookup import LookupSources, find_in_default_log, find_statements, is_id
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
 from glasslog_lab.evidence import digest_file
@@ -69,7 +69,7 @@ class References:
     ``resolved`` lists each attestation cited so far, with the argument and the field that cited it.
     """
 
-    places: Places = field(default_factory=Places)
+    places: LookupSources = field(default_factory=LookupSources)
     resolved: list[tuple[str, str, Statement]] = field(default_factory=list[tuple[str, str, Statement]])
 
     def complete(self, record: type[object], facts: Facts) -> Facts:
@@ -95,7 +95,7 @@ class References:
 
         accepted = REFERENCES.get((record, field))
         if accepted is None:
-            return [say_resource(word)]
+            return [parse_resource(word)]
         if digits is not None and is_id(word):
             if (found := _find_id(word, self.places)) is None:
                 return [Resource(digest={digits: bytes.fromhex(word)})]
@@ -167,7 +167,7 @@ class References:
         return found if many else found[0]
 
 
-def _find_id(word: str, places: Places) -> Sequence[Statement] | None:
+def _find_id(word: str, places: LookupSources) -> Sequence[Statement] | None:
     """Look up hexadecimal digits as an attestation id; if there is none, note that they are taken as a root."""
     advice = "If it is an attestation's id, add --log LOG or give the attestation's file."
     try:
@@ -179,7 +179,7 @@ def _find_id(word: str, places: Places) -> Sequence[Statement] | None:
     return None
 
 
-def _resolve_resource(word: str, accepted: ReferenceTarget, field: str, places: Places) -> Resource:
+def _resolve_resource(word: str, accepted: ReferenceTarget, field: str, places: LookupSources) -> Resource:
     """Resolve a reference that is not an attestation: weights, a dataset index, a digest, a URI or a name."""
     from glasslog.predicates.dataset import Dataset
     from glasslog.predicates.model import Model
@@ -211,13 +211,13 @@ def _resolve_resource(word: str, accepted: ReferenceTarget, field: str, places: 
     if path.is_file() and not {Model, Dataset} & set(accepted.kinds):
         fact = f"{word} is not an attestation, and {field} takes one{' of type ' + kinds if kinds else ''}"
         raise OperatingError("ATTEST-06", fact)
-    return say_resource(word)
+    return parse_resource(word)
 
 
-def _cite_model(word: str, field: str, places: Places) -> Resource:
+def _cite_model(word: str, field: str, places: LookupSources) -> Resource:
     """Read the model at a location and cite it by its digests; a base model from the Hub is pinned (Q13)."""
     from glasslog.predicates.model import pin_base
-    from glasslog_api.identifying import read_digests
+    from glasslog_api.model_digests import read_digests
 
     location = as_location(word, weights_only=True)
     digests, pin = read_digests(location, places.on_progress), location.pin
@@ -228,7 +228,7 @@ def _cite_model(word: str, field: str, places: Places) -> Resource:
     return Resource(name=pin.repository, digest=digests)
 
 
-def _cite_remote_model(word: str, field: str, places: Places) -> Resource:
+def _cite_remote_model(word: str, field: str, places: LookupSources) -> Resource:
     """Cite a remote model by its URL, which needs no access, and by its digests if it can be read."""
     shown = mask_credentials(word)
     uri = word if shown == word and _URI.fullmatch(word) else None
@@ -337,7 +337,7 @@ def _inherit_fields(predicate: PredicateType, statement: Statement) -> Facts:
     return inherited
 
 
-def may_be_taken(predicate: PredicateType, field: str) -> bool:
+def can_be_inherited(predicate: PredicateType, field: str) -> bool:
     """Return whether a field can be inherited from the attestation given with ``--about``."""
     from glasslog.predicates.references import REPEATED
     from glasslog.predicates.release import Release
@@ -345,7 +345,7 @@ def may_be_taken(predicate: PredicateType, field: str) -> bool:
     return field == REPEATED.get(predicate) or (predicate is Release and field in _INHERITED_FROM_MODEL)
 
 
-def say_resource(word: str) -> Resource:
+def parse_resource(word: str) -> Resource:
     """Parse a resource that needs no lookup: a file, ``[NAME=]ALGORITHM:HEX``, a URI or a name.
 
     Raises:

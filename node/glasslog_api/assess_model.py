@@ -15,10 +15,10 @@ from glasslog.claims.compliance_profiles import PROFILES
 from glasslog.claims.rule_engine import Outcome
 from glasslog.predicates.values import TENSORS
 from glasslog.timestamps import Date
-from glasslog_api.auditing import date_findings, resolve_settings, run_audit
-from glasslog_api.calling import OnProgress, StrPath, optional_path, translate_errors
-from glasslog_api.identifying import read_roots
-from glasslog_api.proving import Proof, require_policy, write_proofs
+from glasslog_api.arguments import OnProgress, StrPath, optional_path, translate_errors
+from glasslog_api.audit_log import date_findings, resolve_settings, run_audit
+from glasslog_api.model_digests import read_roots
+from glasslog_api.proof_bundles import Proof, require_policy, write_proofs
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import refuse

@@ -15,7 +15,7 @@ from urllib.parse import quote
 from glasslog.codec import read_item
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.statement import Statement, decode_statement, from_json
-from glasslog_api.calling import OnNote, OnProgress, StrPath, ignore_note, optional_path
+from glasslog_api.arguments import OnNote, OnProgress, StrPath, ignore_note, optional_path
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small
 from glasslog_host.texts import in_utf8
@@ -29,7 +29,7 @@ _CBOR_HEADS = (b"\xa3", b"\xa4")  # a statement is a map of three or four fields
 
 
 @dataclass(frozen=True, slots=True)
-class Places:
+class LookupSources:
     """The sources in which attestations are looked up besides files: a log, the user's node and their spool."""
 
     log: str | None = None
@@ -41,17 +41,17 @@ class Places:
     on_progress: OnProgress | None = None
 
 
-def make_places(
+def make_sources(
     log: StrPath | None,
     policy: StrPath | None,
     node: StrPath | None,
     token_file: StrPath | None,
     spool: StrPath | None,
     on_note: OnNote,
-) -> Places:
+) -> LookupSources:
     """Collect the lookup sources from an API function's arguments."""
     log, node = (None if value is None else os.fspath(value) for value in (log, node))
-    return Places(log, optional_path(policy), node, optional_path(token_file), optional_path(spool), on_note)
+    return LookupSources(log, optional_path(policy), node, optional_path(token_file), optional_path(spool), on_note)
 
 
 def is_id(word: str) -> bool:
@@ -59,7 +59,7 @@ def is_id(word: str) -> bool:
     return _ID.fullmatch(word) is not None
 
 
-def find_statements(word: str, places: Places) -> Sequence[Statement] | None:
+def find_statements(word: str, places: LookupSources) -> Sequence[Statement] | None:
     """Return the attestations that a reference names: a file, ``FILE/NUMBER``, an id or a log entry.
 
     Return None for anything else: another kind of file, a name, or an id with no source to look it up in.
@@ -91,7 +91,7 @@ def find_statements(word: str, places: Places) -> Sequence[Statement] | None:
     return [_fetch_from_node(entry, places.node, places.token_file)]
 
 
-def find_in_default_log(word: str, places: Places) -> Sequence[Statement] | None:
+def find_in_default_log(word: str, places: LookupSources) -> Sequence[Statement] | None:
     """Look up an id or entry in the log of the environment or context; None if they name no log.
 
     This is the last resort, so that attesting works offline. Raises as ``find_statements``.
@@ -207,8 +207,8 @@ def _read_spool(word: str, spool: Path | None) -> Statement | None:
     return None
 
 
-def _read_logged(word: str, log: str, places: Places) -> Statement:
-    from glasslog_api.proving import make_from_log
+def _read_logged(word: str, log: str, places: LookupSources) -> Statement:
+    from glasslog_api.proof_bundles import make_from_log
     from glasslog_lab.formats.logged import read_logged, read_trusted
 
     bundle = make_from_log(log, word)

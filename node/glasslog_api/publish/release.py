@@ -21,7 +21,7 @@ from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, encode_statement, to_json
-from glasslog_api.calling import (
+from glasslog_api.arguments import (
     NoteCollector,
     OneOrMany,
     OnNote,
@@ -32,16 +32,16 @@ from glasslog_api.calling import (
     list_values,
     translate_errors,
 )
-from glasslog_api.demands import split_name
-from glasslog_api.model_files import cite_main
-from glasslog_api.project import PROJECT_NAME, Project
-from glasslog_api.provenance import RECORDS_FOLDER, Provenance, ProvenanceFinder
-from glasslog_api.release_datasets import Ask, ReleaseDatasets, find_same_records
-from glasslog_api.release_plan import OwnEntries, ReleasePlan, Result
-from glasslog_api.release_sending import LogSession, Planned, compare_with_log, make_proof
-from glasslog_api.releases import describe_evaluation
-from glasslog_api.run_inputs import index_input
-from glasslog_api.verifying import proof_name, read_proof
+from glasslog_api.attest.run_inputs import index_input
+from glasslog_api.logged_releases import describe_evaluation
+from glasslog_api.publish.datasets import Ask, ReleaseDatasets, find_same_records
+from glasslog_api.publish.plan import EvaluationResult, OwnEntries, ReleasePlan
+from glasslog_api.publish.project_file import PROJECT_NAME, Project
+from glasslog_api.publish.provenance import RECORDS_FOLDER, Provenance, ProvenanceFinder
+from glasslog_api.publish.submission import LogSession, PlannedAttestation, compare_with_log, make_proof
+from glasslog_api.verify.model import proof_name, read_proof
+from glasslog_api.verify.model_files import cite_main
+from glasslog_api.verify.requirements import split_name
 from glasslog_host.contexts import Setting, resolve_node, resolve_policy, resolve_token_file
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files import write_whole
@@ -125,7 +125,7 @@ class _Request:
     version: str
     license: str
     description: str | None
-    results: Sequence[Result]
+    results: Sequence[EvaluationResult]
     harness: str | None
     run: Path | bool | None
     base: str | None
@@ -206,7 +206,7 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
     with _adapting_next_steps(), translate_errors(), as_operating(), ExitStack() as stack:
         project, target, waivers = Project.find(), resolve_node(node), read_waivers(waive)
         facts = _check_facts(project, name, license, description)
-        results = [Result.parse(text) for text in list_values(evaluations)]
+        results = [EvaluationResult.parse(text) for text in list_values(evaluations)]
         if target is None and not dry_run:
             refuse("CLIENT-03", "no node is given", "add --node with your node's config.toml, or add a context")
         session = None if target is None else _open_session(stack, target, token_file, log, policy, timeout)
@@ -419,7 +419,7 @@ def _check(statements: Sequence[Statement], own: OwnEntries, request: _Request) 
     return tuple(dict.fromkeys(f"{problem.rule}: {problem.fact}" for problem in problems))
 
 
-def _write_proof(plan: ReleasePlan, own: OwnEntries, location: Location, path: Path | None) -> list[Planned]:
+def _write_proof(plan: ReleasePlan, own: OwnEntries, location: Location, path: Path | None) -> list[PlannedAttestation]:
     """Write the proof file, and return the attestations with their entries."""
     assert own.lookup is not None, "only a dry run has no log"
     root, planned = plan.measured.content_root, compare_with_log(plan.statements, own)
@@ -443,7 +443,7 @@ def _write_proof(plan: ReleasePlan, own: OwnEntries, location: Location, path: P
     return planned
 
 
-def _describe(planned: Planned, *, is_new: bool) -> PublishedAttestation:
+def _describe(planned: PlannedAttestation, *, is_new: bool) -> PublishedAttestation:
     predicate, title = read_statement(planned.statement), list_subjects(planned.statement)[0].called
     assert predicate is not None, "publish makes only attestations of its own types"
     if isinstance(predicate, Evaluation):

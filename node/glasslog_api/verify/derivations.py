@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.predicates.model import Model
 from glasslog.predicates.values import TENSORS
-from glasslog_api.releases import Released, is_retracted, list_subject_digests, read_digest, select
-from glasslog_api.verdict import REFUSED, Reason, VerificationError
+from glasslog_api.logged_releases import LoggedRelease, is_retracted, list_subject_digests, read_digest, select
+from glasslog_api.verify.result import REFUSED, Reason, VerificationError
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.derivation.linking import Weights, redo
 from glasslog_lab.derivation.recipe import Recipe
@@ -17,8 +17,12 @@ from glasslog_lab.weights.measuring import measure
 from glasslog_reader.searching.query import Entry
 
 
-def redo_derivations(
-    model: Weights, released: Released, entries: Sequence[Entry], proof: ModelProof | None, made_from: Sequence[str]
+def recompute_derivations(
+    model: Weights,
+    released: LoggedRelease,
+    entries: Sequence[Entry],
+    proof: ModelProof | None,
+    made_from: Sequence[str],
 ) -> list[str]:
     """Recompute the derivations of the model and of its run's initial weights; return a note for each.
 
@@ -58,7 +62,7 @@ def redo_derivations(
 
 
 def _list_models(
-    model: Weights, released: Released, entries: Sequence[Entry]
+    model: Weights, released: LoggedRelease, entries: Sequence[Entry]
 ) -> Iterator[tuple[Model, Weights | None]]:
     """Yield the attestations of the runs' initial weights, which are in no file, and that of the model."""
     runs = [run for _, run in released.list_runs(entries) if run.parent is not None]

@@ -14,8 +14,7 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.values import TENSORS, Resource
 from glasslog.statement import Statement
 from glasslog.tensors import encode_list
-from glasslog_api.attesting import Attestation, Submitter
-from glasslog_api.calling import (
+from glasslog_api.arguments import (
     NoteCollector,
     OneOrMany,
     OnNote,
@@ -25,9 +24,10 @@ from glasslog_api.calling import (
     optional_path,
     translate_errors,
 )
-from glasslog_api.identifying import report_reading
-from glasslog_api.origin import ModelOrigin, OriginRequest, check_request, find_model_origin
-from glasslog_api.statement_lookup import Places, make_places
+from glasslog_api.attest.attestation_lookup import LookupSources, make_sources
+from glasslog_api.attest.model_origin import ModelOrigin, OriginRequest, check_request, find_model_origin
+from glasslog_api.attest.submission import Attestation, Submitter
+from glasslog_api.model_digests import report_reading
 from glasslog_host.errors import refuse
 from glasslog_host.files import write_whole
 from glasslog_host.texts import quote
@@ -124,7 +124,7 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
         ('smol-sums', 'unsent')
     """
     notes = NoteCollector(on_note)
-    submitter = Submitter(make_places(log, policy, node, token_file, spool, notes), wait, as_is, dry_run, waive)
+    submitter = Submitter(make_sources(log, policy, node, token_file, spool, notes), wait, as_is, dry_run, waive)
     facts = _Facts(name, version, license, architecture, description, tokenizer, base_model, base_model_relation)
     reader = _Reader(list_values(digests), main, weights, reading, follow_links, as_files, cache, on_progress)
     outputs = _Outputs(*map(optional_path, (tensors, manifest, step_proof, recipe)))
@@ -145,7 +145,7 @@ class _Facts(NamedTuple):
     base_model: OneOrMany | None
     base_model_relation: str | None
 
-    def cite(self, places: Places) -> dict[str, Any]:
+    def cite(self, places: LookupSources) -> dict[str, Any]:
         """Return the fields, with references in place of locations."""
         tokenizer = None if self.tokenizer is None else _cite_file(self.tokenizer)
         bases = _cite_models(list_values(self.base_model), places) or None
@@ -249,10 +249,10 @@ def _cite_file(where: StrPath) -> Resource:
     return Resource(name=name, digest={"sha256": cast("bytes", found.sha256)})
 
 
-def _cite_models(words: Sequence[str], places: Places) -> tuple[Resource, ...]:
+def _cite_models(words: Sequence[str], places: LookupSources) -> tuple[Resource, ...]:
     if not words:
         return ()
-    from glasslog_api.references import References
+    from glasslog_api.attest.references import References
 
     refer = partial(References(places).refer, Model, "base_model", many=True, digits=TENSORS)
     return tuple(resource for word in words for resource in refer(word))

@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from hashlib import sha256
 from pathlib import Path
 
-from glasslog_api.attesting_datasets import index_dataset
-from glasslog_api.calling import OnNote, OnProgress
-from glasslog_api.identifying import report_reading
+from glasslog_api.arguments import OnNote, OnProgress
+from glasslog_api.attest.dataset import index_dataset
+from glasslog_api.model_digests import report_reading
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_write, hold_lock, make_private_folder
 from glasslog_lab.cache import Cache, find_cache_folder

@@ -22,11 +22,10 @@ from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
-from glasslog_api.calling import OnNote
-from glasslog_api.provenance import Provenance
-from glasslog_api.releases import (
+from glasslog_api.arguments import OnNote
+from glasslog_api.logged_releases import (
     ATTESTATION_ONLY,
-    Released,
+    LoggedRelease,
     find_withdrawals,
     is_retracted,
     list_releases,
@@ -34,6 +33,7 @@ from glasslog_api.releases import (
     read_digest,
     select,
 )
+from glasslog_api.publish.provenance import Provenance
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
 from glasslog_lab.recorder.statements import RunDetails, journal_statements
@@ -55,7 +55,7 @@ def today() -> str:
     return datetime.now(UTC).date().isoformat()
 
 
-class Result(NamedTuple):
+class EvaluationResult(NamedTuple):
     """An evaluation result, as ``METRIC=VALUE@DATASET`` gives it."""
 
     metric: str
@@ -63,7 +63,7 @@ class Result(NamedTuple):
     dataset: str
 
     @classmethod
-    def parse(cls, text: str) -> Result:
+    def parse(cls, text: str) -> EvaluationResult:
         """Parse a result.
 
         Raises:
@@ -92,7 +92,7 @@ class OwnEntries:
         keys = [key for entry in entries for name in (TENSORS, HEAD) for key in list_subject_digests(entry, name)]
         return [*entries, *self.find([*keys, *(entry.id for entry in entries)], [Withdrawal])]
 
-    def list_releases(self, name: str, version: str) -> list[tuple[Released, set[str]]]:
+    def list_releases(self, name: str, version: str) -> list[tuple[LoggedRelease, set[str]]]:
         """Return the releases of this name and version in log order, each with the reasons of its withdrawals."""
         named = [] if self.lookup is None else self.lookup.find_named(name, types=[Release], author=self.author)
         releases = [(entry, release) for entry, release in select(named, Release) if release.version == version]
@@ -120,7 +120,7 @@ class ReleasePlan:
     measured: ModelMeasured
     own: OwnEntries
     on_note: OnNote
-    history: Sequence[tuple[Released, set[str]]]
+    history: Sequence[tuple[LoggedRelease, set[str]]]
     statements: list[Statement] = field(default_factory=list[Statement])
     attachments: list[bytes] = field(default_factory=list[bytes])
     _subjects: Sequence[Subject] = ()
@@ -129,7 +129,7 @@ class ReleasePlan:
     _evaluations: list[Resource] = field(default_factory=list[Resource])
 
     @property
-    def earlier(self) -> Released | None:
+    def earlier(self) -> LoggedRelease | None:
         """The latest release of this name and version that was not withdrawn."""
         return next((released for released, reasons in reversed(self.history) if not reasons), None)
 
@@ -208,7 +208,7 @@ class ReleasePlan:
         self.attachments += [*filter(None, [manifest]), *provenance.recipes]
         self._subjects, self._model_id = list_subjects(statement), statement_id(statement)
 
-    def has_result(self, result: Result, dataset_name: str) -> bool:
+    def has_result(self, result: EvaluationResult, dataset_name: str) -> bool:
         """Return whether the earlier release cites this result.
 
         Datasets match by name, since roots depend on a secret.
@@ -220,7 +220,7 @@ class ReleasePlan:
             (logged.metric, logged.value, logged.dataset.name) == key for _, logged in select(entries, Evaluation)
         )
 
-    def add_evaluation(self, result: Result, dataset: Resource, harness: str | None) -> None:
+    def add_evaluation(self, result: EvaluationResult, dataset: Resource, harness: str | None) -> None:
         """Add a self-reported result."""
         statement = Evaluation(
             metric=result.metric, value=result.value, dataset=dataset, harness=_cite_harness(harness),

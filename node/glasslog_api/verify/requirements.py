@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from glasslog.predicates.examination import Replay
 from glasslog.predicates.values import HEAD, TENSORS
-from glasslog_api.releases import Released, find_withdrawals, list_subject_digests, read_digest, select
-from glasslog_api.verdict import Reason
+from glasslog_api.logged_releases import LoggedRelease, find_withdrawals, list_subject_digests, read_digest, select
+from glasslog_api.verify.result import Reason
 from glasslog_host.errors import refuse
 from glasslog_host.texts import quote
 from glasslog_reader.searching.query import Entry
@@ -23,7 +23,7 @@ def split_name(text: str) -> tuple[str, str | None]:
 
 
 @dataclass(frozen=True, slots=True)
-class Demands:
+class Requirements:
     """The options of ``verify`` that a release must satisfy."""
 
     publisher: str
@@ -33,7 +33,7 @@ class Demands:
     required: frozenset[str]
 
     @classmethod
-    def parse(cls, publisher: str, name: str | None, licenses: Sequence[str], require: Sequence[str]) -> Demands:
+    def parse(cls, publisher: str, name: str | None, licenses: Sequence[str], require: Sequence[str]) -> Requirements:
         """Validate the options. An empty value is an error, so that an unset shell variable cannot weaken the check.
 
         Raises:
@@ -55,7 +55,7 @@ class Demands:
         """Whether the run's segments have to be checked."""
         return not self.required.isdisjoint({"run", "replay"})
 
-    def check(self, released: Released, entries: Sequence[Entry], is_offline: bool) -> Iterator[Reason]:
+    def check(self, released: LoggedRelease, entries: Sequence[Entry], is_offline: bool) -> Iterator[Reason]:
         """Yield a reason for each requirement that a release does not meet."""
         release, step = released.release, "do not load it; it is not the release that you asked for"
         if self.name not in (None, released.model.name) or self.version not in (None, release.version):
@@ -88,7 +88,7 @@ def _list_offers(expression: str) -> set[str]:
     return {expression} if "(" in expression else {expression, *expression.split(" OR ")}
 
 
-def _check_run(released: Released, entries: Sequence[Entry]) -> str | None:
+def _check_run(released: LoggedRelease, entries: Sequence[Entry]) -> str | None:
     """Return why the weights are not shown to come from a recorded run of the publisher; None if they are."""
     runs = released.list_runs(entries)
     if not runs or released.root is None:
@@ -115,7 +115,7 @@ def _check_run(released: Released, entries: Sequence[Entry]) -> str | None:
     return None
 
 
-def _check_replay(released: Released, entries: Sequence[Entry]) -> str | None:
+def _check_replay(released: LoggedRelease, entries: Sequence[Entry]) -> str | None:
     """Return why no other member is shown to have replayed each run successfully; None if one did."""
     runs = released.list_runs(entries)
     for run_entry, run in runs:

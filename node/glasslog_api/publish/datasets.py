@@ -13,10 +13,10 @@ from glasslog.predicates.licences import check_licence
 from glasslog.predicates.values import RECORDS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
-from glasslog_api.attesting_datasets import attest_dataset, index_dataset
-from glasslog_api.calling import OnNote
-from glasslog_api.project import PROJECT_NAME, Project
-from glasslog_api.releases import is_retracted, list_subject_digests, select
+from glasslog_api.arguments import OnNote
+from glasslog_api.attest.dataset import attest_dataset, index_dataset
+from glasslog_api.logged_releases import is_retracted, list_subject_digests, select
+from glasslog_api.publish.project_file import PROJECT_NAME, Project
 from glasslog_host.errors import refuse
 from glasslog_host.texts import quote
 from glasslog_lab.datasets.facts import read_facts

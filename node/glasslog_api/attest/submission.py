@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from glasslog.gate.faults import Waive, read_waivers
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, encode_statement, to_json
-from glasslog_api.statement_lookup import Places
+from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_host.errors import as_operating, refuse
 from glasslog_lab.node_address import find_node
 
@@ -71,7 +71,7 @@ class Attestation:
 class Submitter:
     """The submission options of an API call. Without a node or a spool, or in a dry run, nothing is submitted."""
 
-    places: Places
+    places: LookupSources
     wait: bool
     as_is: bool
     dry_run: bool
@@ -106,7 +106,7 @@ class Submitter:
         places = self.places
         if self.dry_run or (places.node is None and places.spool is None):
             return None
-        from glasslog_api.warning import list_warnings
+        from glasslog_api.attest.contradiction_warnings import list_warnings
         from glasslog_lab.client import Client
 
         for warning in list_warnings([statement], places.node):

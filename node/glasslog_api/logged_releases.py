@@ -14,7 +14,7 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.withdrawal import Withdrawal, withdrawal_applies
-from glasslog_api.verdict import ReleaseFacts, WeightsClaim
+from glasslog_api.verify.result import ReleaseFacts, WeightsClaim
 from glasslog_host.texts import quote
 from glasslog_reader.searching.query import Entry
 
@@ -52,7 +52,7 @@ def is_retracted(entry: Entry, entries: Iterable[Entry]) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Released:
+class LoggedRelease:
     """A release attestation, and the model attestation of the same author that it cites."""
 
     entry: Entry
@@ -165,13 +165,13 @@ class Released:
         )  # fmt: skip
 
 
-def list_releases(entries: Sequence[Entry], author: str | None = None) -> list[Released]:
+def list_releases(entries: Sequence[Entry], author: str | None = None) -> list[LoggedRelease]:
     """Return the releases whose model attestation is among the entries, in log order."""
     models = {(entry.author, entry.id): (entry, model) for entry, model in select(entries, Model, author)}
-    found: list[Released] = []
+    found: list[LoggedRelease] = []
     for entry, release in select(entries, Release, author):
         if (model := models.get((entry.author, read_digest(release.model, STATEMENT) or b""))) is not None:
-            found.append(Released(entry, release, *model))
+            found.append(LoggedRelease(entry, release, *model))
     return found
 
 

@@ -14,9 +14,9 @@ from glasslog.errors import ProtocolError
 from glasslog.predicates.model import Model
 from glasslog.predicates.values import File, Resource
 from glasslog.tensors import Tensor, content_root, decode_list
-from glasslog_api.calling import OnProgress
-from glasslog_api.releases import Released, read_digest
-from glasslog_api.verdict import Reason
+from glasslog_api.arguments import OnProgress
+from glasslog_api.logged_releases import LoggedRelease, read_digest
+from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
 from glasslog_lab.locations import STANDARD_WEIGHTS, Location, is_metadata
@@ -70,7 +70,7 @@ class ModelFiles:
             _digest_manifest(measured),
         ]
 
-    def compare(self, released: Released, proof: ModelProof | None) -> list[Reason]:
+    def compare(self, released: LoggedRelease, proof: ModelProof | None) -> list[Reason]:
         """Return every difference from a release: files that are changed, added or missing, and other tensors."""
         attested = _list_attested(released.model, proof)
         if attested is None:
@@ -95,7 +95,7 @@ class ModelFiles:
                 reasons += [reason for reason in found if reason.code == "other-model"]
         return sorted(reasons, key=lambda reason: reason.code != "other-model")
 
-    def compare_weights(self, released: Released, proof: ModelProof | None) -> list[Reason]:
+    def compare_weights(self, released: LoggedRelease, proof: ModelProof | None) -> list[Reason]:
         """Return a reason if the tensors are not those of a release, however they are stored."""
         if released.root is None:
             fact = f"{released.title} was published without readable tensors, so there are no weights to compare"
@@ -112,7 +112,7 @@ class ModelFiles:
         ]
         return self._compare_tensors(released, proof, _Reading(measured)) or added
 
-    def read_weights(self, released: Released) -> ModelMeasured:
+    def read_weights(self, released: LoggedRelease) -> ModelMeasured:
         """Return the tensors here, taken from the release's main file if it names one."""
         main = _find_main(released.model)
         reading = self._read(self.entries, {"blake3", "tensors"}, main if main in self.entries else None)
@@ -144,7 +144,7 @@ class ModelFiles:
         is_small = (self.entries[name].size or 0) <= _LFS_POINTER_BYTES_MAX
         return is_small and (self.location.read_file(name, _LFS_POINTER_BYTES_MAX) or b"").startswith(_LFS_POINTER)
 
-    def _compare_without_list(self, released: Released, proof: ModelProof | None) -> list[Reason]:
+    def _compare_without_list(self, released: LoggedRelease, proof: ModelProof | None) -> list[Reason]:
         """Compare by the manifest's digest, which is all that the log has for a model with very many files."""
         if released.model.manifest is None:
             fact = f"the attestation of {released.title} lists no files"
@@ -157,7 +157,7 @@ class ModelFiles:
         return [Reason("files-differ", fact, "do not load it; with its glasslog.proof, verify names the file")]
 
     def _compare_tensors(
-        self, released: Released, proof: ModelProof | None, reading: _Reading, *, files_match: bool = False
+        self, released: LoggedRelease, proof: ModelProof | None, reading: _Reading, *, files_match: bool = False
     ) -> list[Reason]:
         root, measured = released.root, reading.measured
         if root is None or root == measured.content_root:

@@ -11,8 +11,7 @@ from typing import TYPE_CHECKING, Any
 from glasslog.gate.faults import Waive
 from glasslog.predicates.dataset import Dataset
 from glasslog.records import Blinding
-from glasslog_api.attesting import Attestation, Submitter
-from glasslog_api.calling import (
+from glasslog_api.arguments import (
     NoteCollector,
     OneOrMany,
     OnNote,
@@ -25,9 +24,10 @@ from glasslog_api.calling import (
     require_positive,
     translate_errors,
 )
-from glasslog_api.cases import list_files, read_case
-from glasslog_api.references import References
-from glasslog_api.statement_lookup import Places, make_places
+from glasslog_api.attest.attestation_lookup import LookupSources, make_sources
+from glasslog_api.attest.overlap_case import list_files, read_case
+from glasslog_api.attest.references import References
+from glasslog_api.attest.submission import Attestation, Submitter
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import as_operating, refuse
 from glasslog_lab.cache import Cache, find_cache_folder
@@ -137,7 +137,7 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
     require_positive(jobs=jobs, one_in=one_in)
     notes = NoteCollector(on_note)
     submitter = Submitter(
-        places := make_places(log, policy, node, token_file, spool, notes), wait, as_is, dry_run, waive
+        places := make_sources(log, policy, node, token_file, spool, notes), wait, as_is, dry_run, waive
     )
     facts, croissant, index, secret, case = map(optional_path, (facts, croissant, index, secret, case))
     with translate_errors(), collecting_seldom():
@@ -268,7 +268,7 @@ class _OverlapPlan:
 
 
 def _plan_overlap(
-    folder: Path | None, places: Places, one_in: int, from_index: StrPath | None, *, overlap: bool
+    folder: Path | None, places: LookupSources, one_in: int, from_index: StrPath | None, *, overlap: bool
 ) -> _OverlapPlan | None:
     if not overlap:
         if folder is not None or one_in != ONE_IN:
@@ -332,7 +332,7 @@ def _name_record_kind(form: str) -> str | None:
     return next(iter(kinds)) if len(kinds) == 1 and kinds != {"bytes"} and " field " not in form else None
 
 
-def _declare(facts: Path | None, places: Places, **arguments: str | list[str] | None) -> Facts:
+def _declare(facts: Path | None, places: LookupSources, **arguments: str | list[str] | None) -> Facts:
     """Return the fields that the facts file and the arguments declare, with references resolved."""
     declared = {} if facts is None else read_facts(facts)
     given: Facts = {name: value for name, value in arguments.items() if value}

@@ -19,7 +19,7 @@ from glasslog.claims.verdicts import Judgement
 from glasslog.errors import ProtocolError
 from glasslog.signed_note import Note
 from glasslog.timestamps import Date
-from glasslog_api.calling import (
+from glasslog_api.arguments import (
     OneOrMany,
     OnProgress,
     StrPath,
@@ -29,7 +29,7 @@ from glasslog_api.calling import (
     require_positive,
     translate_errors,
 )
-from glasslog_api.comparing import require_distinct, write_evidence
+from glasslog_api.fork_detection import require_distinct, write_evidence
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_log, resolve_policy
 from glasslog_host.errors import OperatingError, refuse

@@ -21,8 +21,8 @@ from glasslog.predicates.training import TrainingSegment
 from glasslog.predicates.values import HEAD
 from glasslog.statement import Statement
 from glasslog.tensors import encode_list
-from glasslog_api.release_plan import OwnEntries
-from glasslog_api.releases import Released, is_retracted, read_digest, select
+from glasslog_api.logged_releases import LoggedRelease, is_retracted, read_digest, select
+from glasslog_api.publish.plan import OwnEntries
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import pack
@@ -34,7 +34,7 @@ _POLL_SECONDS = 10
 
 
 @dataclass(frozen=True, slots=True)
-class Planned:
+class PlannedAttestation:
     """An attestation of a publication.
 
     Attributes:
@@ -48,7 +48,7 @@ class Planned:
     retracted: tuple[int, ...]
 
 
-def compare_with_log(statements: Sequence[Statement], own: OwnEntries) -> list[Planned]:
+def compare_with_log(statements: Sequence[Statement], own: OwnEntries) -> list[PlannedAttestation]:
     """Return each distinct attestation with its place in the log, if it has one."""
     by_id = {statement_id(statement): statement for statement in statements}
     segments = {key for key, statement in by_id.items() if statement["predicateType"] == TrainingSegment.type_uri()}
@@ -60,7 +60,7 @@ def compare_with_log(statements: Sequence[Statement], own: OwnEntries) -> list[P
     for entry in entries:
         copies[entry.id].append((entry, is_retracted(entry, withdrawals)))
     return [
-        Planned(
+        PlannedAttestation(
             statement, key, next((entry for entry, retracted in copies[key] if not retracted), None),
             tuple(entry.index for entry, retracted in copies[key] if retracted),
         )
@@ -78,7 +78,7 @@ class LogSession:
         self.author = name if isinstance(name, str) else refuse("CLIENT-02", "the node's status has no member name")
         self.own = OwnEntries(self.author, None)
 
-    def read_history(self, name: str, version: str) -> list[tuple[Released, set[str]]]:
+    def read_history(self, name: str, version: str) -> list[tuple[LoggedRelease, set[str]]]:
         """Return the releases of a version, after waiting for one that the node holds and has not yet published.
 
         The idempotency key of a release depends on its name, its version and the releases before it, not on its
@@ -99,7 +99,9 @@ class LogSession:
                 return history
             self._wait([key])
 
-    def send(self, pending: Sequence[Planned], *, as_is: bool, waivers: frozenset[str] = frozenset()) -> None:
+    def send(
+        self, pending: Sequence[PlannedAttestation], *, as_is: bool, waivers: frozenset[str] = frozenset()
+    ) -> None:
         """Submit attestations in order, and wait until a checkpoint covers them all.
 
         Raises:
