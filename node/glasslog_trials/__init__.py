@@ -1,1 +1,1 @@
-"""To try glasslog on one machine: a network, a demonstration, a training that it records, and measurements."""
+"""Demos, an example training run, local test networks, benchmarks and calibration experiments."""

@@ -1,6 +1,6 @@
-"""Running a testnet's nodes as child processes: start, ask, kill, stop. Nothing is restarted silently.
+"""Run a testnet's nodes as child processes, without restarting any.
 
-A child ends when its standard input closes, so that none outlives this process, however it ends.
+A node exits when its standard input closes, so none can outlive this process.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ LOG_FILE = "node.log"
 
 @dataclass(frozen=True, slots=True)
 class Installation:
-    """How a ``glasslog`` is called: the words before its own, and its environment (None: that of this process)."""
+    """The command prefix and environment that run a ``glasslog`` installation. None inherits the environment."""
 
     command: tuple[str, ...] = (sys.executable, "-P", "-m", "glasslog_node")
     environment: Mapping[str, str] | None = None
@@ -41,7 +41,7 @@ THIS = Installation()
 
 
 class Fleet:
-    """The running nodes of a testnet, by name. Made by ``open_fleet``."""
+    """The running node processes of a testnet, by name. Create it with ``open_fleet``."""
 
     def __init__(self, testnet: Testnet, installation: Installation = THIS) -> None:
         self.testnet = testnet
@@ -58,7 +58,7 @@ class Fleet:
                 stdin=subprocess.PIPE,
                 stdout=log,
                 stderr=subprocess.STDOUT,
-                # Ctrl-C goes to the whole terminal: the nodes are to hear it from us, in order.
+                # A new session keeps Ctrl-C away from the nodes, so that they can be stopped in order.
                 start_new_session=True,
                 env={**(self.installation.environment or os.environ), "PYTHONUNBUFFERED": "1"},
             )
@@ -66,35 +66,35 @@ class Fleet:
         return process
 
     async def kill(self, name: str) -> None:
-        """End a node at once, as a power cut would (SIGKILL)."""
+        """Kill a node with SIGKILL, as a power failure would."""
         self.processes[name].kill()
         await self.processes[name].wait()
 
     async def stop(self) -> list[str]:
-        """Ask every node to stop; kill those that have not after 10 s and return their names."""
+        """Stop all nodes, kill those still running after 10 s, and return the names of the killed nodes."""
         for process in self.processes.values():
             if process.poll() is None:
                 process.send_signal(signal.SIGTERM)
-        late: list[str] = []
+        killed: list[str] = []
         with trio.CancelScope(shield=True):
             deadline = trio.current_time() + STOP_SECONDS
             for name, process in self.processes.items():
                 with trio.move_on_at(deadline) as scope:
                     await process.wait()
                 if scope.cancelled_caught:
-                    late.append(name)
+                    killed.append(name)
                     await self.kill(name)
             for client in self._clients.values():
                 await client.aclose()
-        return late
+        return killed
 
     def ended(self) -> Mapping[str, int]:
-        """Return the exit status of every node that has ended, negative for a signal."""
+        """Return the exit status of every node that has exited, negative for a signal."""
         statuses = {name: process.poll() for name, process in self.processes.items()}
         return {name: status for name, status in statuses.items() if status is not None}
 
     def last_words(self, node: TestnetNode, lines: int = 5) -> list[str]:
-        """Return the end of a node's log, as people read it."""
+        """Return the last lines of a node's log file as readable text."""
         path = node.folder / LOG_FILE
         if not path.exists():
             return []
@@ -103,7 +103,7 @@ class Fleet:
             return [_as_text(line) for line in file.read().decode("utf-8", "replace").splitlines()[-lines:]]
 
     async def status(self, node: TestnetNode) -> dict[str, Any] | None:
-        """Return what a node says of itself (``/v1/status``), None where it does not answer."""
+        """Return a node's ``/v1/status``, or None if it does not respond."""
         client = self._clients.get(node.name)
         if client is None:
             client = self._clients[node.name] = open_client(node.config)
@@ -115,28 +115,28 @@ class Fleet:
         return value if response.status_code == 200 else None
 
     async def wait_for_size(self, size: int, seconds: float) -> None:
-        """Return once every node that runs holds and shows this published size.
+        """Wait until every node has published the given log size.
 
         Raises:
-            OperatingError: FLEET-01 a node ended, FLEET-02 it took longer than ``seconds``.
+            OperatingError: FLEET-01 if a node exited; FLEET-02 on timeout.
         """
-        with trio.move_on_after(seconds) as patience:
+        with trio.move_on_after(seconds) as timeout:
             for node in self.testnet.nodes:
                 while ((await self.status(node)) or {}).get("published", -1) < size:
                     self._check_alive()
                     await trio.sleep(0.05)
-        if patience.cancelled_caught:
-            fact = f"not every node published size {size} within {seconds:g} s"
+        if timeout.cancelled_caught:
+            fact = f"some nodes did not publish size {size} within {seconds:g} s"
             raise OperatingError("FLEET-02", fact, f"read {LOG_FILE} in the nodes' folders of {self.testnet.folder}")
 
     async def wait_until_connected(self, seconds: float) -> None:
-        """Return once every node that runs is connected to every other one that does.
+        """Wait until all running nodes are connected to each other.
 
         Raises:
-            OperatingError: FLEET-01 a node ended, FLEET-03 it took longer than ``seconds``.
+            OperatingError: FLEET-01 if a node exited; FLEET-03 on timeout.
         """
         running = {name for name, process in self.processes.items() if process.poll() is None}
-        with trio.move_on_after(seconds) as patience:
+        with trio.move_on_after(seconds) as timeout:
             for node in self.testnet.nodes:
                 while node.name in running:
                     status = await self.status(node)
@@ -145,8 +145,8 @@ class Fleet:
                         break
                     self._check_alive()
                     await trio.sleep(0.05)
-        if patience.cancelled_caught:
-            fact = f"not every node found the others within {seconds:g} s"
+        if timeout.cancelled_caught:
+            fact = f"some nodes did not connect to their peers within {seconds:g} s"
             raise OperatingError("FLEET-03", fact, f"read {LOG_FILE} in the nodes' folders of {self.testnet.folder}")
 
     def _check_alive(self) -> None:
@@ -158,7 +158,7 @@ class Fleet:
 
 
 def _as_text(line: str) -> str:
-    """Return a line of a node's log as people read it: what happened, then the details."""
+    """Format a JSON log line as its time, event and details."""
     try:
         value: dict[str, Any] = json.loads(line)
         event = f"{str(value.pop('time'))[:19]} {value.pop('event')}"
@@ -171,7 +171,7 @@ def _as_text(line: str) -> str:
 async def open_fleet(
     testnet: Testnet, *, start: bool = True, installation: Installation = THIS
 ) -> AsyncGenerator[Fleet]:
-    """Run a testnet's nodes while the block lasts; on leaving it, stop them."""
+    """Run a testnet's nodes for the duration of the block."""
     fleet = Fleet(testnet, installation)
     try:
         if start:
@@ -183,10 +183,10 @@ async def open_fleet(
 
 
 def open_client(config: NodeConfig, *, timeout: float = ASK_SECONDS) -> httpx.AsyncClient:
-    """Return an HTTP client for a node on this machine; never through a proxy."""
+    """Return an HTTP client for a local node, ignoring any proxy settings."""
     bind = config.http.bind
     if bind.startswith(UNIX_PREFIX):
         transport = httpx.AsyncHTTPTransport(uds=bind[len(UNIX_PREFIX) :], verify=NO_TLS)
         return httpx.AsyncClient(base_url="http://node", transport=transport, timeout=timeout)
-    limits = httpx.Limits(max_connections=None, max_keepalive_connections=None)  # every long poll holds one
+    limits = httpx.Limits(max_connections=None, max_keepalive_connections=None)  # each long poll needs its own
     return httpx.AsyncClient(base_url=f"http://{bind}", timeout=timeout, limits=limits, verify=NO_TLS, trust_env=False)

@@ -1,11 +1,11 @@
-"""A network on one machine: keys, genesis, policy and one configuration per node, in one folder.
+"""Create a test network on one machine: keys, genesis, trust policy and node configurations in one folder.
 
     DIR/genesis   DIR/policy   DIR/copies   DIR/receipt-keys
     DIR/institute-de.example/{config.toml, token, keys/, data/, data.mark, node.log}
     DIR/institute-de.example.governance/governance.key
 
-Only for trying things out: one person holds every key. Several institutes found theirs by the same functions, and
-exchange files (specs/founding.md).
+This is only for testing, because one person has every key. Independent institutes bootstrap a real network with the
+same functions, by exchanging files (specs/founding.md).
 """
 
 from __future__ import annotations
@@ -17,30 +17,37 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
-from glasslog.change.founding import Card, list_founders
 from glasslog.codec import is_name
 from glasslog.entry import Role
 from glasslog.limits import HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX, VALIDATORS_MIN
+from glasslog.reconfiguration.bootstrap import Card, list_founders
 from glasslog.scitt.keys import format_keyring
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_write
 from glasslog_host.genesis import NetworkGenesis, load_genesis
 from glasslog_node.config import NodeConfig, load_config
-from glasslog_node.founding import Applicant, Settings, create_member, create_node, make_genesis, sign_genesis
-from glasslog_node.scitt.keys import read_signers
+from glasslog_node.operations.bootstrap import (
+    MemberDetails,
+    NodeSettings,
+    create_member,
+    create_node,
+    make_genesis,
+    sign_genesis,
+)
+from glasslog_node.scitt.receipt_keys import read_signers
 
 JURISDICTIONS = (
     "DE", "FR", "JP", "BR", "KE", "CA", "IN", "KR", "ZA", "AU", "MX", "SE", "SG", "CL", "EG", "NZ",
     "IT", "ES", "NG", "AR", "ID", "NO", "CH", "PL", "TH", "UY", "GH", "FI", "VN", "PT", "MA", "IE",
 )  # fmt: skip
-PORTS = range(16_000, 32_000)  # below 32,768, where Linux begins to number outgoing connections
-LABS_MAX = 16  # so that each lab's share of a height still holds a whole block
+PORTS = range(16_000, 32_000)  # below Linux's ephemeral ports, which start at 32,768
+LABS_MAX = 16  # so that each lab's quota per height still fits a full block
 
 
 @dataclass(frozen=True, slots=True)
 class TestnetNode:
-    """One node of a testnet: where its files lie and where it answers."""
+    """One node of a testnet, with its identity and configuration."""
 
     name: str
     role: Role
@@ -56,7 +63,7 @@ class TestnetNode:
 
 @dataclass(frozen=True, slots=True)
 class Testnet:
-    """A testnet's folder, read back."""
+    """A loaded testnet: its folder, genesis and nodes."""
 
     folder: Path
     genesis: NetworkGenesis
@@ -64,22 +71,22 @@ class Testnet:
 
     @property
     def policy_path(self) -> Path:
-        """The policy file to verify bundles and audits with."""
+        """The path of the network's trust policy."""
         return self.folder / "policy"
 
     @property
     def receipt_keys_path(self) -> Path:
-        """Whose receipts are whose: one person made all keys, and so can say."""
+        """The path of the file with each validator's receipt keys."""
         return self.folder / "receipt-keys"
 
     @property
     def validators(self) -> tuple[TestnetNode, ...]:
-        """The nodes that vote."""
+        """The validator nodes."""
         return tuple(node for node in self.nodes if node.role is Role.VALIDATOR)
 
     @property
     def labs(self) -> tuple[TestnetNode, ...]:
-        """The nodes that submit."""
+        """The nodes of the labs, which only submit attestations."""
         return tuple(node for node in self.nodes if node.role is Role.AUTHOR)
 
 
@@ -102,21 +109,21 @@ def new_testnet(
     base_port: int | None = None,
     explorer: bool = False,
 ) -> Testnet:
-    """Create everything a testnet needs under ``folder``, which must not exist or be empty.
+    """Create a testnet in ``folder``, which must be empty or not exist.
 
-    With ``explorer`` the nodes know one another as copies, and keep and state a search index: that takes time, and
-    adds entries, which whoever measures or counts does without.
+    With ``explorer``, the nodes list each other as copies, and maintain and attest a search index. That costs time and
+    adds log entries, so benchmarks leave it off.
 
     Raises:
-        OperatingError: TESTNET-01 numbers out of range, TESTNET-02 the folder is not empty, TESTNET-03 ports are taken,
-            TESTNET-05 not a network's name, FILE-08 the folder cannot be written, KEY-nn a key cannot be.
+        OperatingError: TESTNET-01 if a count is out of range; TESTNET-02 if the folder is not empty; TESTNET-03 if
+            ports are taken; TESTNET-05 for an invalid network name; FILE-08 or KEY-nn if a file cannot be written.
     """
     if not VALIDATORS_MIN <= validators <= 2 * len(JURISDICTIONS) or not 0 <= labs <= LABS_MAX:
         fact = f"{validators} validators and {labs} labs"
         most = f"use --validators {VALIDATORS_MIN} to {2 * len(JURISDICTIONS)} and --labs 0 to {LABS_MAX}"
         raise OperatingError("TESTNET-01", fact, most)
     if not is_name(network):
-        raise OperatingError("TESTNET-05", f"{network!r} is not a network's name")
+        raise OperatingError("TESTNET-05", f"{network!r} is not a valid network name")
     try:
         folder.mkdir(parents=True, exist_ok=True)
         if any(folder.iterdir()):
@@ -124,7 +131,7 @@ def new_testnet(
     except OSError as error:
         raise cannot_write(folder, error) from error
     ports = iter(_free_ports(2 * (validators + labs), base_port))
-    plans = [_Plan(*who, next(ports), next(ports)) for who in _cast(validators, labs)]
+    plans = [_Plan(*who, next(ports), next(ports)) for who in _list_members(validators, labs)]
     cards = {plan.name: _create_member(folder, plan, labs, time_ms) for plan in plans}
     genesis = make_genesis(network, [*cards.values()])
     signatures = [
@@ -132,7 +139,7 @@ def new_testnet(
         for founder in list_founders(genesis.membership)
     ]
     for plan in plans:
-        settings = Settings(
+        settings = NodeSettings(
             f"127.0.0.1:{plan.peer_port}", f"127.0.0.1:{plan.http_port}", shared="..", explorer=explorer
         )
         create_node(folder / plan.name, genesis, cards, signatures, settings)
@@ -145,15 +152,19 @@ def new_testnet(
 
 
 def load_testnet(folder: Path) -> Testnet:
-    """Read a testnet's folder back.
+    """Load a testnet from its folder.
 
     Raises:
-        OperatingError: TESTNET-04 there is none, or anything wrong with its genesis or configurations.
+        OperatingError: TESTNET-04 if there is none; or if its genesis or a configuration is invalid.
     """
     if not (folder / "genesis").is_file():
         fact = f"there is no testnet in {folder}"
         free = not folder.exists() or (folder.is_dir() and not any(folder.iterdir()))
-        step = spell_command("testnet", "new", folder) if free else "name a folder that `glasslog testnet new` made"
+        step = (
+            spell_command("network", "testnet", "new", folder)
+            if free
+            else "name a folder that `glasslog network testnet new` created"
+        )
         raise OperatingError("TESTNET-04", fact, step)
     genesis = load_genesis(folder / "genesis")
     nodes: list[TestnetNode] = []
@@ -163,8 +174,8 @@ def load_testnet(folder: Path) -> Testnet:
     return Testnet(folder, genesis, tuple(nodes))
 
 
-def _cast(validators: int, labs: int) -> Iterator[tuple[str, Role, str]]:
-    """Yield name, role and jurisdiction of every node; no jurisdiction holds more than two validators (A11)."""
+def _list_members(validators: int, labs: int) -> Iterator[tuple[str, Role, str]]:
+    """Yield each node's name, role and jurisdiction, with at most two validators per jurisdiction (A11)."""
     for index in range(validators):
         again, place = divmod(index, len(JURISDICTIONS))
         code = JURISDICTIONS[place]
@@ -174,12 +185,12 @@ def _cast(validators: int, labs: int) -> Iterator[tuple[str, Role, str]]:
 
 
 def _create_member(folder: Path, plan: _Plan, labs: int, time_ms: int) -> Card:
-    """Make a node's keys, and its card. Labs share a height; an institute's own entries are few."""
+    """Create a node's keys and member card. Labs split a height's quota; validators need few entries."""
     shared = {
         "quota_entries": HEIGHT_ENTRIES_MAX // max(labs, 1), "quota_bytes": HEIGHT_BYTES_MAX // max(labs, 1)
     } if plan.role is Role.AUTHOR else {}  # fmt: skip
     peer, http = f"127.0.0.1:{plan.peer_port}", f"http://127.0.0.1:{plan.http_port}"
-    who = Applicant(plan.name, plan.role, plan.jurisdiction, peer, http, **shared)
+    who = MemberDetails(plan.name, plan.role, plan.jurisdiction, peer, http, **shared)
     card, _ = create_member(folder / plan.name, _governance_folder(folder, plan.name), who, time_ms)
     return card
 
@@ -189,17 +200,16 @@ def _governance_folder(folder: Path, name: str) -> Path:
 
 
 def _free_ports(needed: int, base: int | None) -> list[int]:
-    """Return ports that are free now: consecutive ones from ``base``, or any.
+    """Return free ports: consecutive ones from ``base``, or else random ones.
 
-    Any below those that the kernel gives to outgoing connections: such a connection could otherwise sit on the port
-    of a node that is being restarted.
+    Random ports are below the ephemeral range, or an outgoing connection could take the port of a restarting node.
     """
     if base is not None and not 1024 <= base <= 65_536 - needed:
         raise OperatingError("TESTNET-03", f"{needed} ports from {base} do not exist", "use --base-port 20000")
-    wanted = random.sample(PORTS, len(PORTS)) if base is None else range(base, base + needed)
+    candidates = random.sample(PORTS, len(PORTS)) if base is None else range(base, base + needed)
     ports: list[int] = []
     with ExitStack() as open_sockets:
-        for port in wanted:
+        for port in candidates:
             probe = open_sockets.enter_context(socket.socket(socket.AF_INET, socket.SOCK_STREAM))
             try:
                 probe.bind(("127.0.0.1", port))

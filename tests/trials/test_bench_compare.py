@@ -30,16 +30,16 @@ def compare(*words: object, **environment: str) -> tuple[dict[str, Any], subproc
 
 
 def test_rows_are_measured_or_say_why_not(tmp_path: Path) -> None:
-    names = ("ledger-idle", "jsonl-texts", "files-folder", "files-folder-again")
+    names = ("ledger-idle", "jsonl-texts", "files-tar", "files-tar-again")
     rows, done = compare(*(f"--only={name}" for name in names), GLASSLOG_KERNEL="off", TMPDIR=str(tmp_path))
     assert (done.returncode, *rows) == (0, *names)
     assert "--against" in rows["ledger-idle"]["why"]
-    assert rows["jsonl-texts"]["why"] == "no kernel: GLASSLOG_KERNEL=off turns it off"
+    assert rows["jsonl-texts"]["why"] == "no native extension: GLASSLOG_KERNEL=off turns it off"
     assert {(rows[name]["verdict"], rows[name]["ratio"]) for name in names[:2]} == {("not measured", None)}
-    ((ours, floor),) = rows["files-folder"]["pairs"]
-    assert rows["files-folder"]["ratio"] == ours / floor
-    assert rows["files-folder-again"]["pairs"][0][1] == ours
-    assert "one stat a file" in rows["files-folder-again"]["note"]
+    ((ours, floor),) = rows["files-tar"]["pairs"]
+    assert rows["files-tar"]["ratio"] == ours / floor
+    assert rows["files-tar-again"]["pairs"][0][1] == ours
+    assert "start-up is" in rows["files-tar-again"]["note"]
     assert all(f"| {name} " in done.stderr for name in names)
     assert "2 not measured" in done.stderr
     assert not any(tmp_path.iterdir()), "its data is gone"

@@ -1,7 +1,7 @@
-"""What a suspect answered, as its interface gave it or somebody wrote it down (specs/coins.md, B12).
+"""Parse a file of a suspect model's outputs (specs/coins.md, B12).
 
-A row has the ``prompt`` and the ``answer``: a text, or all that an OpenAI-compatible interface returned. That may have
-log-probabilities: of the prompt itself, or of the tokens that were written.
+Each row has a ``prompt`` and an ``answer``, which is plain text or a complete response of an OpenAI-compatible API. A
+response may include log-probabilities of the prompt or of the generated tokens.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ from glasslog_lab.coins.passages import Answer
 from glasslog_lab.coins.rows import Row, Rows, find_member, read_number, read_rows
 
 ANSWER_NAMES = ("answer", "completion", "response")
-_BANNED = -1_000.0  # some interfaces give such numbers to what cannot come
-_ASTRAY = 4  # characters by which a token's place may be off, after tokens that are parts of characters
+_BANNED = -1_000.0  # some APIs use such values for impossible tokens
+_ASTRAY = 4  # tolerance of a token's character offset, after tokens that split a character
 _THINKING = re.compile(r"\s*<think>.*?(?:</think>\s*|\Z)", re.DOTALL)  # from servers without a reasoning parser
 _REASONING_FIELDS = ("reasoning", "reasoning_content", "reasoning_details")
 _FILTERED = ("content_filter", "refusal")
@@ -32,9 +32,9 @@ Problem: TypeAlias = Literal["refused", "empty", "truncated", "failed"]
 
 
 class Told(NamedTuple):
-    """What an interface said of one place: the token there, where it begins, and log-probabilities of candidates.
+    """An API's top log-probabilities at one position, with the token there and its character offset.
 
-    Tokens are known as they are written, or by their numbers; these have no beginning, and follow one another.
+    Tokens are strings or IDs. Positions given by ID have no offset and are consecutive.
     """
 
     token: str | int
@@ -61,16 +61,16 @@ class Output:
 
     @property
     def digested(self) -> tuple[str, str]:
-        """The prompt and text as a ``draws-v1`` root covers them. Logged roots fix this reading."""
+        """The prompt and text as hashed into a ``draws-v1`` root. Logged roots depend on this exact form."""
         return self.prompt, self.raw.removeprefix(self.prompt)
 
 
 @dataclass(frozen=True, slots=True)
 class Gathered:
-    """The usable outputs in a file of this ``sha256``. ``told`` has an item for each, empty without log-probabilities.
+    """The usable outputs in a file, with their log-probabilities (``told``) where available.
 
-    ``is_echo``: these are of the prompts, not of what was written. ``notes`` say how the file was read.
-    ``unusable`` has the prompt and problem of every other row. ``lacks_temperature``: the API accepted none.
+    ``is_echo`` means that the log-probabilities describe the prompts. ``notes`` say how the file was read. ``unusable``
+    has the prompt and problem of every other row. ``lacks_temperature`` means that the API rejected the temperature.
     """
 
     answers: Sequence[Answer]
@@ -82,27 +82,27 @@ class Gathered:
     lacks_temperature: bool = False
 
     def arrange(self, prompts: Sequence[str]) -> Gathered:
-        """Return the answers in the order of these prompts, and those to other prompts behind them."""
-        places = {prompt: place for place, prompt in enumerate(prompts)}
-        order = sorted(range(len(self.answers)), key=lambda at: places.get(self.answers[at].prompt, len(prompts)))
+        """Sort the outputs into the order of ``prompts``, with outputs for other prompts last."""
+        order_of = {prompt: position for position, prompt in enumerate(prompts)}
+        order = sorted(range(len(self.answers)), key=lambda at: order_of.get(self.answers[at].prompt, len(prompts)))
         return replace(self, answers=[self.answers[at] for at in order], told=[self.told[at] for at in order])
 
     def list_unscored(self, prompts: Sequence[str]) -> list[tuple[str, Problem]]:
-        """Return those of the prompts that were sent and have no usable output, each with its last problem."""
+        """Return the prompts that were sent but have no usable output, each with its last problem."""
         missing, problems = Counter(prompts) - Counter(answer.prompt for answer in self.answers), dict(self.unusable)
         return [(prompt, problems[prompt]) for prompt in missing.elements() if prompt in problems]
 
 
 def count_problems(problems: Iterable[str]) -> str:
-    """Return a count for people, such as ``2 refused, 1 empty``."""
+    """Format problem counts, such as ``2 refused, 1 empty``."""
     return ", ".join(f"{count:,} {problem}" for problem, count in Counter(problems).most_common())
 
 
 def read_answers(path: Path, length: int = 0, *, as_text: bool = False) -> Gathered:
-    """Return the outputs in a file that can be scored by a plan of this ``length``, and count the others.
+    """Read the outputs that a plan with this output ``length`` can score, and count the others.
 
     Raises:
-        OperatingError: COINS-22, none can be scored; as ``read_outputs``.
+        OperatingError: COINS-22 if none is usable; as ``read_outputs``.
     """
     rows, outputs = read_outputs(path, length)
     usable = [output for output in outputs if output.problem is None]
@@ -117,8 +117,8 @@ def read_answers(path: Path, length: int = 0, *, as_text: bool = False) -> Gathe
         usable = [output for output in usable if not output.is_echo] or usable
     kinds = {output.is_echo for output in usable if output.told or output.request}
     if len(kinds) > 1:
-        fact = f"{quote(str(path))} has log-probabilities of prompts in some rows, and of answers in others"
-        refuse("COINS-22", fact, "gather all in the same way, or add --text to score the generated text alone")
+        fact = f"{quote(str(path))} mixes log-probabilities of prompts and of generated text"
+        refuse("COINS-22", fact, "request all outputs in the same way, or add --text to score only the generated text")
     notes = [f"{path}: {len(unusable):,} of {len(outputs):,} responses are not scored: {counts}"] if unusable else []
     return Gathered(
         [Answer(output.prompt, output.text) for output in usable],
@@ -132,25 +132,25 @@ def read_answers(path: Path, length: int = 0, *, as_text: bool = False) -> Gathe
 
 
 def read_outputs(path: Path, length: int = 0) -> tuple[Rows, list[Output]]:
-    """Return a file's rows, and the output in each.
+    """Read a file's rows and the output in each.
 
     Raises:
-        OperatingError: COINS-22, it has no rows, or one lacks its prompt or answer; as ``read_rows``.
+        OperatingError: COINS-22 if it is empty, or a row lacks its prompt or answer; as ``read_rows``.
     """
     rows = read_rows(path)
     if not rows.rows:
-        refuse("COINS-22", f"{quote(str(path))} has no answers")
+        refuse("COINS-22", f"{quote(str(path))} has no outputs")
     return rows, [_read_row(path, number, row, length) for number, row in enumerate(rows.rows, 1)]
 
 
 def _read_row(path: Path, number: int, row: Row, length: int) -> Output:
     def object_to(fact: str) -> NoReturn:
-        step = 'write each as {"prompt": …, "answer": …}, where the answer is a text or all that the interface returned'
+        step = 'write each row as {"prompt": …, "answer": …}, where the answer is text or the complete API response'
         refuse("COINS-22", f"{quote(str(path))} row {number} {fact}", step)
 
-    named = [name for one in ANSWER_NAMES if (name := find_member(row, one)) is not None]
+    named = [name for alias in ANSWER_NAMES if (name := find_member(row, alias)) is not None]
     if not isinstance(prompt := row.get(find_member(row, "prompt") or ""), str) or len(named) != 1:
-        object_to(f"has not one prompt and one answer, but {', '.join(map(quote, [*row][:5])) or 'nothing'}")
+        object_to(f"needs one prompt and one answer, but has {', '.join(map(quote, [*row][:5])) or 'nothing'}")
     answer, is_ours = row[named[0]], "asked" in row  # `gather` writes "asked", "request" and the problem's name
     for problem in get_args(Problem):
         if is_ours and problem in row:
@@ -161,14 +161,14 @@ def _read_row(path: Path, number: int, row: Row, length: int) -> Output:
     except ValueError:
         if is_ours or (isinstance(answer, dict) and answer.get("error")):
             return Output(prompt, problem="failed")
-        object_to("has an answer that is neither a text nor what an OpenAI-compatible interface returns")
+        object_to("has an answer that is neither text nor an OpenAI-compatible response")
 
 
 def read_output(prompt: str, response: Any, length: int = 0, request: Mapping[str, Any] | None = None) -> Output:  # noqa: ANN401 - any JSON
-    """Return the output in a response. ``length`` is the number of tokens that the plan asks for.
+    """Extract the output from a response. ``length`` is the number of tokens that the plan asks for.
 
     Raises:
-        ValueError: it is neither a text nor what an API returns.
+        ValueError: if the response is neither text nor an API response.
     """
     if response is None or isinstance(response, str):
         text = (response or "").removeprefix(prompt)
@@ -198,7 +198,7 @@ def _read_completion(
     numbered: list[dict[str, Any] | None] = choice.get("prompt_logprobs") or []  # vLLM's
     if numbered:
         places = [
-            Told("", None, {int(name): _read_chance(said["logprob"]) for name, said in (place or {}).items()})
+            Told("", None, {int(name): _read_chance(entry["logprob"]) for name, entry in (place or {}).items()})
             for place in numbered
         ]
         return Output(prompt, raw, raw.removeprefix(prompt), places, is_echo=True)
@@ -210,7 +210,7 @@ def _read_completion(
 
 
 def _find_problem(output: Output, choice: Mapping[str, Any], usage: Mapping[str, Any], length: int) -> Problem | None:
-    """Say why an output cannot be scored. This must never depend on a key or on a score (specs/coins.md, B1)."""
+    """Return why an output cannot be scored. This must never depend on a key or a score (specs/coins.md, B1)."""
     message: Mapping[str, Any] = choice.get("message") or {}
     reason = choice.get("finish_reason")
     if message.get("refusal") or reason in _FILTERED:
@@ -239,8 +239,8 @@ def _read_told(choice: Mapping[str, Any], before: int, text: str) -> Sequence[To
     tops: list[Any] = [(top or {}).items() for top in listed.get("top_logprobs") or ()]
     named: list[str | int] = [*tokens]
     if content := listed.get("content"):
-        tokens, named = [one["token"] for one in content], [_name(one) for one in content]
-        tops = [[(_name(top), top["logprob"]) for top in one.get("top_logprobs") or ()] for one in content]
+        tokens, named = [entry["token"] for entry in content], [_name(entry) for entry in content]
+        tops = [[(_name(top), top["logprob"]) for top in entry.get("top_logprobs") or ()] for entry in content]
     if not tokens or not any(tops) or not text:
         return ()
     # vLLM and llama.cpp list the reasoning tokens too, ahead of those of the message.
@@ -255,13 +255,13 @@ def _read_told(choice: Mapping[str, Any], before: int, text: str) -> Sequence[To
     ]
 
 
-def _name(said: Mapping[str, Any]) -> str | int:
-    """Return a token's number where it is told, else how it is written: parts of characters are written alike."""
-    return int(said["id"]) if "id" in said else str(said["token"])
+def _name(entry: Mapping[str, Any]) -> str | int:
+    """Return a token's ID if given, otherwise its text, which is ambiguous for partial characters."""
+    return int(entry["id"]) if "id" in entry else str(entry["token"])
 
 
 def _find_places(tokens: Sequence[str], before: int, text: str) -> Iterator[int | None]:
-    """Yield where each token begins in prompt and answer, found by how tokens are written; None for one that is not."""
+    """Yield each token's character offset in prompt plus output, or None if its text is not found."""
     at = 0
     for token in tokens:
         found = text.find(token, at, at + len(token) + _ASTRAY)

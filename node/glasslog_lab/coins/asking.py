@@ -1,7 +1,7 @@
-"""Request a suspect's outputs from an OpenAI-compatible API, into a file from which anybody can measure again.
+"""Request a suspect's outputs from an OpenAI-compatible API, and save them so that the measurement is repeatable.
 
-The routes are ``/v1/completions`` and ``/v1/chat/completions``. Nothing here sees a key or a score, so what is
-requested again cannot depend on either (specs/coins.md, B1).
+The routes are ``/v1/completions`` and ``/v1/chat/completions``. This module never sees a key or a score, so retries
+cannot depend on either (specs/coins.md, B1).
 """
 
 from __future__ import annotations
@@ -42,9 +42,9 @@ _AT_ONCE = 4
 _ATTEMPTS = 8
 _FIRST_ATTEMPTS = 3  # before the server has ever answered: a wrong address should fail quickly
 _PAUSE_SECONDS_MAX = 300
-_SECONDS = 600.0  # for one answer
+_SECONDS = 600.0  # timeout of one request
 _TOKEN_BYTES_MAX = 65_536
-_OF_PROMPTS: Sequence[Request] = (  # how interfaces are asked for log-probabilities of a prompt
+_OF_PROMPTS: Sequence[Request] = (  # ways to request the log-probabilities of a prompt
     {"max_tokens": 1, "prompt_logprobs": 20},
     {"max_tokens": 1, "echo": True, "logprobs": 20},
     {"max_tokens": 1, "echo": True, "logprobs": 5},
@@ -58,7 +58,7 @@ _REPEAT = "repeat the command"
 
 
 class _BusyError(OperatingError):
-    """The server may answer later. ``pause`` is the wait in seconds that it asked for."""
+    """A transient error. ``pause`` is the wait in seconds that the server asked for."""
 
     pause: float | None = None
 
@@ -68,12 +68,12 @@ class _FailedError(_BusyError):
 
 
 class _RefusedError(OperatingError):
-    """The server does not take this request."""
+    """The server rejected this request."""
 
 
 @dataclass(frozen=True)
 class Interface:
-    """Where a suspect answers: the address, the model's name there, and the API key."""
+    """An OpenAI-compatible endpoint: its URL, model name and API key."""
 
     url: str
     model: str
@@ -82,7 +82,7 @@ class Interface:
 
     @property
     def address(self) -> str:
-        """The address that requests go to."""
+        """The full URL for completion requests."""
         path = self.url.partition("?")[0].rstrip("/")
         if path.endswith("/completions"):
             return path + "".join(self.url.partition("?")[1:])
@@ -90,7 +90,7 @@ class Interface:
 
     @property
     def converses(self) -> bool:
-        """Whether a prompt is one turn of a conversation."""
+        """Whether the endpoint is a chat endpoint."""
         return self.address.partition("?")[0].endswith("/chat/completions")
 
     def ask(
@@ -102,21 +102,21 @@ class Interface:
         attempts: int = _ATTEMPTS,
         sleep: Callable[[float], None] = time.sleep,
     ) -> Any:  # noqa: ANN401 - any JSON
-        """Return a response that ``read_output`` accepts. Waits for rate limits, and retries other transient errors.
+        """Request one completion, waiting out rate limits and retrying other transient errors.
 
         Raises:
-            OperatingError: COINS-23, the server is unreachable, stays busy, or rejects the account or the request.
+            OperatingError: COINS-23 if the server is unreachable, stays busy, or rejects the account or the request.
         """
-        said = {"messages": [{"role": "user", "content": prompt}]} if self.converses else {"prompt": prompt}
+        content = {"messages": [{"role": "user", "content": prompt}]} if self.converses else {"prompt": prompt}
         shown = mask_credentials(self.address)
 
         def send() -> Any:  # noqa: ANN401 - any JSON
-            response = _request(client, self.address, self.token, {"model": self.model, **said, **request})
+            response = _request(client, self.address, self.token, {"model": self.model, **content, **request})
             with suppress(ValueError):
                 if isinstance(response, dict):
                     read_output(prompt, response)
                     return response  # pyright: ignore[reportUnknownVariableType]  # any JSON
-            raise _FailedError("COINS-23", f"{shown} returns something else than answers")
+            raise _FailedError("COINS-23", f"{shown} returned a response that is not a completion")
 
         def find_pause(state: tenacity.RetryCallState) -> float | None:
             return getattr(state.outcome and state.outcome.exception(), "pause", None)
@@ -131,20 +131,20 @@ class Interface:
 
 
 def open_client() -> httpx.Client:
-    """Return what connects to interfaces, and waits as long as a model may take."""
+    """Return an HTTP client with a timeout long enough for slow models."""
     return httpx.Client(timeout=_SECONDS)
 
 
 def read_token(path: Path) -> str:
-    """Return the API key in a file; raises as ``read_small``, and COINS-23 if no HTTP header can carry it."""
+    """Read an API key from a file. Raises as ``read_small``, or COINS-23 if it is not a valid header value."""
     token = in_utf8(read_small(path, _TOKEN_BYTES_MAX)).decode(errors="replace").strip()
     if not (token and token.isascii() and token.isprintable()):
-        refuse("COINS-23", f"{path} does not hold an API key", "write the key alone into it, on one line")
+        refuse("COINS-23", f"{path} does not contain an API key", "put only the key in the file, on one line")
     return token
 
 
 def find_route(url: str, route: str) -> str:
-    """Return the address of a route such as ``models``, with the query of the API's address."""
+    """Return the URL of a route such as ``models``, keeping the query string of ``url``."""
     path, mark, query = url.partition("?")
     base = path.rstrip("/").removesuffix("/completions").removesuffix("/chat")
     is_base = base.endswith("/v1") or "/openai/deployments/" in base or base != path.rstrip("/")
@@ -152,10 +152,10 @@ def find_route(url: str, route: str) -> str:
 
 
 def find_model(client: httpx.Client, url: str, token: str | None) -> str:
-    """Return the name of an interface's first model.
+    """Return the name of the first model that an API lists.
 
     Raises:
-        OperatingError: COINS-23, it does not answer, or lists none.
+        OperatingError: COINS-23 if it is unreachable or lists no model.
     """
     address = find_route(url, "models")
     try:
@@ -181,21 +181,19 @@ def _request(client: httpx.Client, address: str, token: str | None, body: Reques
             for part in response.iter_bytes():
                 data += part
                 if len(data) > ANSWER_BYTES_MAX:
-                    refuse("COINS-23", f"{shown} answers with more than {ANSWER_BYTES_MAX} bytes")
+                    refuse("COINS-23", f"the response from {shown} exceeds {ANSWER_BYTES_MAX} bytes")
     except httpx.HTTPError as error:
-        fact = f"{shown} does not answer: {str(error) or type(error).__name__}"
-        raise _BusyError("COINS-23", fact, f"see that it runs, and {_REPEAT}") from None
+        fact = f"{shown} does not respond: {str(error) or type(error).__name__}"
+        raise _BusyError("COINS-23", fact, f"check that the server is running, and {_REPEAT}") from None
     except (httpx.InvalidURL, ValueError) as error:
-        raise OperatingError("COINS-23", f"{quote(shown)} is no address: {error}") from None
+        raise OperatingError("COINS-23", f"{quote(shown)} is not a valid URL: {error}") from None
     status, text = response.status_code, data.decode(errors="replace")
     if response.is_success:
         try:  # the outputs file is strict JSON in UTF-8: no infinities, no unpaired surrogates
             value = json.loads(text, parse_constant=lambda _name: None)
             value = json.loads(json.dumps(value, ensure_ascii=False).encode(errors="replace"))
         except (ValueError, RecursionError):
-            raise _FailedError(
-                "COINS-23", f"{shown} answers with something else than JSON: {quote(text[:60])}"
-            ) from None
+            raise _FailedError("COINS-23", f"the response from {shown} is not JSON: {quote(text[:60])}") from None
         match value:  # gateways send status 200 first, and the real status in the body
             case {"error": {"code": int(code)}} if 400 <= code < 600:
                 status = code
@@ -209,27 +207,29 @@ def _request(client: httpx.Client, address: str, token: str | None, body: Reques
 
 def _explain(shown: str, status: int, text: str, response: httpx.Response) -> OperatingError:
     """Return the error for a failed request. Its class says whether to retry, to skip the prompt or to stop."""
-    said, pause = f"{response.status_code} {text[:300]}", _read_pause(response.headers)
+    detail, pause = f"{response.status_code} {text[:300]}", _read_pause(response.headers)
     if status == 402 or _NO_CREDIT.search(text):
         return OperatingError(
-            "COINS-23", f"the account at {shown} is out of credit: {said}", f"add credit and {_REPEAT}"
+            "COINS-23", f"the account at {shown} is out of credit: {detail}", f"add credit and {_REPEAT}"
         )
     is_about_request = status in {403, 500} and (_MODERATED.search(text) or _OPTIONAL_PARAMETER.search(text))
     if status in {400, 413, 422, 451} or is_about_request:
-        return _RefusedError("COINS-23", f"{shown} refuses what it is asked: {said}")
+        return _RefusedError("COINS-23", f"{shown} rejected the request: {detail}")
     if status in {401, 403}:
         step = "give the file with an API key that may use this model: --interface-token FILE"
-        return OperatingError("COINS-23", f"{shown} lets nobody in without a token that it knows: {said}", step)
+        return OperatingError("COINS-23", f"{shown} requires a valid API key: {detail}", step)
     if status not in {408, 409, 425, 429} and status < 500:
-        step = "see that the address and the model's name are right; a chat model is at …/v1/chat/completions"
-        return OperatingError("COINS-23", f"{shown} refuses what it is asked: {said}", step)
+        step = "check the URL and the model name; chat models are at …/v1/chat/completions"
+        return OperatingError("COINS-23", f"{shown} rejected the request: {detail}", step)
     if pause is not None and pause > _PAUSE_SECONDS_MAX:
-        return OperatingError("COINS-23", f"{shown} asks to wait {pause:,.0f} seconds: {said}", f"{_REPEAT} then")
+        return OperatingError("COINS-23", f"{shown} asks to wait {pause:,.0f} seconds: {detail}", f"{_REPEAT} then")
     if status == 429:
-        error = _BusyError("COINS-23", f"{shown} keeps limiting the request rate: {said}", f"{_REPEAT} later")
+        error = _BusyError("COINS-23", f"{shown} keeps limiting the request rate: {detail}", f"{_REPEAT} later")
         pause = pause or 0
     else:
-        error = _FailedError("COINS-23", f"{shown} does not answer: {said}", f"see that it runs, and {_REPEAT}")
+        error = _FailedError(
+            "COINS-23", f"{shown} failed: {detail}", f"check that the server is running, and {_REPEAT}"
+        )
     error.pause = pause
     return error
 
@@ -256,12 +256,12 @@ def gather(
     steps: Steps = tell_nobody,
     note: Callable[[str], None] = lambda _words: None,
 ) -> None:
-    """Write a suspect's responses into a file: to ``texts`` if it gives their log-probabilities, else to ``prompts``.
+    """Save a suspect's responses to ``texts`` if the API returns their log-probabilities, or else to ``prompts``.
 
-    Only what the file has no usable output for is requested. Every response is appended as soon as it arrives.
+    Only prompts without a usable output in the file are sent. Every response is appended as soon as it arrives.
 
     Raises:
-        OperatingError: COINS-23, the API stopped the run; COINS-22, the file is of another suspect; FILE-08.
+        OperatingError: COINS-23 if the API stopped the run; COINS-22 if the file is from another suspect; FILE-08.
     """
     with open_client() as client:
         run = _Run(interface, client, settings, path, note)
@@ -294,15 +294,15 @@ class _Run:
         self._earlier = {output.prompt: output.problem for output in self.outputs}
         self._lock, self._stopped = Lock(), Event()
         self._has_answered = False
-        self._step = 0  # the place in _REASONING_TOKENS that a usable output has needed
+        self._step = 0  # the index in _REASONING_TOKENS that a usable output has needed
 
     def complete(self, texts: Sequence[str], prompts: Sequence[str], steps: Steps) -> None:
-        """Request what the file lacks, in the same form as what it has."""
+        """Request the missing outputs, in the same request format as the saved ones."""
         usable = [output for output in self.outputs if output.problem is None]
         has_echoes = bool(texts) and any(output.is_echo for output in usable)
         written = [output for output in usable if not output.is_echo]
-        fact = f"{self._asked['url']} gives no log-probabilities of a text, and the plan has no prompts to continue"
-        step = "measure the suspect's weights, or by a plan with prompts"
+        fact = f"{self._asked['url']} returns no log-probabilities for given text, and the plan has no prompts"
+        step = "measure the suspect's weights, or use a plan with prompts"
         if texts and not self._interface.converses and (has_echoes or not written):
             if self._request_all(texts, _OF_PROMPTS, steps, is_echo=True) is None:
                 return
@@ -315,13 +315,13 @@ class _Run:
             rejection = self._request_all(prompts, [{**usual, **form} for form in forms], steps, is_echo=False)
             if rejection is None:
                 return
-            fact, step = rejection, "see that the model's name is right; a chat model is at …/v1/chat/completions"
+            fact, step = rejection, "check the model name; chat models are at …/v1/chat/completions"
         refuse("COINS-23", fact, step)
 
     def _request_all(
         self, prompts: Sequence[str], forms: Sequence[Request], steps: Steps, *, is_echo: bool
     ) -> str | None:
-        """Request the missing outputs in the first form that the API takes. If it takes none, return why."""
+        """Request the missing outputs in the first format that the API accepts. If it accepts none, return why."""
         left = self._list_missing(prompts, is_echo=is_echo)
         if not left:
             return None
@@ -342,7 +342,7 @@ class _Run:
         return None
 
     def _list_missing(self, prompts: Sequence[str], *, is_echo: bool) -> list[str]:
-        """Return the prompts without a usable output, those first that no earlier run has tried."""
+        """Return the prompts without a usable output, untried prompts first."""
         have = Counter(out.prompt for out in self.outputs if out.problem is None and out.is_echo == is_echo)
         return sorted((Counter(prompts) - have).elements(), key=self._earlier.__contains__)
 
@@ -375,7 +375,7 @@ class _Run:
         refuse("COINS-23", fact, step)
 
     def _probe(self, prompts: Sequence[str], forms: Sequence[Request], *, is_echo: bool) -> _Sample:
-        """Return the first response to a form that the API takes, or else the last rejection."""
+        """Return the first response in a request format that the API accepts, or else the last rejection."""
         sample = None
         for prompt in prompts:
             for form in forms:
@@ -465,7 +465,10 @@ def _is_too_large(row: Mapping[str, Any]) -> bool:
 
 
 def _adapt(request: Request, rejection: str) -> Request | None:
-    """Return the request without a parameter that the rejection names, as reasoning models need; None if none is."""
+    """Drop or rename the parameter that a rejection names, as reasoning models require.
+
+    Return None if it names none.
+    """
     if "max_completion_tokens" in rejection and "max_tokens" in request:
         return {"max_completion_tokens" if name == "max_tokens" else name: value for name, value in request.items()}
     named = next((name for name in ("top_p", "temperature") if name in request and name in rejection), None)
@@ -473,16 +476,16 @@ def _adapt(request: Request, rejection: str) -> Request | None:
 
 
 def _read_begun(path: Path, asked: Mapping[str, str], length: int) -> list[Output]:
-    """Return the outputs that a file has already."""
+    """Return the outputs saved by an earlier run, and discard a partly written last line."""
     try:
         data = path.read_bytes() if path.exists() else b""
     except OSError as error:
         raise cannot_read(path, error) from error
-    whole = data.rfind(b"\n") + 1
-    if whole < len(data):  # the last run was killed while it wrote
+    complete = data.rfind(b"\n") + 1
+    if complete < len(data):  # the last run was killed while it wrote
         with path.open("r+b") as file:
-            file.truncate(whole)
-    if not whole:
+            file.truncate(complete)
+    if not complete:
         return []
     rows, outputs = read_outputs(path, length)
     found = list[Output]()
@@ -491,8 +494,8 @@ def _read_begun(path: Path, asked: Mapping[str, str], length: int) -> list[Outpu
             case {"url": str(url), "model": model} if asked == {"url": mask_credentials(url), "model": model}:
                 found.append(output)
             case _ if output.problem is None:
-                step = f"move it away, or measure from it: name {path} as the suspect"
-                refuse("COINS-22", f"{path} has answers of another suspect", step)
+                step = f"move the file away, or measure from it by naming {path} as the suspect"
+                refuse("COINS-22", f"{path} contains outputs of a different suspect", step)
             case _:  # a failed attempt, such as one with a mistyped model name
                 pass
     return found

@@ -1,7 +1,7 @@
-"""An institute's random bytes: one statement an hour, each naming the one before it (specs/coins.md, B4).
+"""Run a randomness beacon: one attestation an hour, each chained to its predecessor (specs/coins.md, B4).
 
-A node keeps the key of every submission for good. Here that key is made from the statement before, so whatever is
-repeated, restarted or run twice, a node takes one successor of each, and the chain has no fork.
+The idempotency key of each submission is derived from the predecessor, and a node stores these keys permanently. So
+retries, restarts and duplicate processes cannot fork the chain.
 """
 
 from __future__ import annotations
@@ -14,26 +14,26 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import NamedTuple, Self
 
-from glasslog.bundle.form import Bundle
+from glasslog.bundle.encoding import Bundle
 from glasslog.entry import HeightEnd, StatementEntry, decode_leaf
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.coins import Beacon
 from glasslog.predicates.values import STATEMENT, Commitment
+from glasslog.predicates.watermark import Beacon
 from glasslog.statement import Statement, decode_statement, encode_statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab.client import Client, ClientError, Receipt
 from glasslog_lab.spool import MEDIA_TYPES, Waiting
 
 PERIOD_MS = 3_600_000
-_PAUSE_SECONDS = 20.0  # between two looks at the clock, or at a node that is away
+_PAUSE_SECONDS = 20.0  # between checks of the clock, or retries of an unreachable node
 
 
 @dataclass(frozen=True, slots=True)
 class Entered:
-    """A ``beacon`` statement in the log: its id, its log index, and its date in milliseconds since 1970.
+    """A logged ``beacon`` attestation: its ID, log index and Unix time in milliseconds.
 
-    ``previous`` is the id that it names as the one before. ``seen`` is the size of the log when its bytes were drawn.
+    ``previous`` is its predecessor's ID, and ``seen`` the log size when its value was generated.
     """
 
     id: bytes
@@ -44,22 +44,21 @@ class Entered:
 
     @classmethod
     def read(cls, statement: Statement, index: int, time: int) -> Self:
-        """Return what a statement says that is in the log there.
+        """Parse a beacon attestation at a known log index and time.
 
         Raises:
-            DecodeError: PRED-nn, it is of something else.
+            DecodeError: PRED-nn for another attestation type.
         """
-        said = Beacon.read(statement)
-        named = None if said.previous is None else said.previous.digest.get(STATEMENT)
+        beacon = Beacon.read(statement)
+        named = None if beacon.previous is None else beacon.previous.digest.get(STATEMENT)
         previous = named if isinstance(named, bytes) else None
-        return cls(statement_id(statement), index, time, previous, said.seen_at(index))
+        return cls(statement_id(statement), index, time, previous, beacon.seen_at(index))
 
 
 class Drawn(NamedTuple):
-    """An institute's random bytes around the end of a height, by log index.
+    """The log indexes of the first beacon value after a given height and of its predecessor.
 
-    ``first`` are the first that were drawn after it and ``before`` the ones that they follow; ``newest`` is the date of
-    its last ones in milliseconds since 1970. None where there are none.
+    ``newest`` is the Unix time in milliseconds of the latest value. Each field is None if there is no such value.
     """
 
     first: int | None
@@ -68,18 +67,15 @@ class Drawn(NamedTuple):
 
 
 def find_drawn(entered: Iterator[Entered], ending: int) -> Drawn:
-    """Return the random bytes around the leaf that ends a height, from an institute's statements, newest first.
-
-    No more is read than it takes to tell.
-    """
+    """Find the first beacon value after the log index ``ending``, reading entries newest first and stopping early."""
     newest = first = before = None
-    for one in entered:
-        newest = newest or one
-        if one.seen > ending:
-            first, before = one, None
-        elif first is not None and one.id == first.previous:
-            before = one
-        if one.index <= ending and (first is None or before is not None):
+    for entry in entered:
+        newest = newest or entry
+        if entry.seen > ending:
+            first, before = entry, None
+        elif first is not None and entry.id == first.previous:
+            before = entry
+        if entry.index <= ending and (first is None or before is not None):
             break
     return Drawn(
         None if first is None else first.index,
@@ -89,18 +85,18 @@ def find_drawn(entered: Iterator[Entered], ending: int) -> Drawn:
 
 
 def draw_beacon(previous: bytes | None, seen: int) -> Statement:
-    """Return a statement with 32 fresh random bytes that names the author's one before it, and the log's size now."""
+    """Build a beacon attestation with 32 fresh random bytes, its predecessor's ID and the current log size."""
     drawn = secrets.token_bytes(32)
     named = None if previous is None else Commitment(digest={STATEMENT: previous})
-    said = Beacon(random=base64.b64encode(drawn).decode(), after=seen, previous=named)
-    return said.statement(Subject("random bytes", {"sha256": sha256(drawn).digest()}))
+    beacon = Beacon(random=base64.b64encode(drawn).decode(), after=seen, previous=named)
+    return beacon.statement(Subject("random bytes", {"sha256": sha256(drawn).digest()}))
 
 
 def find_last(client: Client, known: Entered | None) -> Entered | None:
-    """Return an author's last ``beacon`` statement, from one that is known: some may have been on their way.
+    """Follow the chain from a known beacon entry to the latest, including submissions that were still pending.
 
     Raises:
-        ClientError: the node does not answer.
+        ClientError: if the node is unreachable.
     """
     while (receipt := client.follow(_name(known))) is not None:
         known = _read_entered(client, receipt)
@@ -108,22 +104,22 @@ def find_last(client: Client, known: Entered | None) -> Entered | None:
 
 
 def enter_beacon(client: Client, last: Entered | None) -> Entered:
-    """Enter fresh random bytes after an author's last ones, and return them once they are published.
+    """Submit the next beacon value and wait until it is published.
 
-    Where another process was faster, these follow what it entered.
+    If another process submits first, the new value follows that process's value.
 
     Raises:
-        ClientError: the node refuses them or does not answer.
+        ClientError: if the node rejects the submission or is unreachable.
     """
     while True:
         last = find_last(client, last)
-        seen = int(json.loads(client.fetch("/v1/status"))["published"])  # before anything is drawn
+        seen = int(json.loads(client.fetch("/v1/status"))["published"])  # read before generating the value
         item = encode_statement(draw_beacon(None if last is None else last.id, seen))
         waiting = Waiting(_name(last), item, MEDIA_TYPES[".cbor"], (sha256(item).hexdigest(),))
         try:
             return _read_entered(client, client.submit_packed(waiting, wait=True))
         except ClientError as error:
-            if error.code != "SUBMIT-09":  # the key is another's meanwhile
+            if error.code != "SUBMIT-09":  # SUBMIT-09: another process used the idempotency key first
                 raise
 
 
@@ -136,16 +132,15 @@ def keep_hourly(
     now_ms: Callable[[], int],
     sleep: Callable[[float], None],
 ) -> None:
-    """Enter random bytes in each hour that has none, until this is interrupted.
+    """Publish one beacon value in every hour until interrupted.
 
-    A node that is away or ill, or a log that cannot be read, is complained of once and asked again. An hour in which it
-    was away stays without: nothing is entered late in its place.
+    An unavailable node or unreadable log is reported once and retried. Missed hours are not filled in later.
 
     Raises:
-        ClientError: the node refuses to take them, which waiting does not mend.
+        ClientError: if the node rejects a submission permanently.
     """
     last: Entered | None = None
-    hour = None  # the last one that has its bytes; None until the log was read
+    hour = None  # the last hour with a beacon value; None until the log has been read
     complained = False
     while True:
         now = now_ms()
@@ -168,19 +163,19 @@ def keep_hourly(
 
 
 def _name(previous: Entered | None) -> str:
-    """Return the key under which the successor of a statement is submitted."""
+    """Return the idempotency key for the successor of a beacon entry."""
     return f"beacon-after-{'nothing' if previous is None else previous.id.hex()[:48]}"
 
 
 def _read_entered(client: Client, receipt: Receipt) -> Entered:
     index = receipt.index(0)
-    assert index is not None, "what is published has a place"
+    assert index is not None, "a published entry has a log index"
     try:
         bundle = Bundle.decode(client.fetch(f"/v1/bundles/{index}?version=2"))
         leaf = decode_leaf(bundle.entry)
         ending = None if bundle.date is None else decode_leaf(bundle.date.ending.leaf)
     except ProtocolError as error:
-        raise OperatingError("CLIENT-02", f"the node's bundle of leaf {index} cannot be read: {error}") from error
+        raise OperatingError("CLIENT-02", f"the node's bundle for log entry {index} cannot be read: {error}") from error
     if not isinstance(leaf, StatementEntry) or not isinstance(ending, HeightEnd):
-        raise OperatingError("CLIENT-02", f"the node's bundle of leaf {index} shows no dated statement")
+        raise OperatingError("CLIENT-02", f"the node's bundle for log entry {index} contains no dated attestation")
     return Entered.read(decode_statement(leaf.statement), index, ending.time)

@@ -1,6 +1,6 @@
-"""Exact draws, measured: with which chances a lab drew its answers, and how a suspect fits them (specs/coins.md, B19).
+"""Measure a suspect for the keyless test, against the reconstructed sampling distribution (specs/coins.md, B19).
 
-The chances are made again from the lab's own model, in the order in which it serves: temperature, cuts, coins.
+The distribution is recomputed from the lab's model in serving order: temperature, top-k and top-p, then watermark.
 """
 
 from __future__ import annotations
@@ -31,15 +31,15 @@ from glasslog_lab.coins.rows import Row, find_member, read_number
 from glasslog_lab.coins.serving import Coins
 from glasslog_lab.progress import Steps, tell_nobody
 
-TOKENS_MAX = 4_096  # of a prompt and its answer: what stands behind them is not counted
-SCORES_AT_ONCE = 1 << 23  # one for each place and token: 64 MB, several times
+TOKENS_MAX = 4_096  # per prompt plus output; later tokens are ignored
+SCORES_AT_ONCE = 1 << 23  # positions times vocabulary size: 64 MB per array
 _RAREST = 1e-12
-_LEAST = -9.0  # logarithm: rarer tokens tell how a text was cut again rather than how it was drawn
-_DOUBT = 10.0  # a token has to come so often until half of what is seen after it is believed
+_LEAST = -9.0  # log-probability floor: rarer tokens mostly come from retokenization, not from sampling
+_DOUBT = 10.0  # smoothing count: a context seen this often gets half weight
 
 
 class Answered(NamedTuple):
-    """An answer in tokens, behind what was read before it."""
+    """The token IDs of a prompt and of the output sampled after it."""
 
     before: Sequence[int]
     drawn: Sequence[int]
@@ -47,40 +47,40 @@ class Answered(NamedTuple):
 
 @dataclass(frozen=True)
 class Server:
-    """With which chances a lab's own model draws the next token.
+    """The sampling distribution with which a lab served its model.
 
-    ``silent`` says of each token whether it is one that no answer shows, as that which ends it. ``cuts`` come between
-    temperature and coins.
+    ``silent`` marks tokens that never appear in output text, such as end-of-sequence. ``cuts`` are the top-k and top-p
+    filters, applied between temperature and watermark.
     """
 
     model: Reader
     silent: NDArray[np.bool_]
     temperature: float = 1.0
     cuts: Sequence[Callable[[Scores], Scores]] = ()
-    coins: Coins | None = None
+    watermarker: Coins | None = None
 
     def find_chances(self, passage: Passage) -> Scores:
-        """Return the chances of all tokens at each place, if what came was not silent: a row of zeros if it had to be.
+        """Return next-token probabilities at each position, given a visible token; zeros if none is possible.
 
-        Answers do not show where the model could have ended and did not, so nothing may depend on it.
+        An output does not show where the model could have stopped, so the statistic must not depend on that.
         """
         scores = read_all(self.model, passage, self.silent.size) / self.temperature
         scores = np.where(np.isnan(scores), -np.inf, scores)
         for cut in self.cuts:
             scores = cut(scores)
-        if self.coins is not None:
-            scores = self.coins.favour(scores, [*_follow(self.coins.vocabulary, passage)])
+        if self.watermarker is not None:
+            scores = self.watermarker.favour(scores, [*_follow(self.watermarker.vocabulary, passage)])
         return share_out(np.where(self.silent, np.nan, scores))
 
 
 def read_all(model: Reader, passage: Passage, size: int) -> Scores:
-    """Return what a model says of each of ``size`` tokens, at each place of a passage."""
+    """Return a model's scores for all ``size`` tokens at each position of a passage."""
     every = np.broadcast_to(np.arange(size), (len(passage.tokens) - passage.first, size))
     return model.read([passage]).look_up(np.ascontiguousarray(every))
 
 
 def _follow(vocabulary: Vocabulary, passage: Passage) -> Iterator[Text]:
-    """Yield the text before each place, as a server has read it by then."""
+    """Yield the watermark context before each position, as a server would track it."""
     text = Text(vocabulary)
     text.extend(passage.tokens[: passage.first])
     for token in passage.tokens[passage.first :]:
@@ -89,17 +89,19 @@ def _follow(vocabulary: Vocabulary, passage: Passage) -> Iterator[Text]:
 
 
 def fit(chances: Scores, numbers: Scores, drawn: Tokens, strengths: Sequence[float] = ()) -> Fit:
-    """Return how numbers for each token fit those that were drawn with these chances, a row for each place."""
-    came = np.take_along_axis(numbers, drawn[:, None], 1)[:, 0]
-    usual = (chances * numbers).sum(1)
-    variance = (chances * (numbers - usual[:, None]) ** 2).sum(1)
-    gains = [one * came - np.log((chances * np.exp(one * numbers)).sum(1)) for one in strengths]
-    return Fit(drawn.size, float((came - usual).sum()), float(variance.sum()), tuple([float(g.sum()) for g in gains]))
+    """Compute the fit of per-token scores to tokens sampled with the given probabilities, one row per position."""
+    sampled = np.take_along_axis(numbers, drawn[:, None], 1)[:, 0]
+    expected = (chances * numbers).sum(1)
+    variance = (chances * (numbers - expected[:, None]) ** 2).sum(1)
+    gains = [strength * sampled - np.log((chances * np.exp(strength * numbers)).sum(1)) for strength in strengths]
+    return Fit(
+        drawn.size, float((sampled - expected).sum()), float(variance.sum()), tuple([float(g.sum()) for g in gains])
+    )
 
 
 @dataclass
 class Measuring:
-    """How a suspect fits answers beyond a reference; all three models read the same tokens, ``longest`` at most."""
+    """A keyless measurement of a suspect against a reference. All three models must share a tokenizer."""
 
     server: Server
     reference: Reader
@@ -109,45 +111,51 @@ class Measuring:
     scores_at_once: int = SCORES_AT_ONCE
 
     def measure(self, group: Sequence[Answered], others: Sequence[Answered] = ()) -> tuple[Drawn, Drawn]:
-        """Return how the suspect fits each answer of a group and each other one, and what fits them without it.
+        """Measure the suspect's fit to the group's outputs and to the other outputs, with three control statistics.
 
-        The chances themselves fit if the temperature was another, and what the reference prefers to them if the weights
-        were. What others got more often than the chances say fits the group if anything was, as the coins of a key.
+        The controls detect a wrong temperature (the distribution's own log-probabilities), wrong weights (the
+        reference's log-ratio) and any other bias, such as an undeclared watermark (token pairs overrepresented in the
+        other outputs).
         """
         seen = set[int]()
         some, rest = ([*_list_new(each, seen)] for each in (group, others))
         usual = Surplus(rest, self.server.silent) if rest else None
-        return self._measure(some, "answers", usual), self._measure(rest, "other answers", None)
+        return self._measure(some, "answers", usual), self._measure(rest, "other outputs", None)
 
     def _measure(self, answers: Sequence[Passage], what: str, usual: Surplus | None) -> Drawn:
         fits, checks = list[Fit](), list[Sequence[Fit]]()
-        for done, one in enumerate(answers, 1):
-            found = [each for passage in self._cut(one) if (each := self._fit(passage, usual))]
+        for done, output in enumerate(answers, 1):
+            found = [result for passage in self._cut(output) if (result := self._fit(passage, usual))]
             if found:
-                fits.append(add_up(each[0] for each in found))
-                checks += [each[1:] for each in found]
+                fits.append(add_up(result[0] for result in found))
+                checks += [result[1:] for result in found]
             self.steps(what, done, len(answers))
         return Drawn(fits, [add_up(column) for column in zip(*checks, strict=True)])
 
-    def _cut(self, one: Passage) -> Iterator[Passage]:
-        """Yield a passage in pieces whose scores fit into memory, each behind all that stands before it."""
-        stop, places = min(len(one.tokens), self.longest), max(1, self.scores_at_once // self.server.silent.size)
-        for first in range(one.first, stop, places):
-            yield Passage(one.tokens[: min(first + places, stop)], first)
+    def _cut(self, passage: Passage) -> Iterator[Passage]:
+        """Split a passage into pieces whose scores fit in memory, each with its full prefix."""
+        stop, places = min(len(passage.tokens), self.longest), max(1, self.scores_at_once // self.server.silent.size)
+        for first in range(passage.first, stop, places):
+            yield Passage(passage.tokens[: min(first + places, stop)], first)
 
     def _fit(self, passage: Passage, usual: Surplus | None) -> Sequence[Fit]:
-        """Return how the suspect's preferences fit, and then each check; nothing if nothing could be drawn."""
+        """Return the suspect's fit followed by the control statistics, or nothing if no position counts."""
         chances, drawn = self.server.find_chances(passage), np.array(passage.tokens[passage.first :], np.int64)
         counted = _is_shown(drawn, self.server.silent) & chances.any(1)
         if not counted.any():
             return ()
         chances, drawn = chances[counted], drawn[counted]
         own, expected, other = (
-            np.log(np.maximum(one, _RAREST))
-            for one in (chances, *(self._read(model, passage)[counted] for model in (self.reference, self.suspect)))
+            np.log(np.maximum(probabilities, _RAREST))
+            for probabilities in (
+                chances,
+                *(self._read(model, passage)[counted] for model in (self.reference, self.suspect)),
+            )
         )
         found = [fit(chances, np.clip(other - expected, -CUT, CUT), drawn, STRENGTHS)]
-        found += [fit(chances, one, drawn) for one in (np.maximum(own, _LEAST), np.clip(expected - own, -CUT, CUT))]
+        found += [
+            fit(chances, scores, drawn) for scores in (np.maximum(own, _LEAST), np.clip(expected - own, -CUT, CUT))
+        ]
         if usual is not None:
             before = np.array(passage.tokens[passage.first - 1 : -1], np.int64)[counted]
             found.append(fit(chances, usual.weigh(before, chances), drawn, STRENGTHS))
@@ -159,17 +167,17 @@ class Measuring:
 
 
 class Surplus:
-    """Which tokens came after each token in some answers, beyond what the chances at a place say."""
+    """Bigram counts of a set of outputs, for detecting bias against the assumed sampling distribution."""
 
     def __init__(self, answers: Sequence[Passage], silent: NDArray[np.bool_]) -> None:
         self._came = defaultdict[int, Counter[int]](Counter)
-        for one in answers:
-            for before, token in pairwise(one.tokens[one.first - 1 :]):
+        for passage in answers:
+            for before, token in pairwise(passage.tokens[passage.first - 1 :]):
                 if token < silent.size and not silent[token]:
                     self._came[before][token] += 1
 
     def weigh(self, before: Tokens, chances: Scores) -> Scores:
-        """Return how much likelier each token is than its chance, going by what came after the same tokens before."""
+        """Return the log-ratio of each token's smoothed bigram frequency to its assumed probability."""
         found: Scores = np.zeros_like(chances)
         for row, previous in enumerate(before.tolist()):
             if came := self._came.get(previous):
@@ -178,36 +186,35 @@ class Surplus:
                 found[row] = np.log(_DOUBT / whole)
                 likelier = (np.array([*came.values()]) + _DOUBT * expected) / whole
                 found[row, tokens] = np.log(likelier / np.maximum(expected, _RAREST))
-        return np.clip(found, -1, 1)  # a text that was cut otherwise than drawn has a few tokens that could hardly come
+        return np.clip(found, -1, 1)  # retokenized text contains a few nearly impossible tokens
 
 
 def _is_shown(tokens: Tokens, silent: NDArray[np.bool_]) -> NDArray[np.bool_]:
-    """Return for each token whether an answer shows it."""
+    """Return for each token whether it is visible in output text."""
     known: NDArray[np.bool_] = tokens < silent.size
     return known & ~silent[np.where(known, tokens, 0)]
 
 
 def _list_new(answers: Sequence[Answered], seen: set[int]) -> Iterator[Passage]:
-    """Yield answers from where on nobody had got the same before: what is written down twice was drawn once.
+    """Yield outputs with already seen prefixes skipped, because a duplicated output was sampled only once.
 
-    Which of several counts must not depend on what they say, so they come in an order that owes nothing to it.
-    ``seen`` are the beginnings that were read.
+    Outputs are shuffled, so that their content does not decide which duplicate counts. ``seen`` holds prefix hashes.
     """
-    for one in Random(0).sample(answers, len(answers)):  # noqa: S311 - no secret
-        state, first = hash(tuple(one.before)), len(one.drawn)
-        for place, token in enumerate(one.drawn):
+    for output in Random(0).sample(answers, len(answers)):  # noqa: S311 - no secret
+        state, first = hash(tuple(output.before)), len(output.drawn)
+        for place, token in enumerate(output.drawn):
             if state not in seen:
                 first = min(first, place)
                 seen.add(state)
             state = hash((state, token))
-        yield Passage([*one.before, *one.drawn], max(1, len(one.before) + first))
+        yield Passage([*output.before, *output.drawn], max(1, len(output.before) + first))
 
 
-# --- what a lab has -------------------------------------------------------------------------------------
+# --- loading the lab's outputs and model ----------------------------------------------------------------
 
 
 class Served(NamedTuple):
-    """The answers in a file of this ``sha256``, as text and in tokens."""
+    """A file of served outputs: texts, token IDs and the file's SHA-256."""
 
     texts: Sequence[tuple[str, str]]
     answers: Sequence[Answered]
@@ -216,12 +223,12 @@ class Served(NamedTuple):
 
 
 def read_served(path: Path, own: LanguageModel) -> Served:
-    """Return answers that a lab's own model gave.
+    """Read the outputs that a lab's model served.
 
-    A row may have the numbers of its tokens, as ``prompt_tokens`` and ``tokens``. Else they are told from the text.
+    Token IDs come from the optional fields ``prompt_tokens`` and ``tokens``, or else from tokenizing the text.
 
     Raises:
-        OperatingError: as ``read_outputs``; COINS-22, what should be numbers of tokens is none.
+        OperatingError: as ``read_outputs``; COINS-22 for invalid token IDs.
     """
     rows, outputs = read_outputs(path)
     answers = list[Answered]()
@@ -235,23 +242,23 @@ def read_served(path: Path, own: LanguageModel) -> Served:
 
 
 def _read_tokens(path: Path, number: int, row: Row, name: str) -> Sequence[int] | None:
-    """Return the numbers of tokens in a row; None if it has none."""
+    """Return the token IDs in a row's field, or None if the field is absent."""
     value = row.get(find_member(row, name) or "")
     if value is None:
         return None
-    found = [read_number(one) for one in value] if isinstance(value, list) else [None]
-    tokens = [int(one) for one in found if one is not None and one >= 0 and one == int(one)]
+    found = [read_number(item) for item in value] if isinstance(value, list) else [None]
+    tokens = [int(token) for token in found if token is not None and token >= 0 and token == int(token)]
     if len(tokens) < len(found):
-        fact = f"{quote(str(path))} row {number} has {name} that are no numbers of tokens"
-        refuse("COINS-22", fact, "write them as a list, such as [464, 5417], or leave them out")
+        fact = f"{quote(str(path))} row {number}: {name} is not a list of token IDs"
+        refuse("COINS-22", fact, "write a list such as [464, 5417], or omit the field")
     return tokens
 
 
 def _cut_answer(tokenizer: Torch, prompt: str, text: str) -> Answered:
-    """Return prompt and answer as a server most likely read and drew them."""
+    """Tokenize a prompt and its output as the server most likely did."""
     written = write_turn(tokenizer, prompt)
-    is_plain = not tokenizer.chat_template  # else the template has written what stands at the beginning
-    before, whole = (tokenizer.encode(one, add_special_tokens=is_plain) for one in (written, written + text))
+    is_plain = not tokenizer.chat_template  # a chat template adds the special tokens itself
+    before, whole = (tokenizer.encode(string, add_special_tokens=is_plain) for string in (written, written + text))
     if whole[: len(before)] == before:
         return Answered(before, whole[len(before) :])
     return Answered(before, tokenizer.encode(text, add_special_tokens=False))
@@ -260,17 +267,17 @@ def _cut_answer(tokenizer: Torch, prompt: str, text: str) -> Answered:
 def serve_again(
     own: LanguageModel, temperature: float, key: Path | None, top_k: int | None, top_p: float | None
 ) -> Server:
-    """Return a lab's own model as it served; raises as ``Coins.read``."""
+    """Reconstruct the sampling distribution with which a model was served. Raises as ``ServingKey.read``."""
     vocabulary = Vocabulary.read(own.tokenizer)
     ends = own.model.generation_config.eos_token_id
     silent = np.zeros(len(own.tokenizer), bool)
     silent[[*vocabulary.special, *([] if ends is None else np.atleast_1d(ends))]] = True
-    coins = None if key is None else Coins(ServingKey.read(key), vocabulary)
-    return Server(own, silent, temperature, [*_list_cuts(top_k, top_p)], coins)
+    watermarker = None if key is None else Coins(ServingKey.read(key), vocabulary)
+    return Server(own, silent, temperature, [*_list_cuts(top_k, top_p)], watermarker)
 
 
 def _list_cuts(top_k: int | None, top_p: float | None) -> Iterator[Callable[[Scores], Scores]]:
-    """Yield what leaves only the likeliest tokens, as transformers does it."""
+    """Yield the top-k and top-p filters of transformers, adapted to NumPy."""
     torch, transformers = import_module("torch"), import_module("transformers")
 
     def adapt(cut: Torch) -> Callable[[Scores], Scores]:
@@ -283,16 +290,16 @@ def _list_cuts(top_k: int | None, top_p: float | None) -> Iterator[Callable[[Sco
 
 
 def find_longest(server: Server, own: LanguageModel, *others: LanguageModel) -> int:
-    """Return how many tokens all these models read in one go.
+    """Return the shortest context length of these models, at most ``TOKENS_MAX``.
 
     Raises:
-        OperatingError: COINS-21, one has other tokens than the lab's own.
+        OperatingError: COINS-21 if a model's vocabulary differs from that of the lab's model.
     """
     words = {word: at for word, at in own.tokenizer.get_vocab().items() if not server.silent[at]}
-    for one in others:
-        known = one.tokenizer.get_vocab()
+    for model in others:
+        known = model.tokenizer.get_vocab()
         if any(known.get(word) != number for word, number in words.items()):
-            step = "name one that reads your model's tokens; for others there is `glasslog coins measure`"
-            refuse("COINS-21", f"{quote(one.name)} has other tokens than {quote(own.name)}", step)
-    room = [getattr(one.model.config, "max_position_embeddings", None) or TOKENS_MAX for one in (own, *others)]
+            step = "name a model with your model's tokenizer, or use `glasslog watermark measure`"
+            refuse("COINS-21", f"{quote(model.name)} has a different tokenizer than {quote(own.name)}", step)
+    room = [getattr(model.model.config, "max_position_embeddings", None) or TOKENS_MAX for model in (own, *others)]
     return min(TOKENS_MAX, *room)

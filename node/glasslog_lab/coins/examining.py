@@ -1,6 +1,6 @@
-"""From a suspect, whatever is at hand of it, to its table: by the plan, and without the secret (specs/coins.md, B10).
+"""Build a suspect's score table by following a test plan, without the key (specs/coins.md, B10).
 
-The table says with what was measured. Where that is not what the plan fixed, the test will see it.
+The table records the settings actually used, so that the test can detect deviations from the plan.
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from hashlib import sha256
 from typing import Any
 
 from glasslog.detection.table import Table
-from glasslog.predicates.coins import CoinsPlan
 from glasslog.predicates.values import TENSORS, Commitment
+from glasslog.predicates.watermark import WatermarkPlan
 from glasslog_host.errors import refuse
 from glasslog_lab.coins.answers import Gathered, count_problems
 from glasslog_lab.coins.language_models import LanguageModel
@@ -28,7 +28,7 @@ from glasslog_lab.progress import Steps, tell_nobody
 
 @dataclass(frozen=True)
 class Examination:
-    """A plan with a reference that was loaded, to measure suspects by; ``steps`` is told of places measured."""
+    """A test plan with its tokenizer and loaded reference model. ``steps`` receives progress in token positions."""
 
     plan: Plan
     tokenizer: Tokenizer
@@ -39,20 +39,20 @@ class Examination:
 
     @property
     def longest(self) -> int:
-        """How many tokens are read in one go."""
+        """The maximum number of tokens in one forward pass."""
         return min(PASSAGE_TOKENS, self.reference.longest)
 
     def list_texts(self) -> Sequence[str]:
-        """Return the texts that are read until the plan's places are reached."""
+        """Return the plan's texts, up to the plan's number of token positions."""
         cuts = self.tokenizer.cut(self.plan.texts)
-        last = max((one.text for one in cut_texts(cuts, self.plan.settings, self.longest)), default=-1)
+        last = max((passage.text for passage in cut_texts(cuts, self.plan.settings, self.longest)), default=-1)
         return self.plan.texts[: last + 1]
 
     def measure_weights(self, suspect: LanguageModel, root: bytes) -> Table:
-        """Return the table of a model that reads tokens as the owner does.
+        """Build the score table of a local model that uses the plan's tokenizer.
 
         Raises:
-            OperatingError: COINS-21, the plan's texts are too short.
+            OperatingError: COINS-21 if the plan's texts are too short.
         """
         longest = min(self.longest, suspect.longest)
         passages = cut_texts(self.tokenizer.cut(self.plan.texts), self.plan.settings, longest)
@@ -60,9 +60,9 @@ class Examination:
         return self._measure(passages, suspect, about)
 
     def measure_answers(self, gathered: Gathered, root: bytes | None = None, *, as_text: bool = False) -> Table:
-        """Return the table of answers, by their log-probabilities where there are any, and not ``as_text``.
+        """Build the score table of saved outputs, from their log-probabilities unless there are none or ``as_text``.
 
-        ``root`` is the content root of the suspect where it is known: else the answers are what is known of it.
+        ``root`` is the suspect's content root. Without it, the outputs file's digest identifies the suspect.
 
         Raises:
             OperatingError: COINS-21, COINS-22.
@@ -70,10 +70,10 @@ class Examination:
         settings, plan = self.plan.settings, describe_plan(self.plan)
         digests = {"sha256": gathered.sha256} if root is None else {TENSORS: root}
         is_echo = gathered.is_echo and not as_text
-        wanted = self.list_texts() if is_echo else self.plan.prompts
-        gathered = gathered.arrange(wanted)
-        asked, unscored = [one.prompt for one in gathered.answers], gathered.list_unscored(wanted)
-        if Counter([*asked, *(prompt for prompt, _ in unscored)]) != Counter(wanted):
+        expected = self.list_texts() if is_echo else self.plan.prompts
+        gathered = gathered.arrange(expected)
+        asked, unscored = [output.prompt for output in gathered.answers], gathered.list_unscored(expected)
+        if Counter([*asked, *(prompt for prompt, _ in unscored)]) != Counter(expected):
             other = _digest_texts(asked)
             plan = replace(plan, texts=other) if is_echo else replace(plan, prompts=other)
         if gathered.lacks_temperature and float(settings.temperature) != 1:
@@ -83,10 +83,10 @@ class Examination:
             problems = [problem for _, problem in unscored]
             counts["unscored"] = dict(sorted(Counter(problems).items()))
             self.note(
-                f"warning: {len(unscored):,} of {len(wanted):,} prompts have no usable output "
+                f"warning: {len(unscored):,} of {len(expected):,} prompts have no usable output "
                 f"({count_problems(problems)}). Measuring at the API's address requests them again"
             )
-        texts = asked if is_echo else [one.prompt + one.text for one in gathered.answers]
+        texts = asked if is_echo else [output.prompt + output.text for output in gathered.answers]
         if is_echo:
             passages = cut_texts(self.tokenizer.cut(texts), settings, self.longest)
         else:
@@ -96,27 +96,29 @@ class Examination:
         recorded = match(texts, [*self.tokenizer.cut(texts)], gathered.told, self.tokenizer)
         return self._measure(passages, recorded, self._describe(digests, "logits", plan) | counts)
 
-    def _describe(self, suspect: Mapping[str, bytes], access: str, plan: CoinsPlan) -> dict[str, Any]:
+    def _describe(self, suspect: Mapping[str, bytes], access: str, plan: WatermarkPlan) -> dict[str, Any]:
         return describe_measured(suspect, access, plan) | {"reference": {TENSORS: self.root.hex()}}
 
     def _measure(self, passages: Iterable[Passage], suspect: Reader | None, about: Mapping[str, Any]) -> Table:
         settings, read = self.plan.settings, [*passages]
-        total = sum(len(one.tokens) - one.first for one in read)
+        total = sum(len(passage.tokens) - passage.first for passage in read)
         if not total:
-            fact = f"nothing is longer than the first {settings.skipped} tokens, which do not count"
-            refuse("COINS-21", fact, "measure with longer texts or answers")
+            fact = f"no text is longer than the {settings.skipped} initial tokens that the plan skips"
+            refuse("COINS-21", fact, "measure with longer texts or outputs")
 
-        def tell(places: int) -> None:
+        def on_progress(places: int) -> None:
             self.steps("places", places, total)
 
-        words, kept = self.tokenizer.coined, settings.kept
-        found = measure_passages(read, reference=self.reference, suspect=suspect, kept=kept, words=words, tell=tell)
+        words, kept = self.tokenizer.eligible, settings.kept
+        found = measure_passages(
+            read, reference=self.reference, suspect=suspect, kept=kept, words=words, on_progress=on_progress
+        )
         return found.tabulate(about, settings.layers)
 
 
 def _digest_texts(texts: Iterable[str]) -> Commitment:
-    """Return what others than the plan's texts are known by: the SHA-256 of them as JSON, one a line."""
+    """Commit to texts that differ from the plan's, by the SHA-256 of their JSON Lines encoding."""
     state = sha256()
-    for one in texts:
-        state.update(json.dumps(one, ensure_ascii=False).encode() + b"\n")
+    for text in texts:
+        state.update(json.dumps(text, ensure_ascii=False).encode() + b"\n")
     return Commitment(digest={"sha256": state.digest()})

@@ -1,7 +1,10 @@
-"""Hugging Face: ``coins.generate(model, ...)`` answers as ``model.generate(...)`` does, under the coins of a key.
+"""Watermark text generated with Hugging Face transformers.
 
-Coins come last, after temperature, top-k and top-p, on the chances that are sampled from. ``generate`` has one place
-there, that of ``watermarking_config``; what stands in ``logits_processor`` comes before the temperature.
+    watermark = WatermarkProcessor.read(Path("watermark.key"), tokenizer)
+    output = watermark.generate(model, **inputs, do_sample=True)
+
+The watermark must run last, after temperature, top-k and top-p. ``generate`` therefore passes the processor as
+``watermarking_config``, because entries of ``logits_processor`` run before the temperature.
 """
 
 from __future__ import annotations
@@ -16,63 +19,107 @@ from typing import Any, Self, TypeAlias
 from glasslog_lab.coins.places import Text, Tokenizer, Vocabulary
 from glasslog_lab.coins.serving import Array, Coins
 
-Model: TypeAlias = Any  # transformers need not be there
+Model: TypeAlias = Any  # transformers is optional
 
 _POSITIONAL = ("inputs", "generation_config", "logits_processor", "stopping_criteria", "prefix_allowed_tokens_fn")
 _ROLLBACK_STEPS = 128  # speculative decoding rejects fewer tokens than this; beyond it the text is read again
 
 
 class CoinsProcessor:
-    """A logits processor of one generation, and what ``generate`` takes to make one."""
+    """A logits processor that applies the watermark, and that also serves as a ``watermarking_config``.
 
-    def __init__(self, coins: Coins) -> None:
-        self.coins = coins
+    Create it with ``read``.
+    """
+
+    def __init__(self, watermarker: Coins) -> None:
+        self.watermarker = watermarker
         self._states = deque[list[Text]](maxlen=_ROLLBACK_STEPS)
         self._seen: Array = None
 
     @classmethod
     def read(cls, path: Path, tokenizer: Tokenizer) -> Self:
-        """Return the processor of a key file, for a model with this tokenizer; raises as ``Coins.read``."""
+        """Create a processor from a key file.
+
+        Args:
+            path: The key file that ``glasslog watermark init`` wrote.
+            tokenizer: The model's Hugging Face tokenizer.
+
+        Returns:
+            A processor for models with this tokenizer.
+
+        Raises:
+            OperatingError: FILE-01 if the file is missing; SEAL-20 if other users can read it; COINS-10 if it is
+                invalid; COINS-13 if the key is not for text.
+        """
         return cls(Coins.read(path, Vocabulary.read(tokenizer)))
 
-    def generate(self, model: Model, *args: Any, coins: bool = True, **options: Any) -> Array:  # noqa: ANN401 - the model's own
-        """Return ``model.generate(*args, **options)``, watermarked. Warns if the options rule that out (B7)."""
+    def generate(self, model: Model, *args: Any, watermark: bool = True, **options: Any) -> Array:  # noqa: ANN401 - the model's own
+        """Call ``model.generate`` with the watermark applied.
+
+        If the options rule out the watermark (B7), such as greedy decoding or beam search, this warns and generates
+        without it.
+
+        Args:
+            model: A transformers model with a ``generate`` method.
+            *args: Positional arguments of ``model.generate``.
+            watermark: False to generate without the watermark.
+            **options: Keyword arguments of ``model.generate``.
+
+        Returns:
+            The result of ``model.generate``.
+        """
         named = dict(zip(_POSITIONAL, args, strict=False)) | options
-        if coins and (reason := _find_obstacle(model, named)):
+        if watermark and (reason := _find_obstacle(model, named)):
             warnings.warn(f"glasslog: the output is not watermarked, because {reason}", stacklevel=2)
-        elif coins and (given := named.get("generation_config")) is not None and "watermarking_config" not in named:
+        elif watermark and (given := named.get("generation_config")) is not None and "watermarking_config" not in named:
             config = copy(given)  # transformers deprecates options beside a configuration
             config.watermarking_config = self
             args = tuple(config if value is given else value for value in args)
             options = {name: config if value is given else value for name, value in options.items()}
-        elif coins:
+        elif watermark:
             options["watermarking_config"] = self
         return model.generate(*args, **options)
 
     def __call__(self, input_ids: Array, scores: Array) -> Array:
-        """Return the watermarked scores of the next tokens. Only tokens that are new since the last calls are read."""
+        """Apply the watermark to one decoding step. In a custom loop, call this directly before sampling.
+
+        Args:
+            input_ids: The token IDs so far, one row per sequence. Only tokens added since the last call are read.
+            scores: The next-token logits, after temperature, top-k and top-p.
+
+        Returns:
+            The watermarked logits, with the shape and type of ``scores``.
+        """
         seen, states, shared = self._seen, self._states, 0
         if seen is not None and len(seen) == len(input_ids) and seen.device == input_ids.device:
             shared = min(seen.shape[1], input_ids.shape[1])
             shared = int(((seen[:, :shared] != input_ids[:, :shared]).any(0).cumsum(0) == 0).sum())
         while states and (not shared or states[-1][0].length > shared):  # rejected draft tokens, or other texts
             states.pop()
-        texts = [*map(copy, states[-1])] if states else [Text(self.coins.vocabulary) for _ in input_ids]
+        texts = [*map(copy, states[-1])] if states else [Text(self.watermarker.vocabulary) for _ in input_ids]
         for text, tokens in zip(texts, input_ids[:, texts[0].length :].tolist(), strict=True):
             text.extend(tokens)
         states.append(texts)
         self._seen = input_ids + 0  # a copy: the caller may reuse its buffer
-        return self.coins.favour(scores, texts)
+        return self.watermarker.favour(scores, texts)
 
     def construct_processor(self, vocab_size: int, device: object = None) -> CoinsProcessor:  # noqa: ARG002 - as it is called
-        """Return a processor for one generation, as ``generate`` asks a ``watermarking_config`` for it."""
-        return CoinsProcessor(self.coins)
+        """Create the processor for one generation; transformers calls this on a ``watermarking_config``.
+
+        Args:
+            vocab_size: Unused.
+            device: Unused.
+
+        Returns:
+            A processor with the same key and fresh state.
+        """
+        return type(self)(self.watermarker)
 
     def validate(self) -> None:
-        """Have nothing to object: ``generate`` asks."""
+        """Do nothing; transformers calls this on a ``watermarking_config``."""
 
     def to_dict(self) -> dict[str, str]:
-        """Return what may be saved with a model's settings: nothing of the key."""
+        """Return an empty dictionary, so that the key is never saved with a generation configuration."""
         return {}
 
     def __deepcopy__(self, memo: object) -> Self:
@@ -80,7 +127,7 @@ class CoinsProcessor:
 
 
 def _find_obstacle(model: Model, options: Mapping[str, Any]) -> str | None:
-    """Return why these options and their defaults do not sample one output freely; None if they do."""
+    """Return why these generation options rule out the watermark, or None if they allow it."""
     given = options.get("generation_config")
 
     def find(name: str) -> Any:  # noqa: ANN401 - any option

@@ -1,4 +1,4 @@
-"""The file with the key that a lab serves with. Who has it can forge answers under the key, and strip them."""
+"""The watermark key file. Its holder can forge and remove the watermark."""
 
 from __future__ import annotations
 
@@ -14,37 +14,37 @@ from glasslog_lab.sealing.vault import read_private
 
 Use: TypeAlias = Literal["text", "labels", "dataset"]
 _BYTES_MAX = 65_536
-_NEXT = "name the key file that `glasslog coins new` wrote"
+_NEXT = "name the key file that `glasslog watermark init` wrote"
 
 
 @dataclass(frozen=True, slots=True)
 class ServingKey:
-    """A key, and which coins it gives: ``coins`` is the id of the statement that announced its secret."""
+    """A watermark key with its settings. ``coins`` is the ID of the attestation that announced its secret."""
 
     key: bytes = field(repr=False)
     coins: bytes
     use: Use
     layers: int
     group: str | None = None
-    institute: str | None = None  # whose random bytes are in it
-    quality: str | None = None  # what `coins quality` measured under it; None until it has
+    institute: str | None = None  # the operator of the beacon that went into the key
+    quality: str | None = None  # the summary from `watermark evaluate`, once it has run
 
     def require(self, use: Use) -> None:
-        """Refuse to be used for something else (COINS-13): one secret is for one thing."""
+        """Raise COINS-13 unless the key was made for this use."""
         if self.use != use:
-            step = f"make one with `glasslog coins new --use {use}`"
-            refuse("COINS-13", f"the key chooses {self.use}, not {use}", step)
+            step = f"create one with `glasslog watermark init --use {use}`"
+            refuse("COINS-13", f"the key is for {self.use}, not for {use}", step)
 
     def write(self, path: Path) -> None:
-        """Write it as a file that only its owner can read.
+        """Write a key file that only its owner can read.
 
         Raises:
-            OperatingError: FILE-10, there is a file; FILE-08, it cannot be written.
+            OperatingError: FILE-10 if the file exists; FILE-08 if it cannot be written.
         """
         self._write(path, replace=False)
 
     def note_quality(self, path: Path, measured: str) -> None:
-        """Write into the key's own file what its answers lose; raises as ``write``."""
+        """Record a quality evaluation in the key file. Raises as ``write``."""
         self._write(path, replace=True, quality=measured)
 
     def _write(self, path: Path, *, replace: bool, **other: str) -> None:
@@ -54,14 +54,20 @@ class ServingKey:
 
     @classmethod
     def read(cls, path: Path) -> Self:
-        """Return the key of a file.
+        """Read a key file.
+
+        Args:
+            path: The file that ``glasslog watermark init`` wrote.
+
+        Returns:
+            The key and its settings.
 
         Raises:
-            OperatingError: FILE-01, there is none; SEAL-20, others can read it; COINS-10, it is no key file.
+            OperatingError: FILE-01 if it is missing; SEAL-20 if other users can read it; COINS-10 if it is invalid.
         """
         data = read_private(path, _BYTES_MAX)
         if data is None:
-            refuse("FILE-01", f"there is no file {path}")
+            refuse("FILE-01", f"{path} does not exist")
         try:
             value: dict[str, Any] = json.loads(data)
             del value["glasslog-coins-key"]
@@ -69,12 +75,12 @@ class ServingKey:
             found = cls(**value)
         except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
             found = None
-        if found is None or not found.is_whole:
-            refuse("COINS-10", f"{path} is no key file of coins", _NEXT)
+        if found is None or not found.is_valid:
+            refuse("COINS-10", f"{path} is not a watermark key file", _NEXT)
         return found
 
     @property
-    def is_whole(self) -> bool:
-        """Whether each member is what it can be: a key that is cut short would give other coins."""
+    def is_valid(self) -> bool:
+        """Whether all fields are valid. A truncated key would silently give different g-values."""
         sizes = {len(self.key), len(self.coins)} == {32}
         return sizes and self.use in get_args(Use) and type(self.layers) is int and 1 <= self.layers <= LAYERS_MAX

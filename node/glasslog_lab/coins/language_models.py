@@ -1,4 +1,4 @@
-"""Language models of Hugging Face's transformers: what they say of the next token, and how they go on with a text."""
+"""Load Hugging Face causal language models, and use them to score and generate text."""
 
 from __future__ import annotations
 
@@ -32,10 +32,10 @@ from glasslog_lab.walking import Place, find_size
 from glasslog_lab.weights.files import Progress, list_files, open_file
 from glasslog_lab.weights.measuring import measure
 
-Torch: TypeAlias = Any  # neither torch nor transformers need be there
+Torch: TypeAlias = Any  # torch and transformers are optional
 
-SCORES_BYTES = 256 << 20  # of what one pass gives: a score for each token of the vocabulary at each place
-_ON_GPU = 4  # times as many there
+SCORES_BYTES = 256 << 20  # logits of one forward pass
+_ON_GPU = 4  # multiplier of SCORES_BYTES on a GPU
 _COPY_BYTES = 4 << 20
 _PLACES_AT_ONCE = 256
 _PROMPTS_AT_ONCE = 16
@@ -43,15 +43,15 @@ _WEIGHTS = (*STANDARD_WEIGHTS, "pytorch_model.bin", "pytorch_model.bin.index.jso
 _NO_MEMORY = re.compile(r"out of memory|allocate memory|offload.* to (the )?disk|offload_folder", re.IGNORECASE)
 _LOADED: WeakSet[LanguageModel] = WeakSet()
 _SERVE = (
-    "use a larger machine; or serve a suspect with vLLM or llama.cpp, and measure it at its /v1 address: "
-    "glasslog coins measure ADDRESS --model NAME --plan FOLDER -o TABLE, with your other options"
+    "use a larger machine; or serve the suspect with vLLM or llama.cpp, and measure it at its /v1 address: glasslog "
+    "watermark measure ADDRESS --model NAME --plan FOLDER -o TABLE, with your other options"
 )
 _PLAIN = {"num_beams": 1, "top_k": 0, "top_p": 1.0, "repetition_penalty": 1.0, "no_repeat_ngram_size": 0}
-"""Nothing but the temperature comes between a model and its answer, whatever its folder recommends."""
+"""Generation settings that override a model's defaults, so that only the temperature affects sampling."""
 
 
 class LanguageModel:
-    """A model that was loaded, and its tokenizer. ``longest`` is how many tokens it reads in one go."""
+    """A loaded model with its tokenizer. ``longest`` is the maximum number of tokens in one forward pass."""
 
     def __init__(self, name: str, model: Torch, tokenizer: Torch, folder: Path) -> None:
         self.name, self.folder = name, folder
@@ -64,28 +64,28 @@ class LanguageModel:
         self.tokens_at_once = scores // (
             4 * (model.get_output_embeddings() or model.get_input_embeddings()).weight.shape[0]
         )
-        self._width = len(tokenizer)  # many models have room for more tokens, whose scores mean nothing
+        self._width = len(tokenizer)  # many models pad the vocabulary, and those logits are meaningless
 
     @classmethod
     def open(cls, name: str) -> Self:
-        """Load a model from a location, or by its name on the Hub. No program that comes with it is run.
+        """Load a model from a location or by its Hub name, without running remote code.
 
         Raises:
-            OperatingError: EXTRA-01, torch or transformers are not installed; COINS-21, it is no language model that
-                they load whole, or it does not fit into memory.
+            OperatingError: EXTRA-01 if torch or transformers is missing; COINS-21 if it is not a complete causal
+                language model or does not fit in memory.
         """
         torch, transformers = _import("torch", name), _import("transformers", name)
         name, source = _find_local(name, with_weights=True)
         transformers.utils.logging.disable_progress_bar()
         transformers.utils.logging.set_verbosity_error()
-        on_gpu = torch.cuda.is_available()  # processors are slow with half of its precision
+        on_gpu = torch.cuda.is_available()  # half precision is slow on CPUs
         is_spread = on_gpu and find_spec("accelerate") is not None  # over all GPUs, then main memory
         try:
             path = transformers.utils.cached_file(source, "config.json")
             if not on_gpu:
                 _require_memory(name, source)
             with _explain_memory(name):
-                model, told = transformers.AutoModelForCausalLM.from_pretrained(
+                model, loading_info = transformers.AutoModelForCausalLM.from_pretrained(
                     source,
                     dtype="auto" if on_gpu else torch.float32,
                     device_map="auto" if is_spread else None,
@@ -95,22 +95,22 @@ class LanguageModel:
                     model.to("cuda")
         except (OSError, ValueError, ImportError, RuntimeError, KeyError) as error:
             _refuse(name, str(error))
-        if missing := sorted(told["missing_keys"]) or sorted(map(str, told["mismatched_keys"])):
+        if missing := sorted(loading_info["missing_keys"]) or sorted(map(str, loading_info["mismatched_keys"])):
             _refuse(name, f"its files lack {missing[0]}")
         found = cls(name, model.eval(), _load_tokenizer(name, source), Path(str(path)).parent)
-        if found._sees_what_follows():
-            _refuse(name, "it sees the words that come later, as models do that fill gaps")
+        if found._is_bidirectional():
+            _refuse(name, "it is not causal: like a masked language model, it attends to later tokens")
         _LOADED.add(found)
         return found
 
-    def _sees_what_follows(self) -> bool:
+    def _is_bidirectional(self) -> bool:
         torch = self._torch
         with torch.inference_mode(), _explain_memory(self.name):
-            one, other = (self.model(torch.tensor([[1, 2, last]], device=self.device)).logits for last in (1, 2))
-        return not torch.allclose(one[0, 0], other[0, 0], rtol=1e-5, atol=1e-6)
+            first, second = (self.model(torch.tensor([[1, 2, last]], device=self.device)).logits for last in (1, 2))
+        return not torch.allclose(first[0, 0], second[0, 0], rtol=1e-5, atol=1e-6)
 
     def find_root(self, cache: Cache | None = None) -> bytes:
-        """Return the content root of its weights (specs/weights.md); raises as ``measure``."""
+        """Return the content root of the model's weights (specs/weights.md). Raises as ``measure``."""
         main = next((name for name in _WEIGHTS if (self.folder / name).exists()), None)
         measured = measure(self.folder, digests=("tensors",), main=main, follow=True, cache=cache)
         if measured.content_root is None:
@@ -118,92 +118,96 @@ class LanguageModel:
         return measured.content_root
 
     def has_words_of(self, tokenizer: Tokenizer) -> bool:
-        """Whether it knows the words of a tokenizer by the same numbers. It may know more."""
+        """Return whether the model's vocabulary includes all of a tokenizer's tokens, with the same IDs."""
         known = self.tokenizer.get_vocab()
         return all(known.get(word) == number for word, number in tokenizer.words.items())
 
     def read(self, passages: Sequence[Passage]) -> Ranked:
-        """Return what it says at all places of the passages."""
-        torch, longest = self._torch, max(len(one.tokens) for one in passages)
+        """Return the model's logits at all scored positions of the passages."""
+        torch, longest = self._torch, max(len(passage.tokens) for passage in passages)
         filled = torch.zeros((2, len(passages), longest), dtype=torch.long)
-        for number, one in enumerate(passages):
-            filled[0, number, : len(one.tokens)] = torch.tensor(one.tokens)
-            filled[1, number, : len(one.tokens)] = 1
+        for number, passage in enumerate(passages):
+            filled[0, number, : len(passage.tokens)] = torch.tensor(passage.tokens)
+            filled[1, number, : len(passage.tokens)] = 1
         tokens, mask = filled.to(self.device)
         with torch.inference_mode(), _explain_memory(self.name):
             scores = self.model(input_ids=tokens, attention_mask=mask, use_cache=False).logits
-        places = [(at, place) for at, one in enumerate(passages) for place in range(one.first - 1, len(one.tokens) - 1)]
+        places = [
+            (at, place)
+            for at, passage in enumerate(passages)
+            for place in range(passage.first - 1, len(passage.tokens) - 1)
+        ]
         return _Scored(scores[..., : self._width], torch.tensor(places, device=scores.device).T)
 
     def weigh(self, before: str, text: str) -> float:
-        """Return the log-probability of a text behind another, by its own tokens; of a long text, its beginning's."""
-        torch, said = self._torch, self.tokenizer(before + text, return_offsets_mapping=True)
-        first = max(1, sum(end <= len(before) for _, end in said["offset_mapping"]))
-        begin = max(0, min(len(said["input_ids"]) - self.longest, first - 1))
-        tokens = torch.tensor(said["input_ids"][begin : begin + self.longest], device=self.device)
+        """Return the log-probability of ``text`` after ``before``, truncated to the context length."""
+        torch, encoded = self._torch, self.tokenizer(before + text, return_offsets_mapping=True)
+        first = max(1, sum(end <= len(before) for _, end in encoded["offset_mapping"]))
+        begin = max(0, min(len(encoded["input_ids"]) - self.longest, first - 1))
+        tokens = torch.tensor(encoded["input_ids"][begin : begin + self.longest], device=self.device)
         with torch.inference_mode(), _explain_memory(self.name):
             scores = self.model(input_ids=tokens[None], use_cache=False).logits[0, first - begin - 1 : -1].float()
-            came = tokens[first - begin :, None]
-            return float(scores.log_softmax(-1).gather(1, came).double().sum())
+            targets = tokens[first - begin :, None]
+            return float(scores.log_softmax(-1).gather(1, targets).double().sum())
 
     def write(self, prompts: Sequence[str], settings: Settings, seed: int = 0) -> Iterator[str]:
-        """Yield how it goes on with each prompt. The draws are the same every time: nobody picks among answers."""
+        """Yield a continuation of each prompt, with a fixed seed so that outputs cannot be cherry-picked."""
         torch, transformers = self._torch, import_module("transformers")
-        heat = float(settings.temperature)
-        sampled = {"do_sample": True, "temperature": heat} if heat else {"do_sample": False}
-        told = self.model.generation_config
-        ends: Any = told.eos_token_id if told.eos_token_id is not None else self.tokenizer.eos_token_id
-        padding = int(torch.tensor(ends or 0).flatten()[0])  # some models end in one of several ways
-        how = transformers.GenerationConfig(
+        temperature = float(settings.temperature)
+        sampled = {"do_sample": True, "temperature": temperature} if temperature else {"do_sample": False}
+        defaults = self.model.generation_config
+        ends: Any = defaults.eos_token_id if defaults.eos_token_id is not None else self.tokenizer.eos_token_id
+        padding = int(torch.tensor(ends or 0).flatten()[0])  # some models have several end tokens
+        config = transformers.GenerationConfig(
             max_new_tokens=settings.length, eos_token_id=ends, pad_token_id=padding, **_PLAIN, **sampled
         )
         device = self.device
         with torch.random.fork_rng(), torch.inference_mode(), _explain_memory(self.name):
             torch.manual_seed(seed)
             for start in range(0, len(prompts), _PROMPTS_AT_ONCE):
-                some = [self.tokenizer(one)["input_ids"] for one in prompts[start : start + _PROMPTS_AT_ONCE]]
-                longest = max(map(len, some))
-                tokens = torch.tensor([[padding] * (longest - len(one)) + one for one in some], device=device)
-                mask = torch.tensor([[0] * (longest - len(one)) + [1] * len(one) for one in some], device=device)
-                written = self.model.generate(input_ids=tokens, attention_mask=mask, generation_config=how)
+                batch = [self.tokenizer(prompt)["input_ids"] for prompt in prompts[start : start + _PROMPTS_AT_ONCE]]
+                longest = max(map(len, batch))
+                tokens = torch.tensor([[padding] * (longest - len(ids)) + ids for ids in batch], device=device)
+                mask = torch.tensor([[0] * (longest - len(ids)) + [1] * len(ids) for ids in batch], device=device)
+                written = self.model.generate(input_ids=tokens, attention_mask=mask, generation_config=config)
                 yield from self.tokenizer.batch_decode(written[:, longest:], skip_special_tokens=True)
 
 
 @dataclass(frozen=True, slots=True)
 class _Scored:
-    """Scores of a batch, by passage, place and token; ``places`` are the passages and places that count."""
+    """A batch's logits by passage, position and token. ``places`` indexes the scored positions."""
 
     scores: Torch
     places: Torch
 
     def rank(self, count: int) -> tuple[Tokens, Scores]:
         found = [rows.topk(min(count, rows.shape[1])) for rows in self._rows()]
-        tokens, scores = ([getattr(one, name).cpu().numpy() for one in found] for name in ("indices", "values"))
+        tokens, scores = ([getattr(top, name).cpu().numpy() for top in found] for name in ("indices", "values"))
         return np.concatenate(tokens), np.concatenate(scores).astype(np.float64)
 
     def look_up(self, tokens: Tokens) -> Scores:
-        wanted, found = self.places.new_tensor(tokens).split(_PLACES_AT_ONCE), list[Scores]()
-        for rows, some in zip(self._rows(), wanted, strict=True):
-            known = some < rows.shape[1]
-            scores = rows.gather(1, some * known).masked_fill(~known, float("nan"))
+        chunks, found = self.places.new_tensor(tokens).split(_PLACES_AT_ONCE), list[Scores]()
+        for rows, chunk in zip(self._rows(), chunks, strict=True):
+            known = chunk < rows.shape[1]
+            scores = rows.gather(1, chunk * known).masked_fill(~known, float("nan"))
             found.append(scores.cpu().numpy().astype(np.float64))
         return np.concatenate(found)
 
     def _rows(self) -> Iterator[Torch]:
-        """Yield the scores of some places at a time: not all fit into memory twice."""
-        for some in self.places.split(_PLACES_AT_ONCE, dim=1):
-            yield self.scores[some[0], some[1]].float()
+        """Yield the logits in chunks of positions, because a full copy may not fit in memory."""
+        for chunk in self.places.split(_PLACES_AT_ONCE, dim=1):
+            yield self.scores[chunk[0], chunk[1]].float()
 
 
 def _require_memory(name: str, source: str) -> None:
-    """Refuse a model that exceeds main memory before loading it: the kernel would kill the process without a word."""
+    """Reject a model that exceeds main memory before loading it, or the OOM killer would end the process silently."""
     torch, transformers = _import("torch", name), _import("transformers", name)
     try:
         config = transformers.AutoConfig.from_pretrained(source, trust_remote_code=False)
         with torch.device("meta"):
             outline = transformers.AutoModelForCausalLM.from_config(config, trust_remote_code=False)
     except (OSError, ValueError, ImportError, RuntimeError, KeyError, AttributeError):
-        return  # loading it gives the cause, if there is one
+        return  # loading will report any real error
     if getattr(config, "quantization_config", None):
         return  # its size in memory depends on the quantizer
     needed = 4 * outline.num_parameters() + sum(other.model.get_memory_footprint() for other in _LOADED)
@@ -230,10 +234,10 @@ def _explain_memory(name: str) -> Generator[None]:
 
 
 def load_tokenizer(name: str) -> Torch:
-    """Return the tokenizer of a model, from a location or by its name on the Hub.
+    """Load a model's tokenizer from a location or by its Hub name.
 
     Raises:
-        OperatingError: EXTRA-01, transformers is not installed; COINS-21, there is none that it loads.
+        OperatingError: EXTRA-01 if transformers is missing; COINS-21 if there is no loadable tokenizer.
     """
     return _load_tokenizer(*_find_local(name, with_weights=False))
 
@@ -250,15 +254,15 @@ def _find_local(name: str, *, with_weights: bool) -> tuple[str, str]:
         return location.text, str(location.path)
     listed = list_files(location)
     suffix = ".safetensors" if any(file in listed for file in STANDARD_WEIGHTS) else ".bin"
-    wanted = {
+    needed = {
         file: place
         for file, place in listed.items()
         if is_configuration(file) or (with_weights and "/" not in file and file.endswith(suffix))
     }
     folder = mkdtemp(prefix="glasslog-model-")
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
-    with show_transfer(sum(map(find_size, wanted.values()))) as on_read:
-        for file, place in wanted.items():
+    with show_transfer(sum(map(find_size, needed.values()))) as on_read:
+        for file, place in needed.items():
             write_whole(Path(folder, file), _read_chunks(file, place, on_read))
     return location.text, folder
 
@@ -278,7 +282,7 @@ def _load_tokenizer(name: str, source: str) -> Torch:
         found = ()
     if len(found) < 3:
         step = "copy the tokenizer's files into its folder: tokenizer.json and tokenizer_config.json"
-        refuse("COINS-21", f"{quote(name)} has no tokenizer that transformers loads", step)
+        refuse("COINS-21", f"{quote(name)} has no tokenizer that transformers can load", step)
     return found
 
 
@@ -291,4 +295,4 @@ def _import(package: str, name: str) -> Torch:
 
 def _refuse(name: str, why: str) -> NoReturn:
     reason = why.strip().partition("\n")[0][:200]
-    refuse("COINS-21", f"{quote(name)} is no language model that transformers loads: {reason}")
+    refuse("COINS-21", f"{quote(name)} cannot be loaded as a causal language model: {reason}")

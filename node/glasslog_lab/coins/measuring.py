@@ -1,7 +1,7 @@
-"""What is measured of a suspect, summed by pairs of tokens: without any secret (specs/coins.md, B10 to B12).
+"""Sum a suspect's deviations from a reference model by token pair, without the key (specs/coins.md, B10 to B12).
 
-A reference says which words would do at a place. Where the suspect prefers others among them, or writes others, that
-goes to the pair of the token before and the candidate. Whether it leans to somebody's coins is seen only later.
+The reference supplies the plausible tokens at each position. The suspect's preference among them is added to the pair
+of previous token and candidate. The test later correlates these sums with a key's g-values.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ from glasslog.detection.table import LARGEST, Table
 Tokens: TypeAlias = NDArray[np.int64]
 Scores: TypeAlias = NDArray[np.float64]
 
-PAIRS_MAX = 40_000_000  # of a table: 480 MB, and as much again for its texts
+PAIRS_MAX = 40_000_000  # per table: 480 MB, and the same again for the test texts
 _PENDING = 1 << 22
 _ENTRY = np.dtype([("previous", ">u4"), ("token", ">u4"), ("value", ">i4")])
 
 
 class Passage(NamedTuple):
-    """Tokens that are read in one go. Those from ``first`` on are places, and the token before each chooses its coins.
+    """The tokens of one forward pass. Positions from ``first`` on are scored.
 
-    ``begin`` is where they stand in the text with the number ``text``.
+    ``begin`` is the passage's token offset in the text with index ``text``.
     """
 
     tokens: Sequence[int]
@@ -35,42 +35,42 @@ class Passage(NamedTuple):
 
 
 class Said(Protocol):
-    """What a model says of the next token at each place, in scores that differ as log-probabilities do."""
+    """A model's next-token scores at each position: log-probabilities up to a constant."""
 
     def look_up(self, tokens: Tokens) -> Scores:
-        """Return the scores of these tokens, a row for each place; NaN where nothing is known of one."""
+        """Return the scores of these tokens, one row per position, with NaN for unknown scores."""
         ...
 
 
 class Ranked(Said, Protocol):
-    """What a model says of all tokens."""
+    """Next-token scores that cover the whole vocabulary."""
 
     def rank(self, count: int) -> tuple[Tokens, Scores]:
-        """Return the likeliest tokens of each place, ``count`` or as many as there are, with their scores."""
+        """Return up to ``count`` most likely tokens at each position, with their scores."""
         ...
 
 
 class Reader(Protocol):
-    """A model, or what was gathered of one. It reads ``tokens_at_once`` at most, filled up to equal lengths."""
+    """A source of next-token scores: a model or saved API responses. ``tokens_at_once`` limits a padded batch."""
 
     @property
-    def tokens_at_once(self) -> int: ...  # noqa: D102 - said above
+    def tokens_at_once(self) -> int: ...  # noqa: D102 - documented by the class
 
     def read(self, passages: Sequence[Passage]) -> Said:
-        """Return what it says at all places of the passages, one after another."""
+        """Return the scores at all scored positions of the passages, concatenated."""
         ...
 
 
 class Reference(Reader, Protocol):
-    """A model that can be asked for everything."""
+    """A model that scores the whole vocabulary."""
 
     def read(self, passages: Sequence[Passage]) -> Ranked:
-        """Return what it says at all places of the passages, one after another."""
+        """Return the scores at all scored positions of the passages, concatenated."""
         ...
 
 
 class PairSums:
-    """Sums by pairs of tokens. Only pairs that occur take room, so a vocabulary may be of any size."""
+    """Sparse sums by token pair, so that memory does not depend on the vocabulary size."""
 
     def __init__(self) -> None:
         self._pairs = np.empty(0, np.uint64)
@@ -79,7 +79,7 @@ class PairSums:
         self._waiting = 0
 
     def add(self, previous: Tokens, tokens: Tokens, values: Scores) -> None:
-        """Add a row of values for each place, to the pairs of the token before it and the candidates of the row."""
+        """Add one row of values per position to the pairs of its previous token and its candidates."""
         pairs = previous.astype(np.uint64)[:, None] << np.uint64(32) | tokens.astype(np.uint64)
         self._pending.append((pairs.ravel(), values.ravel()))
         self._waiting += values.size
@@ -87,8 +87,8 @@ class PairSums:
             self._merge()
 
     def _merge(self) -> None:
-        pairs = np.concatenate([self._pairs, *(one for one, _ in self._pending)])
-        values = np.concatenate([self._sums, *(one for _, one in self._pending)])
+        pairs = np.concatenate([self._pairs, *(part for part, _ in self._pending)])
+        values = np.concatenate([self._sums, *(part for _, part in self._pending)])
         self._pending, self._waiting = [], 0
         order = np.argsort(pairs, kind="stable")
         pairs = pairs[order]
@@ -97,27 +97,27 @@ class PairSums:
         self._sums = np.add.reduceat(values[order], starts) if pairs.size else values
 
     def pack(self, most: int = PAIRS_MAX) -> bytes:
-        """Return the entries of a table as ``make_table`` writes them; of more than ``most`` pairs the largest."""
+        """Pack the sums as score table entries, keeping the ``most`` largest in magnitude."""
         self._merge()
         sizes = np.abs(self._sums)
         kept = slice(None) if sizes.size <= most else np.sort(np.argpartition(sizes, -most)[-most:])
         pairs, sums = self._pairs[kept], self._sums[kept]
         largest = sizes.max(initial=0.0)
-        whole = np.rint(sums * (LARGEST / largest if largest else 0.0)).astype(np.int64)
+        scaled = np.rint(sums * (LARGEST / largest if largest else 0.0)).astype(np.int64)
         entries = np.empty(pairs.size, _ENTRY)
-        entries["previous"], entries["token"], entries["value"] = pairs >> np.uint64(32), pairs & 0xFFFFFFFF, whole
-        return bytes(entries[whole != 0].tobytes())
+        entries["previous"], entries["token"], entries["value"] = pairs >> np.uint64(32), pairs & 0xFFFFFFFF, scaled
+        return bytes(entries[scaled != 0].tobytes())
 
 
 class Measured(NamedTuple):
-    """What was summed: of the suspect at ``places``, and of the test texts as if a suspect had written them."""
+    """The pair sums of a suspect and of the test texts, and the number of positions measured."""
 
     suspect: PairSums
     texts: PairSums
     places: int
 
     def tabulate(self, about: Mapping[str, Any], layers: int) -> Table:
-        """Return the table of it; ``about`` gets the number of places."""
+        """Build the score table, adding the number of positions to ``about``."""
         return Table({**about, "places": self.places}, layers, self.suspect.pack(), self.texts.pack())
 
 
@@ -128,64 +128,64 @@ def measure_passages(
     suspect: Reader | None,
     kept: int,
     words: NDArray[np.bool_] | None = None,
-    tell: Callable[[int], None] = lambda _places: None,
+    on_progress: Callable[[int], None] = lambda _places: None,
 ) -> Measured:
-    """Return how a suspect differs from a reference, whose ``kept`` likeliest tokens count at each place.
+    """Measure how a suspect differs from a reference over the reference's ``kept`` top tokens at each position.
 
-    Without a ``suspect`` to ask, the passages are its own text. Both have to read tokens as the owner does. ``words``
-    says of each token whether coins fall on it: what is preferred among others would be mere noise.
-    ``tell`` is told how many places were read so far.
+    If ``suspect`` is None, the passages are the suspect's own outputs. Both models must use the owner's tokenizer.
+    ``words`` marks the tokens that can be watermarked; others would only add noise. ``on_progress`` receives the number
+    of positions read.
     """
     written, preferred, read, places = PairSums(), PairSums(), 0, 0
-    at_once = min(one.tokens_at_once for one in (reference, suspect) if one is not None)
+    at_once = min(model.tokens_at_once for model in (reference, suspect) if model is not None)
     for batch in _cut_batches(passages, at_once):
-        previous = np.array([one for each in batch for one in each.tokens[each.first - 1 : -1]], np.int64)
-        came = np.array([one for each in batch for one in each.tokens[each.first :]], np.int64)
+        previous = np.array([token for passage in batch for token in passage.tokens[passage.first - 1 : -1]], np.int64)
+        actual = np.array([token for passage in batch for token in passage.tokens[passage.first :]], np.int64)
         tokens, expected = reference.read(batch).rank(kept)
-        counted, fits = (np.ones(one.shape, bool) if words is None else words[one] for one in (tokens, came[:, None]))
-        written.add(previous, came[:, None], fits.astype(np.float64))
+        counted, fits = (np.ones(ids.shape, bool) if words is None else words[ids] for ids in (tokens, actual[:, None]))
+        written.add(previous, actual[:, None], fits.astype(np.float64))
         written.add(previous, tokens, -share_out(np.where(counted, expected, np.nan)) * fits)
-        read += came.size
+        read += actual.size
         if suspect is None:
             places = read
         else:
             scores = suspect.read(batch).look_up(tokens)
             preferred.add(previous, tokens, compare(expected, np.where(counted, scores, np.nan)))
             places += int(np.isfinite(scores).any(axis=1).sum())
-        tell(read)
+        on_progress(read)
     return Measured(written, PairSums(), places) if suspect is None else Measured(preferred, written, places)
 
 
 def share_out(scores: Scores) -> Scores:
-    """Return the chances that scores stand for, each row's together 1; 0 where nothing is known."""
+    """Apply softmax to each row, giving probability 0 to unknown scores."""
     known = np.isfinite(scores)
     most = np.max(scores, axis=-1, keepdims=True, where=known, initial=-np.inf)
-    chances: Scores = np.exp(np.where(known, scores, -np.inf) - np.where(np.isfinite(most), most, 0.0))
-    sums: Scores = chances.sum(axis=-1, keepdims=True)
-    return chances / np.maximum(sums, 1e-300)
+    weights: Scores = np.exp(np.where(known, scores, -np.inf) - np.where(np.isfinite(most), most, 0.0))
+    sums: Scores = weights.sum(axis=-1, keepdims=True)
+    return weights / np.maximum(sums, 1e-300)
 
 
 def compare(reference: Scores, suspect: Scores) -> Scores:
-    """Return r (d - mean of d) for d = log s - log r: by how much the suspect prefers each token.
+    """Return the suspect's preference for each token: r * (d - mean(d)), where d = log s - log r.
 
-    The mean goes by r, and over the tokens of which both are known. So a place with few of them weighs little.
+    The mean is weighted by r over the tokens that both models score, so positions with few such tokens weigh little.
     """
     known = np.isfinite(reference) & np.isfinite(suspect)
-    chances: Scores = share_out(reference) * known
-    more: Scores = np.where(known, suspect, 0.0) - np.where(known, reference, 0.0)
-    whole: Scores = chances.sum(axis=-1, keepdims=True)
-    usual: Scores = (chances * more).sum(axis=-1, keepdims=True) / np.maximum(whole, 1e-300)
-    return chances * (more - usual)
+    weights: Scores = share_out(reference) * known
+    log_ratio: Scores = np.where(known, suspect, 0.0) - np.where(known, reference, 0.0)
+    total: Scores = weights.sum(axis=-1, keepdims=True)
+    mean: Scores = (weights * log_ratio).sum(axis=-1, keepdims=True) / np.maximum(total, 1e-300)
+    return weights * (log_ratio - mean)
 
 
 def _cut_batches(passages: Iterable[Passage], tokens_at_once: int) -> Iterator[list[Passage]]:
-    """Yield passages together as long as all of them, filled up to the longest, have so many tokens."""
+    """Group passages into batches of at most ``tokens_at_once`` tokens after padding."""
     batch, longest = list[Passage](), 0
-    for one in passages:
-        longest = max(longest, len(one.tokens))
+    for passage in passages:
+        longest = max(longest, len(passage.tokens))
         if batch and longest * (len(batch) + 1) > tokens_at_once:
             yield batch
-            batch, longest = [], len(one.tokens)
-        batch.append(one)
+            batch, longest = [], len(passage.tokens)
+        batch.append(passage)
     if batch:
         yield batch

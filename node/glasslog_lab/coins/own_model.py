@@ -1,4 +1,4 @@
-"""A lab's own model, asked with and without a key: loaded here, or served at an address (specs/coins.md, B9)."""
+"""Generate from a local or served model with and without the watermark, to evaluate quality (specs/coins.md, B9)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _AT_ONCE = 64
 
 
 def write_turn(tokenizer: Torch, prompt: str) -> str:
-    """Return a prompt as a model reads it: as a turn of a conversation where its tokenizer knows these."""
+    """Apply the tokenizer's chat template to a prompt, if it has one."""
     if not tokenizer.chat_template:
         return prompt
     turns = [{"role": "user", "content": prompt}]
@@ -28,7 +28,7 @@ def write_turn(tokenizer: Torch, prompt: str) -> str:
 
 
 class LoadedModel:
-    """A model of Hugging Face, from a folder or by name."""
+    """A Hugging Face model loaded in this process, from a folder or by name."""
 
     def __init__(self, name: str, key: ServingKey, *, temperature: float, length: int) -> None:
         self.name, self.places = name.rstrip("/").rpartition("/")[2], Places()
@@ -39,19 +39,19 @@ class LoadedModel:
         if self._tokenizer.pad_token is None:
             self._tokenizer.pad_token = self._tokenizer.eos_token
         self._options = {"do_sample": True, "temperature": temperature, "max_new_tokens": length}
-        self._coins = _Watched(Coins(key, Vocabulary.read(self._tokenizer)), self.places, self._torch)
+        self._processor = _Watched(Coins(key, Vocabulary.read(self._tokenizer)), self.places, self._torch)
 
-    def answer(self, prompts: Sequence[str], seed: int, *, coins: bool) -> list[str]:
-        """Return an answer to each prompt, as a turn of a conversation where the model knows these."""
+    def answer(self, prompts: Sequence[str], seed: int, *, watermark: bool) -> list[str]:
+        """Generate one output per prompt, using the chat template if there is one."""
         written = [write_turn(self._tokenizer, prompt) for prompt in prompts]
         answers = list[str]()
         for start in range(0, len(written), _AT_ONCE):
-            some = written[start : start + _AT_ONCE]
-            inputs = self._tokenizer(some, padding=True, return_tensors="pt", add_special_tokens=not self._is_chat)
+            batch = written[start : start + _AT_ONCE]
+            inputs = self._tokenizer(batch, padding=True, return_tensors="pt", add_special_tokens=not self._is_chat)
             inputs = inputs.to(self._device)
             self._torch.manual_seed(seed)
-            found = self._coins.generate(
-                self._model, coins=coins, input_ids=inputs.input_ids, attention_mask=inputs.attention_mask,
+            found = self._processor.generate(
+                self._model, watermark=watermark, input_ids=inputs.input_ids, attention_mask=inputs.attention_mask,
                 pad_token_id=self._tokenizer.pad_token_id, **self._options,
             )  # fmt: skip
             answers += self._tokenizer.batch_decode(found[:, inputs.input_ids.shape[1] :], skip_special_tokens=True)
@@ -62,35 +62,35 @@ class LoadedModel:
         return bool(self._tokenizer.chat_template)
 
     def cut(self, text: str) -> Sequence[int]:
-        """Return a text as its tokens."""
+        """Tokenize a text."""
         return list(self._tokenizer.encode(text, add_special_tokens=False))
 
 
 class _Watched(CoinsProcessor):
-    """The coins, and what they do to the chances at each place."""
+    """A watermark processor that also records the entropy before and after its update."""
 
-    def __init__(self, coins: Coins, places: Places, torch: Torch) -> None:
-        super().__init__(coins)
+    def __init__(self, watermarker: Coins, places: Places, torch: Torch) -> None:
+        super().__init__(watermarker)
         self._places, self._torch = places, torch
         self._ended: Array = None
 
     def construct_processor(self, vocab_size: int, device: object = None) -> CoinsProcessor:  # noqa: ARG002 - as it is called
-        return _Watched(self.coins, self._places, self._torch)
+        return _Watched(self.watermarker, self._places, self._torch)
 
     def __call__(self, input_ids: Array, scores: Array) -> Array:
         favoured, last = super().__call__(input_ids, scores), input_ids[:, -1]
         if self._ended is None:
             self._ended = self._torch.zeros_like(last, dtype=bool)
         else:
-            self._ended |= self._torch.tensor([one in self.coins.vocabulary.special for one in last.tolist()]).to(
-                last.device
-            )
-        going, seen = ~self._ended, self._places
-        before, after = (self._measure_entropy(one[going]) for one in (scores, favoured))
-        seen.count += int(going.sum())
-        seen.without_coin += int((scores == favoured).all(-1)[going].sum())
-        seen.before += before
-        seen.after += after
+            self._ended |= self._torch.tensor(
+                [token in self.watermarker.vocabulary.special for token in last.tolist()]
+            ).to(last.device)
+        active, statistics = ~self._ended, self._places
+        before, after = (self._measure_entropy(logits[active]) for logits in (scores, favoured))
+        statistics.count += int(active.sum())
+        statistics.unchanged += int((scores == favoured).all(-1)[active].sum())
+        statistics.before += before
+        statistics.after += after
         return favoured
 
     def _measure_entropy(self, scores: Array) -> float:
@@ -98,7 +98,7 @@ class _Watched(CoinsProcessor):
 
 
 class ServedModel:
-    """A model behind an address that speaks as OpenAI's does, as vLLM's server: it has the key, and switches it."""
+    """A model behind an OpenAI-compatible server, such as vLLM, that has the key and lets requests switch it off."""
 
     def __init__(
         self, address: str, name: str | None, tokenizer: str, *, token: str | None, temperature: float, length: int
@@ -110,16 +110,16 @@ class ServedModel:
         self._interface = Interface(find_route(address, "chat/completions"), self.name, token)
         self._options = {"temperature": temperature, "max_tokens": length, "n": 1}
 
-    def answer(self, prompts: Sequence[str], seed: int, *, coins: bool) -> list[str]:
-        """Return an answer to each prompt; each is a request of its own, for coins do not fall on several at once."""
-        how = {"seed": seed, "vllm_xargs": {"coins": "true" if coins else "false"}, **self._options}
+    def answer(self, prompts: Sequence[str], seed: int, *, watermark: bool) -> list[str]:
+        """Generate one output per prompt, in separate requests because n above 1 disables the watermark."""
+        options = {"seed": seed, "vllm_xargs": {"coins": "true" if watermark else "false"}, **self._options}
 
         def ask(prompt: str) -> str:
-            return read_output(prompt, self._interface.ask(self._client, prompt, how, attempts=3)).text
+            return read_output(prompt, self._interface.ask(self._client, prompt, options, attempts=3)).text
 
         with ThreadPoolExecutor(_AT_ONCE) as pool:
             return list(pool.map(ask, prompts))
 
     def cut(self, text: str) -> Sequence[int]:
-        """Return a text as its tokens."""
+        """Tokenize a text."""
         return list(self._tokenizer.encode(text, add_special_tokens=False))

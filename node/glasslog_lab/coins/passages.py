@@ -1,4 +1,4 @@
-"""Texts and answers as the owner's tokenizer cuts them, in passages that a model reads in one go."""
+"""Tokenize texts and outputs with the plan's tokenizer, and split them into passages of one forward pass."""
 
 from __future__ import annotations
 
@@ -19,32 +19,32 @@ from glasslog_lab.coins.measuring import Passage
 from glasslog_lab.coins.places import Vocabulary
 from glasslog_lab.coins.settings import Settings
 
-PASSAGE_TOKENS = 512  # longer texts are read in pieces: a coin depends on one token before, and memory on all of them
+PASSAGE_TOKENS = 512  # longer texts are split to save memory; a g-value depends on one previous token only
 _TEXTS_AT_ONCE = 64
 
 
 class Answer(NamedTuple):
-    """What a suspect wrote after a prompt."""
+    """A prompt and the text that a suspect generated for it."""
 
     prompt: str
     text: str
 
 
 class Cut(NamedTuple):
-    """A text in tokens, each with the place of its first character."""
+    """A text's token IDs with their character offsets."""
 
     tokens: Sequence[int]
     starts: Sequence[int]
 
 
 class Tokenizer:
-    """The tokenizer of a plan: by its tokens coins fall, whatever a suspect has itself."""
+    """The plan's tokenizer. The watermark is defined on its tokens, whatever tokenizer the suspect uses."""
 
     def __init__(self, path: Path) -> None:
-        """Read a ``tokenizer.json``.
+        """Load a ``tokenizer.json``.
 
         Raises:
-            OperatingError: EXTRA-01, the package `tokenizers` is not installed; COINS-10, it does not take the file.
+            OperatingError: EXTRA-01 if the package `tokenizers` is missing; COINS-10 if it rejects the file.
         """
         try:
             tokenizers: Any = import_module("tokenizers")
@@ -53,59 +53,59 @@ class Tokenizer:
         try:
             self._inner: Any = tokenizers.Tokenizer.from_file(str(path))
         except Exception as error:  # noqa: BLE001  it raises no narrower one
-            fact = f"{path} is no tokenizer that the package `tokenizers` reads: {error}"
+            fact = f"the package `tokenizers` cannot read {path}: {error}"
             raise OperatingError("COINS-10", fact, "update that package, or copy the file again") from None
-        self._inner.no_truncation()  # some are saved with the settings of a training
+        self._inner.no_truncation()  # some tokenizers are saved with their training settings
         self._inner.no_padding()
 
     @cached_property
     def words(self) -> dict[str, int]:
-        """The tokens that are words of the language, without those that were added for a purpose."""
+        """The vocabulary without added and special tokens."""
         return dict(self._inner.get_vocab(with_added_tokens=False))
 
     @property
     def size(self) -> int:
-        """How many tokens there are."""
+        """The vocabulary size."""
         return int(self._inner.get_vocab_size())
 
     @cached_property
     def texts(self) -> Sequence[str]:
-        """How each token is written within a text."""
+        """Each token's text as it appears in the middle of a sequence."""
         start = self._inner.encode("a", add_special_tokens=False).ids
         skipped = len(self._inner.decode(start))
-        pairs = [[*start, one] for one in range(self.size)]
+        pairs = [[*start, token] for token in range(self.size)]
         return [text[skipped:] for text in self._inner.decode_batch(pairs, skip_special_tokens=False)]
 
     @cached_property
     def written(self) -> dict[str, int]:
-        """Tokens by how they are written; those left out that look like another."""
+        """Token IDs by text, omitting ambiguous texts."""
         times = Counter(self.texts)
         return {
             text: token for token, text in enumerate(self.texts) if text and times[text] == 1 and "\ufffd" not in text
         }
 
     @cached_property
-    def coined(self) -> NDArray[np.bool_]:
-        """Whether coins fall on a token (specs/coins.md, B7), for each."""
+    def eligible(self) -> NDArray[np.bool_]:
+        """A mask of the tokens that can be watermarked (specs/coins.md, B7)."""
         added = set(range(self.size)) - set(self.words.values())
         return np.frombuffer(Vocabulary(self.texts, added).words, np.uint8) > 0
 
     def cut(self, texts: Iterable[str]) -> Iterator[Cut]:
-        """Yield texts in tokens."""
+        """Tokenize texts in batches."""
         rest = iter(texts)
-        while some := list(islice(rest, _TEXTS_AT_ONCE)):
-            for one in self._inner.encode_batch(some):
-                yield Cut(array("I", one.ids), array("I", [start for start, _ in one.offsets]))
+        while batch := list(islice(rest, _TEXTS_AT_ONCE)):
+            for encoding in self._inner.encode_batch(batch):
+                yield Cut(array("I", encoding.ids), array("I", [start for start, _ in encoding.offsets]))
 
 
 def cut_texts(texts: Iterable[Cut], settings: Settings, longest: int = PASSAGE_TOKENS) -> Iterator[Passage]:
-    """Yield the passages of a plan's texts, with as many places as the plan says or as there are."""
+    """Split a plan's texts into passages, up to the plan's number of token positions."""
     left = settings.places
     for number, text in enumerate(texts):
-        for one in _cut_pieces(text.tokens, number, 0, max(1, settings.skipped), settings, longest):
-            tokens = one.tokens[: one.first + left]
-            yield one._replace(tokens=tokens)
-            left -= len(tokens) - one.first
+        for passage in _cut_pieces(text.tokens, number, 0, max(1, settings.skipped), settings, longest):
+            tokens = passage.tokens[: passage.first + left]
+            yield passage._replace(tokens=tokens)
+            left -= len(tokens) - passage.first
             if not left:
                 return
 
@@ -113,19 +113,22 @@ def cut_texts(texts: Iterable[Cut], settings: Settings, longest: int = PASSAGE_T
 def cut_answers(
     answers: Sequence[Answer], tokenizer: Tokenizer, settings: Settings, longest: int = PASSAGE_TOKENS
 ) -> Iterator[Passage]:
-    """Yield each answer behind its prompt, to the plan's length. Its first tokens count no more than the prompt."""
-    texts = tokenizer.cut(one.prompt + one.text for one in answers)
+    """Split prompts with their outputs into passages, up to the plan's output length.
+
+    The prompt and the first ``skipped`` tokens of the output are not scored.
+    """
+    texts = tokenizer.cut(output.prompt + output.text for output in answers)
     for number, (answer, text) in enumerate(zip(answers, texts, strict=True)):
         start = next((at for at, place in enumerate(text.starts) if place >= len(answer.prompt)), len(text.tokens))
         tokens, first = text.tokens[: start + settings.length], max(1, start + settings.skipped)
-        begin = max(0, min(len(tokens) - longest, first - 1))  # of a long prompt the end is read
+        begin = max(0, min(len(tokens) - longest, first - 1))  # keep the end of a long prompt
         yield from _cut_pieces(tokens, number, begin, first, settings, longest)
 
 
 def _cut_pieces(
     tokens: Sequence[int], number: int, begin: int, first: int, settings: Settings, longest: int
 ) -> Iterator[Passage]:
-    """Yield what stands from ``begin`` on. In each piece the first tokens count as little as in a text."""
+    """Split the tokens from ``begin`` on into passages. The first ``skipped`` tokens of each are not scored."""
     while begin < len(tokens):
         piece = tokens[begin : begin + longest]
         if len(piece) > first - begin:

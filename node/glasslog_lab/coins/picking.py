@@ -1,4 +1,4 @@
-"""Labels and published data: a coin picks between two candidates, each of which would do (specs/coins.md, B8)."""
+"""Watermark labels or a dataset: the key picks one of two equally good candidates (specs/coins.md, B8)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from glasslog_lab.locations import Location
 
 
 class Picked(NamedTuple):
-    """What was picked: of how many records, and how many had two versions."""
+    """The number of records, and the number of distinct choices between two versions."""
 
     records: int
     chosen: int
@@ -32,27 +32,27 @@ def pick_candidate(key: ServingKey, number: int, candidates: tuple[str, str]) ->
 
 
 def answer_inputs(key: ServingKey, folder: Path) -> Iterator[bytes]:
-    """Yield a line of JSON for each input of a plan, with the answer to give.
+    """Yield one JSON line per input of a plan, with the label to serve.
 
     Raises:
-        OperatingError: COINS-10, the plan cannot be read or has no inputs; COINS-13, the key is for another use.
+        OperatingError: COINS-10 if the plan is unreadable or has no inputs; COINS-13 if the key has another use.
     """
     key.require("labels")
-    for number, one in enumerate(_read_choices(folder)):
-        yield _spell({"input": one.input, "answer": pick_candidate(key, number, one.candidates)})
+    for number, choice in enumerate(_read_choices(folder)):
+        yield _spell({"input": choice.input, "answer": pick_candidate(key, number, choice.candidates)})
 
 
 def list_choices(first: Path | Location, second: Path | Location, folder: Path, notes: Notes) -> Picked:
-    """Write into a plan's folder between which versions of each record a coin will pick.
+    """Write the differing text of two dataset versions into a plan's folder, as its candidates.
 
     Raises:
-        OperatingError: COINS-11, the versions do not go together, or have more text than a plan holds; FILE-10, the
-            plan has inputs already; those of reading a data set.
+        OperatingError: COINS-11 if the versions do not correspond or differ in too much text; FILE-10 if the plan
+            already has inputs; errors of reading a dataset.
     """
     lines, size, records = dict[bytes, bytes](), 0, 0
-    for one, other in _read_versions(first, second, notes):
+    for version, other in _read_versions(first, second, notes):
         records += 1
-        if (choice := tell_apart(one, other)) is None:
+        if (choice := tell_apart(version, other)) is None:
             continue
         if not all(choice.candidates):
             refuse("COINS-11", f"record {records} has text in one version where the other has none")
@@ -60,7 +60,7 @@ def list_choices(first: Path | Location, second: Path | Location, folder: Path, 
         if lines.setdefault(choice.identify(), line) is line:
             size += len(line)
         if size > FILE_BYTES_MAX:
-            step = "let coins pick in a part of the records, and publish the others as they are"
+            step = "watermark only some of the records, and publish the others unchanged"
             refuse("COINS-11", f"the records differ in more than {FILE_BYTES_MAX >> 20} MiB of text", step)
     if not lines:
         refuse("COINS-11", f"{first} and {second} have the same text in every record", "name two different versions")
@@ -73,27 +73,27 @@ def list_choices(first: Path | Location, second: Path | Location, folder: Path, 
 def pick_versions(
     key: ServingKey, first: Path | Location, second: Path | Location, folder: Path, output: Path, notes: Notes
 ) -> Picked:
-    """Write of each record the version that its coin picks, one a line: JSON, or plain text into a ``.txt`` file.
+    """Write the version of each record that the key picks, as JSON Lines or, for a ``.txt`` file, as plain lines.
 
     Raises:
-        OperatingError: COINS-11, the versions do not go together, or are not those of the plan; COINS-13, the key is
-            for another use; FILE-08, it cannot be written; those of reading a plan and a data set.
+        OperatingError: COINS-11 if the versions do not correspond to each other or to the plan; COINS-13 if the key has
+            another use; FILE-08; errors of reading a plan or a dataset.
     """
     key.require("dataset")
-    numbers = {one.identify(): (number, one.candidates) for number, one in enumerate(_read_choices(folder))}
+    numbers = {choice.identify(): (number, choice.candidates) for number, choice in enumerate(_read_choices(folder))}
     records, chosen = 0, set[int]()
 
     def choose() -> Iterator[bytes]:
         nonlocal records
-        for one, other in _read_versions(first, second, notes):
+        for version, other in _read_versions(first, second, notes):
             records += 1
-            kept = one
-            if choice := tell_apart(one, other):
+            kept = version
+            if choice := tell_apart(version, other):
                 found = numbers.get(choice.identify())
                 if found is None:
                     refuse("COINS-11", f"record {records} of {first} and {second} is not in the plan {folder}")
                 chosen.add(found[0])
-                kept = one if choice.candidates[0] == pick_candidate(key, *found) else other
+                kept = version if choice.candidates[0] == pick_candidate(key, *found) else other
             yield _spell_record(kept, records, plain=output.suffix == ".txt")
 
     write_whole(output, choose())
@@ -101,40 +101,40 @@ def pick_versions(
 
 
 def tell_apart(first: Json, second: Json) -> Choice | None:
-    """Return what two versions of a record have in common and in what text they differ; None where in none."""
-    one, other = dict(_list_texts(first)), dict(_list_texts(second))
-    shared = {place for place, text in one.items() if other.get(place) == text}
-    candidates = _join(one, shared), _join(other, shared)
+    """Split two versions of a record into shared text and two candidates. Return None if their text is equal."""
+    texts, other_texts = dict(_list_texts(first)), dict(_list_texts(second))
+    shared = {place for place, text in texts.items() if other_texts.get(place) == text}
+    candidates = _join(texts, shared), _join(other_texts, shared)
     if candidates[0] == candidates[1]:
         return None
-    return Choice("\n".join(text for place, text in one.items() if place in shared), candidates)
+    return Choice("\n".join(text for place, text in texts.items() if place in shared), candidates)
 
 
 def _read_choices(folder: Path) -> Sequence[Choice]:
     inputs = read_plan(folder).inputs
     if not inputs:
-        refuse("COINS-10", f"{folder} has no {INPUTS}, between whose candidates coins pick")
+        refuse("COINS-10", f"{folder} has no {INPUTS} with candidates to pick from")
     return inputs
 
 
 def _read_versions(first: Path | Location, second: Path | Location, notes: Notes) -> Iterator[tuple[Json, Json]]:
     ended = object()
-    for number, (one, other) in enumerate(
+    for number, (version, other) in enumerate(
         zip_longest(read_values(first, notes), read_values(second, notes), fillvalue=ended)
     ):
-        if one is ended or other is ended:
-            shorter = first if one is ended else second
+        if version is ended or other is ended:
+            shorter = first if version is ended else second
             refuse("COINS-11", f"{shorter} has {number} records, and the other version has more")
-        yield one, other  # type: ignore[misc]  # neither is the mark of an end
+        yield version, other  # type: ignore[misc]  # neither is the sentinel
 
 
 def _list_texts(value: Json, place: tuple[str | int, ...] = ()) -> Iterator[tuple[tuple[str | int, ...], str]]:
-    """Yield all texts in a record, each with where it stands."""
+    """Yield every string in a record with its path."""
     if isinstance(value, str):
         yield place, value
-    members = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
-    for name, member in members:
-        yield from _list_texts(member, (*place, name))
+    children = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
+    for name, child in children:
+        yield from _list_texts(child, (*place, name))
 
 
 def _join(texts: Mapping[tuple[str | int, ...], str], without: set[tuple[str | int, ...]]) -> str:
@@ -149,5 +149,5 @@ def _spell_record(value: Json, number: int, *, plain: bool) -> bytes:
     if not plain:
         return write(value) + b"\n"
     if not isinstance(value, str) or "\n" in value:
-        refuse("COINS-11", f"record {number} is no line of text", "name an output that ends in .jsonl")
+        refuse("COINS-11", f"record {number} is not a single line of text", "name an output that ends in .jsonl")
     return value.encode() + b"\n"

@@ -1,7 +1,7 @@
-"""Where no coin falls: told from the text so far, and from what may come next (specs/coins.md, B7).
+"""Decide which tokens and positions may be watermarked (specs/coins.md, B7).
 
-Coins choose between words that would do as well. They keep out of what is right or wrong: code, numbers, names,
-quotations, calls of tools, data, and where an answer ends.
+The watermark only shifts probability between interchangeable words. It stays out of code, numbers, names, quotations,
+tool calls, structured data and the end of an output.
 """
 
 from __future__ import annotations
@@ -11,20 +11,19 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import Any, Self, TypeAlias
 from unicodedata import category
 
-Tokenizer: TypeAlias = Any  # transformers need not be there
+Tokenizer: TypeAlias = Any  # transformers is optional
 
 _FENCES = ("```", "~~~")
-_NO_PROSE = ("``", "~~~", ">", "|", "<")  # how a line begins that is a fence, a quotation, a table or markup
-_PAIRS = ("`", '"“”„', "«»", "「」", "『』")  # marks that open and close: within, their number is odd
+_NO_PROSE = ("``", "~~~", ">", "|", "<")  # line prefixes of code fences, block quotes, tables and markup
+_PAIRS = ("`", '"“”„', "«»", "「」", "『』")  # paired delimiters: an odd count means that one is open
 _CALL = re.compile(r"(?i:<[^<>\s]{0,40}(?:tool|function|python_tag)[^<>]{0,80}>)|\[/?TOOL_\w+\]")
 _CALL_ENDS = re.compile(r"/|(?<![a-z])end(?![a-z])", re.IGNORECASE)
 
 
 class Vocabulary:
-    """A tokenizer's tokens as text, and on which of them coins fall: words in lower case, and parts of such.
+    """A tokenizer's token texts, with masks of the tokens that can be watermarked: lowercase words and word pieces.
 
-    ``words`` has a 1 for each of these; ``begins`` for those of them that begin a word. ``special`` are the tokens
-    between which the turns of a conversation stand.
+    ``words`` marks all of these, and ``begins`` those that start a word. ``special`` tokens separate chat turns.
     """
 
     def __init__(self, texts: Sequence[str], special: Collection[int] = ()) -> None:
@@ -35,9 +34,9 @@ class Vocabulary:
 
     @classmethod
     def read(cls, tokenizer: Tokenizer) -> Self:
-        """Return the vocabulary of a tokenizer of Hugging Face's transformers."""
+        """Build the vocabulary from a Hugging Face tokenizer."""
         letter = tokenizer.encode("a", add_special_tokens=False)[-1]
-        before = tokenizer.decode([letter])  # some tokenizers take the space away where a text begins with a token
+        before = tokenizer.decode([letter])  # some tokenizers strip the first token's leading space
         pairs = [[letter, token] for token in range(len(tokenizer))]
         texts = tokenizer.batch_decode(pairs, skip_special_tokens=False, clean_up_tokenization_spaces=False)
         added = tokenizer.added_tokens_decoder.items()
@@ -46,7 +45,7 @@ class Vocabulary:
 
 
 class Text:
-    """A text as it grows, and whether a coin may fall on its next token. ``length`` counts the tokens read."""
+    """Incremental state of one sequence, which decides whether its next token may be watermarked."""
 
     def __init__(self, vocabulary: Vocabulary) -> None:
         self._vocabulary = vocabulary
@@ -60,7 +59,7 @@ class Text:
         self._braces = 0
 
     def extend(self, tokens: Iterable[int]) -> None:
-        """Read on. What stands before a special token is another's turn, and says nothing of this one."""
+        """Append tokens. A special token starts a new chat turn and resets the state."""
         known, special, parts = self._vocabulary.texts, self._vocabulary.special, list[str]()
         for token in tokens:
             text = known[token] if token < len(known) else ""
@@ -93,7 +92,7 @@ class Text:
 
     @property
     def is_closed(self) -> bool:
-        """Whether no coin falls on anything here: in code, quotations, calls of tools, tables and data."""
+        """Whether the watermark is off here: in code, quotations, tool calls, tables and structured data."""
         line = self._line
         if self._fenced or self._count_braces(line) or line.lstrip().startswith(_NO_PROSE) or self._is_called(line):
             return True
@@ -101,7 +100,7 @@ class Text:
 
     @property
     def ends_in_name(self) -> bool:
-        """Whether the last word has a capital or a digit, so that what is written on to it belongs to it."""
+        """Whether the last word has a capital or a digit, so that a continuation would be part of a name or number."""
         for character in reversed(self._line):
             if character.isspace() or _is_uncased(character):
                 return False
@@ -114,7 +113,7 @@ def _is_word(text: str) -> bool:
     word = text.removeprefix(" ")
     if word.isascii():
         return word.isalpha() and word.islower()
-    return all((kind := category(one))[0] in "LM" and kind not in {"Lu", "Lt"} for one in word)
+    return all((kind := category(character))[0] in "LM" and kind not in {"Lu", "Lt"} for character in word)
 
 
 def _begins_word(text: str) -> bool:
@@ -122,5 +121,5 @@ def _begins_word(text: str) -> bool:
 
 
 def _is_uncased(character: str) -> bool:
-    """Whether it is a letter of a script without capitals, many of which have no spaces either."""
+    """Return whether a character is a letter of a script without case. Many such scripts have no spaces either."""
     return character.isalpha() and character.lower() == character.upper()

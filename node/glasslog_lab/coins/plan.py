@@ -1,9 +1,8 @@
-"""A plan as a folder: the texts, prompts and settings with which a suspect will be measured, fixed before it exists.
+"""Read a test plan: a folder with the texts, prompts and settings for measuring future suspects.
 
-``texts.jsonl``, ``prompts.jsonl``  one text a line, as a JSON string or an object with ``text``
-``inputs.jsonl``                    for labels: objects with ``input`` and two ``candidates``
-``tokenizer.json``                  what cuts texts into tokens, as Hugging Face's tokenizers keep it
-``plan.toml``                       settings and references, where they are not the usual ones
+``texts.jsonl`` and ``prompts.jsonl`` have one text per line, as a JSON string or an object with ``text``. For labels,
+``inputs.jsonl`` has objects with ``input`` and two ``candidates``. ``tokenizer.json`` is a Hugging Face tokenizer, and
+the optional ``plan.toml`` has settings and reference models.
 """
 
 from __future__ import annotations
@@ -31,23 +30,20 @@ _SPACE = re.compile("[ \t\n]*")
 
 
 class Choice(NamedTuple):
-    """An input of which a coin chooses the answer, between two candidates."""
+    """An input with two candidate outputs, of which the key picks one."""
 
     input: Any
     candidates: tuple[str, str]
 
     def identify(self) -> bytes:
-        """Return what it has in common with the same choice, whichever candidate comes first there."""
-        said = json.dumps([self.input, sorted(self.candidates)], sort_keys=True).encode()
-        return sha256(said).digest()
+        """Return a digest of the choice that ignores the order of its candidates."""
+        encoded = json.dumps([self.input, sorted(self.candidates)], sort_keys=True).encode()
+        return sha256(encoded).digest()
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """A plan that was read: ``digests`` are the SHA-256 of its files by their names.
-
-    ``references`` are content roots in hexadecimal.
-    """
+    """A parsed test plan. ``digests`` has each file's SHA-256, and ``references`` are hexadecimal content roots."""
 
     folder: Path
     settings: Settings
@@ -60,23 +56,24 @@ class Plan:
     suspects: NamedList | None = None
 
     def list_gaps(self, use: Use) -> list[str]:
-        """Return what can never be tested by it, or never be evidence, since something optional is left out."""
+        """Return a warning for each omitted optional part that limits later tests."""
         gaps = list[str]()
         if use == "text" and not self.prompts:
-            gaps.append(f"{self.folder} has no {PROMPTS}: a suspect that answers in text alone can never be tested")
+            gaps.append(f"{self.folder} has no {PROMPTS}: a suspect that returns only text can never be tested")
         if use != "labels" and not self.references:
             gaps.append(
-                f"{self.folder} names no references: evidence takes one that is older than the key and not yours"
+                f"{self.folder} names no reference models: evidence needs a third-party model that is older than the "
+                "key"
             )
         return gaps
 
 
 def read_plan(folder: Path) -> Plan:
-    """Return the plan that a folder holds (specs/coins.md, B2).
+    """Read and validate a plan folder (specs/coins.md, B2).
 
     Raises:
-        OperatingError: COINS-10, it lacks something or cannot be read, with file and line; FILE-01, there is no such
-            folder; FILE-09, a file is too large.
+        OperatingError: COINS-10 if it is incomplete or invalid; FILE-01 if it is missing; FILE-09 if a file is too
+            large.
     """
     digests = dict[str, bytes]()
 
@@ -92,40 +89,40 @@ def read_plan(folder: Path) -> Plan:
     inputs = _read_lines(folder / INPUTS, read(INPUTS), _take_choice)
     if not texts and not prompts and not inputs:
         step = f"write {TEXTS} or {PROMPTS}, one text a line, or {INPUTS} for labels"
-        refuse("COINS-10", f"{folder} holds neither {TEXTS} nor {PROMPTS} nor {INPUTS}", step)
+        refuse("COINS-10", f"{folder} contains none of {TEXTS}, {PROMPTS} and {INPUTS}", step)
     if inputs and (texts or prompts):
         step = f"make two plans, and a secret for each: one with {INPUTS}, one with the texts"
-        refuse("COINS-10", f"{folder} holds both {INPUTS} and texts, and one plan is for one of them", step)
+        refuse("COINS-10", f"{folder} contains both {INPUTS} and texts, but a plan can have only one kind", step)
     _refuse_twice(folder / INPUTS, inputs)
     tokenizer = read(TOKENIZER)
     if tokenizer is not None:
         _check_tokenizer(folder / TOKENIZER, tokenizer)
     elif not inputs:
-        step = "copy the model's own from where its weights are; `save_pretrained` of transformers writes one"
-        refuse("COINS-10", f"{folder} has no {TOKENIZER}, by which texts are cut into tokens", step)
-    said = read_settings(folder / SETTINGS, read(SETTINGS), for_inputs=bool(inputs))
+        step = "copy the tokenizer from your model's folder; `save_pretrained` of transformers writes one"
+        refuse("COINS-10", f"{folder} has no {TOKENIZER}", step)
+    config = read_settings(folder / SETTINGS, read(SETTINGS), for_inputs=bool(inputs))
     path = None if tokenizer is None else folder / TOKENIZER
-    return Plan(folder, said.settings, said.references, texts, prompts, inputs, path, digests, said.suspects)
+    return Plan(folder, config.settings, config.references, texts, prompts, inputs, path, digests, config.suspects)
 
 
 def _list_names(folder: Path) -> set[str]:
-    """Return the names in a folder; refuse a file that is meant to be of the plan and would be passed over."""
+    """List a plan folder, and reject misnamed plan files that would be silently ignored."""
     try:
-        names = {one.name for one in folder.iterdir()}
+        names = {path.name for path in folder.iterdir()}
     except OSError as error:
-        raise cannot_read(folder, error, "name the plan's folder; one that came packed is unpacked first") from error
+        raise cannot_read(folder, error, "name the plan's folder; unpack it first if it is an archive") from error
     for name in (TEXTS, PROMPTS, INPUTS, TOKENIZER, SETTINGS):
         stem, _, suffix = name.partition(".")
         for other in sorted(names - {name}) if name not in names else ():
             word = re.split(r"[^a-z0-9_]+", other.lower())
             if word[0] == stem and (suffix in word or name in (TEXTS, PROMPTS, INPUTS)):
-                fact = f"{folder} has {quote(other)} and no {name}, which alone is read"
-                refuse("COINS-10", fact, f"name it {name} if it is meant, or take it out of the folder")
+                fact = f"{folder} has {quote(other)}, but only the name {name} is read"
+                refuse("COINS-10", fact, f"rename it to {name}, or remove it from the folder")
     return names
 
 
 def _read_lines(path: Path, data: bytes | None, take: Callable[[Any], T]) -> tuple[T, ...]:
-    """Return what stands in a file of JSON values: one a line, or the elements of one array."""
+    """Parse a file of JSON Lines or one JSON array, converting each value with ``take``."""
     if data is None:
         return ()
     found = list[T]()
@@ -135,61 +132,59 @@ def _read_lines(path: Path, data: bytes | None, take: Callable[[Any], T]) -> tup
         except ValueError as error:
             refuse("COINS-10", f"{path} line {line} {error}")
     if not found:
-        refuse("COINS-10", f"{path} is empty", "write one a line, or take the file out of the folder")
+        refuse("COINS-10", f"{path} is empty", "write one entry per line, or remove the file")
     return tuple(found)
 
 
 def _read_values(path: Path, data: bytes) -> Iterator[tuple[int, Any]]:
-    """Yield each JSON value of a file with its line: they follow one another, or are the elements of one array."""
+    """Yield each value of a JSON sequence or array, with its line number."""
     try:
         place = _Place(path, decode_text(data))
     except TextError as error:
         refuse("COINS-10", f"{path} {error.fact}", error.next_step)
-    is_array = place.pass_mark("[")
+    is_array = place.accept("[")
     while place.mark and not (is_array and place.mark == "]"):
         yield place.line, place.read_value()
         ended = place.line
-        is_apart = place.go_on() or not place.mark
-        if not place.pass_mark(",") and (is_array or not is_apart) and not (is_array and place.mark == "]"):
-            fact = (
-                "more than one value, and no comma between them" if place.mark else "the end of the file in its array"
-            )
+        is_apart = place.skip_space() or not place.mark
+        if not place.accept(",") and (is_array or not is_apart) and not (is_array and place.mark == "]"):
+            fact = "several values without a comma between them" if place.mark else "an array that is never closed"
             refuse("COINS-10", f"{path} line {ended} has {fact}")
-    if is_array and (not place.pass_mark("]") or place.mark):
-        fact = "more after its array" if place.mark else "the end of the file in its array"
+    if is_array and (not place.accept("]") or place.mark):
+        fact = "extra content after its array" if place.mark else "an array that is never closed"
         refuse("COINS-10", f"{path} line {place.line} has {fact}")
 
 
 class _Place:
-    """A place in a text: at ``mark``, the next character that is no space, in ``line``."""
+    """A cursor in JSON text. ``mark`` is the next character that is not white space."""
 
     def __init__(self, path: Path, text: str) -> None:
         self._path, self._text, self._at, self.line = path, text, 0, 1
-        self.go_on()
+        self.skip_space()
 
     @property
     def mark(self) -> str:
         return self._text[self._at : self._at + 1]
 
-    def go_on(self) -> bool:
-        """Pass over spaces; whether a line ended among them."""
+    def skip_space(self) -> bool:
+        """Skip white space, and return whether it included a line break."""
         found, line = _SPACE.match(self._text, self._at), self.line
         self._move(self._at if found is None else found.end())
         return self.line != line
 
-    def pass_mark(self, mark: str) -> bool:
-        """Pass over this mark and the spaces after it, where it stands here."""
+    def accept(self, mark: str) -> bool:
+        """Skip this character and the following white space if it is next, and return whether it was."""
         if self.mark != mark:
             return False
         self._at += 1
-        self.go_on()
+        self.skip_space()
         return True
 
     def read_value(self) -> Any:  # noqa: ANN401 - any JSON
         try:
             value, end = _DECODER.raw_decode(self._text, self._at)
         except RecursionError:
-            refuse("COINS-10", f"{self._path} line {self.line} is nested too deep")
+            refuse("COINS-10", f"{self._path} line {self.line} is nested too deeply")
         except ValueError as error:
             _explain(self._path, self.line, self._text[self._at : self._at + 200], error)
         self._move(end)
@@ -201,24 +196,24 @@ class _Place:
 
 
 def _explain(path: Path, line: int, text: str, error: ValueError) -> NoReturn:
-    """Refuse what is no JSON; most often it is a text as it is, without quotation marks."""
+    """Raise COINS-10 for invalid JSON. The usual cause is text without quotation marks."""
     begins = text.partition("\n")[0][:40]
     if text[:1] not in '{["-0123456789tfn':
-        step = 'write each text as JSON does, on a line of its own: {"text": "…"}'
+        step = 'write each text as JSON on its own line: {"text": "…"}'
         refuse("COINS-10", f"{path} line {line} is not JSON: it begins with {quote(begins)}", step)
     fault = error.msg if isinstance(error, json.JSONDecodeError) else str(error)
     refuse("COINS-10", f"{path} line {line} is not JSON: {fault[:1].lower()}{fault[1:]}")
 
 
 def _take_members(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    members = dict(pairs)
-    if len(members) != len(pairs):
-        raise ValueError("a member stands twice in one object")
-    return members
+    fields = dict(pairs)
+    if len(fields) != len(pairs):
+        raise ValueError("an object has a duplicate field")
+    return fields
 
 
 def _refuse_constant(word: str) -> NoReturn:
-    raise ValueError(f"JSON has no {word}")
+    raise ValueError(f"{word} is not allowed in JSON")
 
 
 _DECODER = json.JSONDecoder(object_pairs_hook=_take_members, parse_constant=_refuse_constant)
@@ -226,55 +221,55 @@ _DECODER = json.JSONDecoder(object_pairs_hook=_take_members, parse_constant=_ref
 
 def _take_text(value: Any) -> str:  # noqa: ANN401 - any JSON
     if isinstance(value, dict):
-        members = cast("dict[str, Any]", value)
-        if "text" not in members:
-            raise ValueError(f"has no `text`, but {', '.join(map(quote, list(members)[:5])) or 'nothing'}")
-        value = members["text"]
+        fields = cast("dict[str, Any]", value)
+        if "text" not in fields:
+            raise ValueError(f"has no `text` field; it has {', '.join(map(quote, list(fields)[:5])) or 'nothing'}")
+        value = fields["text"]
     if not isinstance(value, str) or not value.strip():
-        raise ValueError(f"is no text, or an empty one: {quote(json.dumps(value)[:40])}")
+        raise ValueError(f"is empty or not a string: {quote(json.dumps(value)[:40])}")
     _check_characters(value)
     return value
 
 
 def _take_choice(value: Any) -> Choice:  # noqa: ANN401 - any JSON
     if not isinstance(value, dict) or "input" not in value or "candidates" not in value:
-        raise ValueError('is not as {"input": …, "candidates": ["one", "other"]}')
-    members = cast("dict[str, Any]", value)
-    given = cast("list[object]", members["candidates"] if isinstance(members["candidates"], list) else [])
+        raise ValueError('does not have the form {"input": …, "candidates": ["one", "other"]}')
+    fields = cast("dict[str, Any]", value)
+    given = cast("list[object]", fields["candidates"] if isinstance(fields["candidates"], list) else [])
     if len(given) != 2:
-        raise ValueError("has not two candidates, between which a coin could choose")
-    if not all((isinstance(one, str) and one) or type(one) is int for one in given):
-        raise ValueError("has a candidate that is neither a text nor a whole number")
+        raise ValueError("does not have exactly two candidates")
+    if not all((isinstance(candidate, str) and candidate) or type(candidate) is int for candidate in given):
+        raise ValueError("has a candidate that is neither a string nor an integer")
     first, second = map(str, given)
     if first == second:
         raise ValueError(f"has the candidate {quote(first)} twice")
-    _check_characters(json.dumps(members, ensure_ascii=False))
-    return Choice(members["input"], (first, second))
+    _check_characters(json.dumps(fields, ensure_ascii=False))
+    return Choice(fields["input"], (first, second))
 
 
 def _check_characters(text: str) -> None:
     try:
         text.encode()
     except UnicodeEncodeError:
-        raise ValueError("has half of a surrogate pair, which is no character") from None
+        raise ValueError("has an unpaired surrogate, which is not a valid character") from None
 
 
 def _refuse_twice(path: Path, inputs: Sequence[Choice]) -> None:
-    """Refuse two coins for one choice: nobody could tell which of them fell."""
+    """Reject duplicate inputs, which would get two conflicting g-values."""
     seen = dict[bytes, int]()
-    for number, one in enumerate(inputs, 1):
-        first = seen.setdefault(one.identify(), number)
+    for number, choice in enumerate(inputs, 1):
+        first = seen.setdefault(choice.identify(), number)
         if first != number:
-            refuse("COINS-10", f"{path}: its inputs {first} and {number} are the same", "leave one of them out")
+            refuse("COINS-10", f"{path}: inputs {first} and {number} are the same", "remove one of them")
 
 
 def _check_tokenizer(path: Path, data: bytes) -> None:
-    """Refuse what the library `tokenizers` would not take: it reads UTF-8 without a mark in front."""
+    """Reject a file that the package `tokenizers` would not load, such as one with a byte order mark."""
     try:
         value: Any = json.loads(data.decode())
-        is_one = isinstance(value["model"], dict)
+        is_valid = isinstance(value["model"], dict)
     except (ValueError, RecursionError, TypeError, LookupError):
-        is_one = False
-    if not is_one:
-        step = "copy the file again as it is; `save_pretrained` of transformers writes one"
-        refuse("COINS-10", f"{path} is no tokenizer as Hugging Face's tokenizers keep it", step)
+        is_valid = False
+    if not is_valid:
+        step = "copy the file again unchanged; `save_pretrained` of transformers writes one"
+        refuse("COINS-10", f"{path} is not a Hugging Face tokenizer file", step)

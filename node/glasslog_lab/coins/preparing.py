@@ -1,7 +1,7 @@
-"""Preparing: a plan and a secret fixed in the log, and the key that comes of them (specs/coins.md, B2 to B5).
+"""Create a watermark key: commit a plan and a secret in the log, then derive the key (specs/coins.md, B2 to B5).
 
-``VAULT/coins/NAME.json`` says how far it came, so that the same words go on from there and enter nothing twice. What
-is secret stands in the vault's own entry alone.
+``VAULT/coins/NAME.json`` records the progress, so that repeating the command resumes without logging anything twice.
+The secret is stored only in its vault entry.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ from pathlib import Path
 from typing import Any, Self
 
 from glasslog.bundle.disclosure import check_openings
-from glasslog.bundle.form import Bundle
+from glasslog.bundle.encoding import Bundle
 from glasslog.detection.announced import Announced, read_announced, read_drawn
 from glasslog.detection.coins import derive_key
 from glasslog.entry import SealedEntry, decode_leaf
 from glasslog.errors import ProtocolError
 from glasslog.policy import Policy
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.coins import Coins, CoinsPlan, CoinsSecret
 from glasslog.predicates.values import SEALED, STATEMENT, TENSORS, Commitment, Resource
+from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan, WatermarkSecret
 from glasslog.statement import from_json, to_json
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import make_private_folder, write_private
@@ -38,12 +38,12 @@ from glasslog_lab.sealing.vault import Vault, read_private
 from glasslog_lab.spool import MEDIA_TYPES, Waiting
 
 _STATE_BYTES_MAX = 1 << 20
-_FIRST_PAUSE, _LONGEST_PAUSE = 0.5, 15.0  # seconds between two looks at the log
+_FIRST_PAUSE, _LONGEST_PAUSE = 0.5, 15.0  # seconds between polls of the log
 
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """What a secret is for: the words that say which one is meant when a command is given again."""
+    """The purpose of a secret, which identifies its setup when the command is repeated."""
 
     model: str
     use: Use
@@ -53,7 +53,7 @@ class Wanted:
 
 @dataclass(frozen=True, slots=True)
 class _State:
-    """How far it came: the plan's statement, the vault's ID of the secret, log indices of what is published."""
+    """Saved setup progress: the plan's attestation, the secret's vault ID and the log indexes of published entries."""
 
     wanted: Wanted
     plan: str
@@ -63,41 +63,45 @@ class _State:
 
 
 class Preparation:
-    """One secret on its way into the log, and then to its key."""
+    """A resumable setup of one watermark key."""
 
     def __init__(self, vault: Vault, path: Path, state: _State) -> None:
         self._vault, self._path, self._state = vault, path, state
 
     @classmethod
-    def begin(cls, vault: Vault, wanted: Wanted, plan: Plan, *, anew: bool = False) -> Self:
-        """Return the secret that these words began before, or seal a new one where there is none (specs/coins.md, B3).
+    def begin(cls, vault: Vault, purpose: Wanted, plan: Plan, *, start_again: bool = False) -> Self:
+        """Resume the setup for this purpose, or start one with a new secret (specs/coins.md, B3).
 
-        ``anew`` begins another where the last one has its key already.
+        ``start_again`` starts another setup if the last one has finished or used another plan.
 
         Raises:
-            OperatingError: COINS-20, it was begun with another plan; COINS-10, the plan cannot be stated; SEAL-nn.
+            OperatingError: COINS-20 if it was started with another plan; COINS-10 if the plan cannot be attested;
+                SEAL-nn.
         """
         folder = vault.path / "coins"
         make_private_folder(folder)
-        name, number = sha256(json.dumps(asdict(wanted)).encode()).hexdigest()[:16], 1
+        name, number = sha256(json.dumps(asdict(purpose)).encode()).hexdigest()[:16], 1
         found = None
         while (read := _read_state(folder / f"{name}-{number}.json")) is not None:
             found, number = read, number + 1
         if found is not None:
-            differences = list_differences(plan, CoinsPlan.read(from_json(found.plan)))
-            if not differences and not (anew and found.finished):
+            differences = list_differences(plan, WatermarkPlan.read(from_json(found.plan)))
+            if not differences and not (start_again and found.finished):
                 return cls(vault, folder / f"{name}-{number - 1}.json", found)
-            if not anew:
-                refuse("COINS-20", f"the secret for these words was begun with another plan: {', '.join(differences)}")
+            if not start_again:
+                refuse(
+                    "COINS-20",
+                    f"the secret for these options was created with a different plan: {', '.join(differences)}",
+                )
         try:
-            stated = to_json(state_plan(plan, bytes.fromhex(wanted.model)))
+            attestation = to_json(state_plan(plan, bytes.fromhex(purpose.model)))
         except ProtocolError as error:
-            raise OperatingError("COINS-10", f"{plan.folder} cannot be stated: {error.fact}") from error
-        said = CoinsSecret(secret=base64.b64encode(secrets.token_bytes(32)).decode(), group=wanted.group)
-        entry, _ = vault.keep(said.statement(Subject("model", {TENSORS: bytes.fromhex(wanted.model)})), whole=True)
-        made = cls(vault, folder / f"{name}-{number}.json", _State(wanted, stated, entry))
-        made._keep(made._state)
-        return made
+            raise OperatingError("COINS-10", f"{plan.folder} cannot be attested: {error.fact}") from error
+        secret = WatermarkSecret(secret=base64.b64encode(secrets.token_bytes(32)).decode(), group=purpose.group)
+        entry, _ = vault.keep(secret.statement(Subject("model", {TENSORS: bytes.fromhex(purpose.model)})), whole=True)
+        setup = cls(vault, folder / f"{name}-{number}.json", _State(purpose, attestation, entry))
+        setup._keep(setup._state)
+        return setup
 
     @property
     def entry(self) -> str:
@@ -106,23 +110,24 @@ class Preparation:
 
     @property
     def finished(self) -> bool:
-        """Whether its key was made before."""
+        """Whether the key has already been written."""
         return self._state.finished
 
     @property
     def announced(self) -> bool:
-        """Whether the log has its ``coins`` statement."""
+        """Whether the announcement is in the log."""
         return "coins" in self._state.places
 
     def announce(self, client: Client, policy: Policy, waive: list[str] | None = None) -> Announced:
-        """Enter the plan, the sealed secret and the ``coins`` statement, as far as the log lacks them.
+        """Submit the plan, the commitment to the secret and the announcement, skipping those already logged.
 
         Raises:
-            OperatingError: the node refuses one or does not answer; SEAL-nn, the vault cannot open the secret.
-            ProtocolError: what the node proves does not verify.
+            OperatingError: if the node rejects an entry or is unreachable; SEAL-nn if the vault cannot decrypt the
+                secret.
+            ProtocolError: if the node's proofs do not verify.
         """
         plan = from_json(self._state.plan)
-        if not self._state.places:  # both on their way at once: each takes seconds to be published
+        if not self._state.places:  # submit both at once, because publishing each takes seconds
             client.submit([plan], waive=waive)
         kept = self._vault.read(self.entry)
         sealed = Waiting(f"seal-{self.entry}", kept.content.item, MEDIA_TYPES[".sealed"], ())
@@ -131,28 +136,28 @@ class Preparation:
         bundle = _fetch(client, index)
         check_openings(bundle, kept.openings(None))
         leaf = decode_leaf(Bundle.decode(bundle).entry)
-        assert isinstance(leaf, SealedEntry), "or nothing would open it"
+        assert isinstance(leaf, SealedEntry), "its reveal was just verified"
         commitment = {SEALED: leaf.commitment}
-        said = Coins(
+        announcement = WatermarkCommitment(
             secret=Commitment(digest=commitment),
             plan=Resource(digest={STATEMENT: statement_id(plan)}),
             institute=self._state.wanted.institute,
             use=self._state.wanted.use,
         ).statement(Subject("secret", commitment))
-        index = self._enter("coins", lambda: client.submit([said], wait=True, waive=waive)[0])
+        index = self._enter("coins", lambda: client.submit([announcement], wait=True, waive=waive)[0])
         return read_announced(_fetch(client, index), policy)
 
     def make_key(self, client: Client, policy: Policy, announced: Announced, drawn: Drawn | None) -> ServingKey:
-        """Return the key, with what an institute drew, or without.
+        """Derive the key, including the institute's beacon value unless ``drawn`` is None.
 
         Raises:
-            ProtocolError: COINS-07, these are not its first bytes after the secret; what is proved does not verify.
+            ProtocolError: COINS-07 if the value is not the first after the announcement; or if a proof does not verify.
         """
         random = b""
         if drawn is not None:
-            assert drawn.first is not None, "waited for"
+            assert drawn.first is not None, "the caller waited for it"
             if drawn.before is None:
-                raise _break_off(announced, f"leaf {drawn.first} follows no other random bytes")
+                raise _break_off(announced, f"the beacon value in log entry {drawn.first} has no predecessor")
             try:
                 bundles = _fetch(client, drawn.first), _fetch(client, drawn.before)
                 random = read_drawn(announced, *bundles, policy)
@@ -161,21 +166,21 @@ class Preparation:
                     raise
                 raise _break_off(announced, error.fact) from error
         kept = self._vault.read(self.entry).statement
-        assert kept is not None, "a secret is sealed whole, from its statement"
-        secret = base64.b64decode(CoinsSecret.read(kept).secret)
-        layers = CoinsPlan.read(from_json(self._state.plan)).layers
-        wanted, key = self._state.wanted, derive_key(secret, announced.root, random)
-        return ServingKey(key, announced.id, wanted.use, layers, wanted.group, wanted.institute)
+        assert kept is not None, "the vault keeps the secret's complete attestation"
+        secret = base64.b64decode(WatermarkSecret.read(kept).secret)
+        layers = WatermarkPlan.read(from_json(self._state.plan)).layers
+        purpose, key = self._state.wanted, derive_key(secret, announced.root, random)
+        return ServingKey(key, announced.id, purpose.use, layers, purpose.group, purpose.institute)
 
     def finish(self) -> None:
-        """Keep that the key was written."""
+        """Record that the key file was written."""
         self._keep(replace(self._state, finished=True))
 
     def _enter(self, name: str, submit: Callable[[], Receipt]) -> int:
-        """Return the log index of what was entered, now or before."""
+        """Submit an entry unless it is already published, and return its log index."""
         if name not in self._state.places:
             index = submit().index(0)
-            assert index is not None, "what is published has a place"
+            assert index is not None, "a published entry has a log index"
             self._keep(replace(self._state, places={**self._state.places, name: index}))
         return self._state.places[name]
 
@@ -190,32 +195,32 @@ def await_drawn(
     *,
     sleep: Callable[[float], None] = time.sleep,
 ) -> Drawn:
-    """Return an institute's random bytes once the first are there that count; say that they are waited for.
+    """Poll with ``look`` until the first valid beacon value appears, reporting each new state while waiting.
 
-    That is said again after bytes that do not count. A log that cannot be read for a while is asked again.
+    A temporarily unreadable log is retried.
     """
     pause = _FIRST_PAUSE
-    told: Drawn | None = None
+    reported: Drawn | None = None
     while True:
         try:
             found = look()
         except OperatingError as error:
-            if told is None or not error.code.startswith("SOURCE-"):
+            if reported is None or not error.code.startswith("SOURCE-"):
                 raise
         else:
             if found.first is not None:
                 return found
-            if found != told:
+            if found != reported:
                 tell(found)
-            told = found
+            reported = found
         sleep(pause)
         pause = min(2 * pause, _LONGEST_PAUSE)
 
 
 def _break_off(announced: Announced, fact: str) -> OperatingError:
-    """Return the error for an institute whose bytes make no key."""
-    step = f"begin another secret with another institute, and tell {announced.coins.institute}"
-    return OperatingError("COINS-07", f"{fact}, so nobody could verify the key", step)
+    """Return the error for a beacon value that cannot be used for a key."""
+    step = f"start again with another institute, and inform {announced.coins.institute}"
+    return OperatingError("COINS-07", f"{fact}, so the key could not be verified", step)
 
 
 def _fetch(client: Client, index: int) -> bytes:
@@ -227,9 +232,9 @@ def _read_state(path: Path) -> _State | None:
     if data is None:
         return None
     try:
-        said: dict[str, Any] = json.loads(data)
-        said |= {"wanted": Wanted(**said["wanted"])}
-        return _State(**said)
+        fields: dict[str, Any] = json.loads(data)
+        fields |= {"wanted": Wanted(**fields["wanted"])}
+        return _State(**fields)
     except (ValueError, TypeError, LookupError) as error:
-        step = "restore it from a copy, or move it away: the same words then begin another secret"
+        step = "restore it from a backup, or move it away: the same command then creates a new secret"
         raise OperatingError("SEAL-23", f"{path} is damaged", step) from error

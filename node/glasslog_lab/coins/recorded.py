@@ -1,4 +1,4 @@
-"""Log-probabilities that an interface gave, token by token of the owner's: a suspect that can be read from a file."""
+"""Align log-probabilities from an API with the plan's tokens, so that saved responses can be scored like a model."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from glasslog_lab.coins.passages import Cut, Tokenizer
 
 
 class Known(NamedTuple):
-    """Candidates at some places with their scores, a row for each place; NaN fills up rows."""
+    """Candidate tokens and their scores, one row per position, padded with NaN."""
 
     tokens: Tokens
     scores: Scores
 
     def look_up(self, tokens: Tokens) -> Scores:
-        """Return the scores of these tokens, a row for each place; NaN where nothing is known of one."""
+        """Return the scores of these tokens, one row per position, with NaN for unknown scores."""
         found = np.full(tokens.shape, np.nan)
         for candidate, scores in zip(self.tokens.T, self.scores.T, strict=True):
             found = np.where((tokens == candidate[:, None]) & np.isfinite(scores)[:, None], scores[:, None], found)
@@ -30,15 +30,18 @@ class Known(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Recorded:
-    """What was gathered of a suspect, for each text: a row of candidates for each of the owner's tokens."""
+    """A suspect's saved log-probabilities for each text, with one row per token of the plan's tokenizer."""
 
     known: Sequence[Known]
     tokens_at_once: int = 1 << 20
 
     def read(self, passages: Sequence[Passage]) -> Known:
-        """Return what the suspect said at all places of the passages."""
-        most = max(one.tokens.shape[1] for one in self.known)
-        rows = [(self.known[one.text], one.begin + one.first, one.begin + len(one.tokens)) for one in passages]
+        """Return the saved scores at all scored positions of the passages."""
+        most = max(scores.tokens.shape[1] for scores in self.known)
+        rows = [
+            (self.known[passage.text], passage.begin + passage.first, passage.begin + len(passage.tokens))
+            for passage in passages
+        ]
         return Known(
             np.concatenate([_widen(known.tokens[start:stop], most, 0) for known, start, stop in rows]),
             np.concatenate([_widen(known.scores[start:stop], most, np.nan) for known, start, stop in rows]),
@@ -46,35 +49,35 @@ class Recorded:
 
 
 def match(texts: Sequence[str], cuts: Sequence[Cut], told: Sequence[Sequence[Told]], tokenizer: Tokenizer) -> Recorded:
-    """Return what was said of texts, at those places where the suspect's tokens are the owner's.
+    """Align an API's log-probabilities with the positions at which its tokens equal the plan's tokens.
 
     Raises:
-        OperatingError: COINS-22, these are less than half: the suspect has another tokenizer.
+        OperatingError: COINS-22 if fewer than half align, which means that the suspect has another tokenizer.
     """
-    found = [_match(*one, tokenizer.written) for one in zip(texts, cuts, told, strict=True)]
-    said, matched = sum(map(len, told)), sum(int(np.isfinite(one.scores).any(axis=1).sum()) for one in found)
-    if 2 * matched < said:
-        fact = f"of {said} tokens with log-probabilities only {matched} are tokens of the plan's tokenizer"
-        refuse("COINS-22", fact, "measure the suspect by its text alone: add --text")
+    found = [_match(*row, tokenizer.written) for row in zip(texts, cuts, told, strict=True)]
+    total, matched = sum(map(len, told)), sum(int(np.isfinite(known.scores).any(axis=1).sum()) for known in found)
+    if 2 * matched < total:
+        fact = f"only {matched} of {total} tokens with log-probabilities match the plan's tokenizer"
+        refuse("COINS-22", fact, "add --text to score only the suspect's generated text")
     return Recorded(found)
 
 
-def _match(text: str, cut: Cut, told: Sequence[Told], written: Mapping[str, int]) -> Known:
-    """Return the candidates at each token of a text. What was said of another token than stands there is left out."""
+def _match(text: str, cut: Cut, logprobs: Sequence[Told], written: Mapping[str, int]) -> Known:
+    """Return the candidates at each token of a text, dropping positions where the API has a different token."""
     places = {_skip_space(text, start): at for at, start in reversed([*enumerate(cut.starts)])}
-    shift = len(cut.tokens) - len(told)  # some interfaces put a token in front, and some do not
-    most = max((len(one.chances) for one in told), default=0)
+    shift = len(cut.tokens) - len(logprobs)  # some APIs prepend a start token
+    most = max((len(position.chances) for position in logprobs), default=0)
     tokens, scores = np.zeros((len(cut.tokens), most), np.int64), np.full((len(cut.tokens), most), np.nan)
-    for number, one in enumerate(told):
-        at = number + shift if one.start is None else places.get(_skip_space(text, one.start), -1)
+    for number, position in enumerate(logprobs):
+        at = number + shift if position.start is None else places.get(_skip_space(text, position.start), -1)
         if not 0 <= at < len(cut.tokens):
             continue
-        chances = {_number(name, written): chance for name, chance in one.chances.items()}
+        candidates = {_number(name, written): logprob for name, logprob in position.chances.items()}
         here = cut.tokens[at]
-        if here in chances if one.start is None else _number(one.token, written) == here:
-            known = [(token, chance) for token, chance in chances.items() if token >= 0]
+        if here in candidates if position.start is None else _number(position.token, written) == here:
+            known = [(token, logprob) for token, logprob in candidates.items() if token >= 0]
             tokens[at, : len(known)] = [token for token, _ in known]
-            scores[at, : len(known)] = [chance for _, chance in known]
+            scores[at, : len(known)] = [logprob for _, logprob in known]
     return Known(tokens, scores)
 
 
@@ -83,7 +86,7 @@ def _number(name: str | int, written: Mapping[str, int]) -> int:
 
 
 def _skip_space(text: str, start: int) -> int:
-    """Return where a token's first letter is: some tokenizers count the space before a word as a part of it."""
+    """Return the offset of a token's first visible character, because some tokenizers include the leading space."""
     while start < len(text) and text[start].isspace():
         start += 1
     return start

@@ -1,4 +1,4 @@
-"""Files that people bring, read as data sets are: what was gathered of a suspect, tasks, versions of records."""
+"""Read user-supplied files (outputs, tasks, record versions) with the dataset readers."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ Row: TypeAlias = Mapping[str, Json]
 
 @dataclass(frozen=True, slots=True)
 class Rows:
-    """What stands in a file, by the names of members or columns. ``notes`` say how it was read."""
+    """A file's rows as mappings by field or column name. ``notes`` say how it was parsed."""
 
     rows: Sequence[Row]
     sha256: bytes
@@ -31,34 +31,34 @@ class Rows:
 
 
 def read_rows(path: Path, *, as_meant: bool = False) -> Rows:
-    """Return the rows of a file. Cells of a table are as they are written, or ``as_meant``: 0,5 may be a half.
+    """Read a file's rows. Table cells stay strings unless ``as_meant`` is set, which parses ``0,5`` as a number.
 
     Raises:
-        OperatingError: FILE-01, it is not there; DATA-nn, it cannot be read; COINS-22, it has no rows with names.
+        OperatingError: FILE-01 if it is missing; DATA-nn if it is unreadable; COINS-22 if its rows have no field names.
     """
     notes, rows = Notes(), list[Row]()
     [source] = list_sources(path)
     form = plan([source], ReadOptions(), None, notes)[0][1]
     if form is None or form in {"files", "lines", "samples", "members"}:
-        step = "write one a line as JSON objects, and name the file .jsonl; or a table with a header, .csv"
-        refuse("COINS-22", f"{quote(str(path))} is no table, and has no JSON objects", step)
-    table = Table(header=True if form in {"csv", "tsv"} else None)  # also where labels are numbers
+        step = "use a .jsonl file with one JSON object per line, or a .csv file with a header"
+        refuse("COINS-22", f"{quote(str(path))} contains neither a table nor JSON objects", step)
+    table = Table(header=True if form in {"csv", "tsv"} else None)  # even if the column names are numbers
     options = ReadOptions(table=table)
     with _advising(), read_source(source) as reading:
         for records in read_records(source, form, reading, options, notes):
-            for one in records:
-                value = one.meaning if one.row is None or as_meant else one.row
+            for record in records:
+                value = record.meaning if record.row is None or as_meant else record.row
                 if not isinstance(value, dict):
-                    fact = f"{quote(str(path))} has in row {len(rows) + 1} no members with names"
+                    fact = f"{quote(str(path))} row {len(rows) + 1} has no named fields"
                     refuse("COINS-22", fact, "write each row as a JSON object")
                 rows.append(cast("Row", value))
     return Rows(rows, reading.digests()["sha256"], notes.lines())
 
 
 def read_values(path: Path | Location, notes: Notes) -> Iterator[Json]:
-    """Yield the records of a data set, read as `glasslog attest dataset` does, but for each line of a ``.txt``.
+    """Yield a dataset's records as `glasslog attest dataset` reads them, except that a ``.txt`` file is read by line.
 
-    ``notes`` say how files were taken. Raises as that command.
+    ``notes`` receives how the files were parsed. Raises the same errors as that command.
     """
     options = ReadOptions(normal=False, format="lines" if find_suffix(path.name) == ".txt" else "auto")
     with _advising():
@@ -66,37 +66,37 @@ def read_values(path: Path | Location, notes: Notes) -> Iterator[Json]:
             if form is not None:
                 with read_source(source) as reading:
                     for records in read_records(source, form, reading, options, notes):
-                        yield from (_take_value(source.name, one) for one in records)
+                        yield from (_take_value(source.name, record) for record in records)
 
 
 def _take_value(name: str, record: Record) -> Json:
     if isinstance(record.meaning, bytes):
-        refuse("COINS-11", f"{quote(name)} has a record that is no text")
+        refuse("COINS-11", f"{quote(name)} has a record that is not text")
     return record.meaning if record.row is None else record.row
 
 
 @contextmanager
 def _advising() -> Generator[None]:
-    """Give advice that can be followed here: the options that say how a data set is written are of another command."""
+    """Replace next steps that name options of `attest dataset`, which these commands lack."""
     try:
         yield
     except OperatingError as error:
         if "--" not in error.next_step:
             raise
-        step = "save it as JSON Lines: a JSON value on each line, in UTF-8"
+        step = "save it as JSON Lines in UTF-8, with one JSON value per line"
         raise OperatingError(error.code, error.fact, step) from error
 
 
 def find_member(row: Row, name: str) -> str | None:
-    """Return how a row spells a name, in capitals or with spaces around it; None where it has none, or several."""
+    """Return the row's field with this name, ignoring case and surrounding spaces; None if absent or ambiguous."""
     if name in row:
         return name
-    alike = [one for one in row if one.strip().casefold() == name.strip().casefold()]
+    alike = [field for field in row if field.strip().casefold() == name.strip().casefold()]
     return alike[0] if len(alike) == 1 else None
 
 
 def read_number(value: Json) -> float | None:
-    """Return a number, also where it is written as text; None where it is none."""
+    """Convert a number or numeric string to a float, or return None."""
     if isinstance(value, bool) or not isinstance(value, int | float | str | Literal):
         return None
     try:

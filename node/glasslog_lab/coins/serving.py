@@ -1,4 +1,4 @@
-"""Coins applied to the scores from which a server samples, for NumPy and torch alike (specs/coins.md, B6 and B7)."""
+"""Apply the watermark to a batch of logits, as NumPy arrays or torch tensors (specs/coins.md, B6 and B7)."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ from glasslog.detection.coins import draw_row
 from glasslog_lab.coins.key import ServingKey
 from glasslog_lab.coins.places import Text, Vocabulary
 
-Array: TypeAlias = Any  # NumPy's or torch's: only what both understand is asked of it
+Array: TypeAlias = Any  # a NumPy array or torch tensor; only operations common to both are used
 
-ROWS_KEPT = 4_096  # of the last tokens before: at 131,072 candidates half a gigabyte of main memory
-LEAST = 0.001  # of the likeliest candidate's chance: what is rarer is no alternative, and a coin would make it one
+ROWS_KEPT = 4_096  # cached rows of g-values: 0.5 GB for a vocabulary of 131,072
+LEAST = 0.001  # relative to the top probability; rarer tokens are implausible and must not be boosted
 _TINY = 1e-30
 
 
@@ -35,17 +35,17 @@ class Coins:
 
     @classmethod
     def read(cls, path: Path, vocabulary: Vocabulary) -> Self:
-        """Return the coins of a key file; raises as ``ServingKey.read``, and COINS-13 for a key with another use."""
+        """Load the watermark from a key file. Raises as ``ServingKey.read``, or COINS-13 if the key is not for text."""
         return cls(ServingKey.read(path), vocabulary)
 
     def favour(self, scores: Array, texts: Sequence[Text | None], temperatures: Sequence[float] = ()) -> Array:
-        """Return watermarked logits or log-probabilities of the next tokens, in the type of ``scores``.
+        """Return watermarked next-token logits or log-probabilities, in the type of ``scores``.
 
-        ``scores`` has a row for each of ``texts``; one without a text stays as it is. ``temperatures`` are those by
-        which the rows will be divided afterwards; none where that was done.
+        ``scores`` has one row per entry of ``texts``; rows whose entry is None are unchanged. ``temperatures`` are
+        those that the sampler will apply afterwards, or empty if they are already applied.
 
-        The scores' device only selects the candidates, which are few. Their update runs on the host in float64,
-        so it is the same for every type of score and on every rank of a tensor-parallel server.
+        The device only selects the few candidates. Their update runs on the host in float64, so it is the same for
+        every type of score and on every rank of a tensor-parallel server.
         """
         is_open = np.array([bool(text and text.previous is not None and not text.is_closed) for text in texts])
         if not is_open.any():
@@ -57,24 +57,24 @@ class Coins:
             return arrays.asarray(values, dtype=dtype, device=scores.device)
 
         exact = arrays.promote_types(scores.dtype, arrays.float32)
-        heat = np.array(temperatures or [1.0] * count, np.float64)
+        temperature = np.array(temperatures or [1.0] * count, np.float64)
         top = _to_host(arrays.amax(scores, -1))
-        least = np.where(is_open & np.isfinite(top), top + heat * np.log(LEAST), np.inf)
+        least = np.where(is_open & np.isfinite(top), top + temperature * np.log(LEAST), np.inf)
         names = np.array([bool(text and text.ends_in_name) for text in texts], np.intp)
         eligible = self._mask(arrays, scores.device, width)[to_device(names)]
         found = arrays.where(((scores >= to_device(least, exact)[:, None]) & eligible).reshape(-1))[0]
         places, values = _to_host(found), _to_host(scores.reshape(-1)[found])
         bounds = np.searchsorted(places, np.arange(count + 1) * width)
         sizes = np.diff(bounds)
-        weights = np.exp((values - top.repeat(sizes)) / heat.repeat(sizes))  # the likeliest token has 1
+        weights = np.exp((values - top.repeat(sizes)) / temperature.repeat(sizes))  # the likeliest token has 1
 
         # No watermark where one token has half the probability: of the candidates, or else of all tokens.
         rows = np.flatnonzero(sizes)
-        whole = np.add.reduceat(weights, bounds[rows])
-        is_even = 2 * np.maximum.reduceat(weights, bounds[rows]) < whole
-        rows, unsure = rows[is_even], rows[is_even & (whole <= 2)]
+        total = np.add.reduceat(weights, bounds[rows])
+        is_even = 2 * np.maximum.reduceat(weights, bounds[rows]) < total
+        rows, unsure = rows[is_even], rows[is_even & (total <= 2)]
         shifted = (scores[to_device(unsure)] - to_device(top[unsure, None], exact)) / to_device(
-            heat[unsure, None], exact
+            temperature[unsure, None], exact
         )
         rows = np.setdiff1d(rows, unsure[_to_host(arrays.exp(shifted).sum(-1)) <= 2])
         if not rows.size:
@@ -87,8 +87,8 @@ class Coins:
         classes += (np.arange(count) << self._layers).repeat(sizes)
         masses = np.bincount(classes, weights, count << self._layers).reshape(count, -1)
         gains = np.zeros_like(masses)
-        gains[rows] = _find_gains(masses[rows], self._layers) * heat[rows, None]
-        favoured = scores.reshape(-1) + 0  # a copy: others may hold the scores that came in
+        gains[rows] = _find_gains(masses[rows], self._layers) * temperature[rows, None]
+        favoured = scores.reshape(-1) + 0  # a copy: the caller may still use its scores
         favoured[found] = to_device(values + gains.reshape(-1)[classes], scores.dtype)
         return favoured.reshape(count, width)
 
@@ -97,7 +97,7 @@ class Coins:
         return np.frombuffer(draw_row(self._key, previous, width), np.uint8) & np.uint8((1 << self._layers) - 1)
 
     def _spread(self, arrays: Array, device: object, width: int) -> Array:
-        """Return which candidates are words, and begin one; models often score more tokens than there are."""
+        """Return the masks of word tokens and word-initial tokens, padded to the width of the logits."""
         known = b"".join(mask[:width].ljust(width, b"\0") for mask in (self.vocabulary.words, self.vocabulary.begins))
         return arrays.asarray(np.frombuffer(known, np.uint8).reshape(2, width) > 0, device=device)
 

@@ -1,4 +1,4 @@
-"""What ``plan.toml`` says: how is measured, with which references, and whom it is meant for."""
+"""Parse a test plan's ``plan.toml``: measurement settings, reference models and the list of suspects."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _LEAST_AND_MOST = {
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """How is measured, where ``plan.toml`` says nothing else."""
+    """Measurement settings, with the defaults that ``plan.toml`` can override."""
 
     window: int = 1
     layers: int = 6
@@ -39,20 +39,20 @@ class Settings:
     places: int = 160_000
     length: int = 64
     temperature: str = "1"
-    skipped: int = 8  # tokens at the beginning of a text or an answer that are not counted
-    kept: int = 64  # the reference's likeliest tokens at each place, where the vocabulary is larger
+    skipped: int = 8  # initial tokens of a text or output that are not scored
+    kept: int = 64  # the reference's top tokens that are scored at each position
 
 
 @dataclass(frozen=True, slots=True)
 class NamedList:
-    """A list of suspects that is fixed with the plan: its salted digest, and how many are on it."""
+    """A pre-registered list of suspects: its salted digest and its length."""
 
     digest: bytes
     count: int
 
 
 class Said(NamedTuple):
-    """What the file says; references are content roots in hexadecimal."""
+    """The contents of ``plan.toml``. ``references`` are hexadecimal content roots."""
 
     settings: Settings
     references: tuple[str, ...] = ()
@@ -60,51 +60,51 @@ class Said(NamedTuple):
 
 
 def read_settings(path: Path, data: bytes | None, *, for_inputs: bool) -> Said:
-    """Return what a plan's settings say; the usual where there is no file. For inputs one coin falls, not six.
+    """Parse ``plan.toml``, or return the defaults if ``data`` is None. Plans with inputs have one layer.
 
     Raises:
-        OperatingError: COINS-10, with the setting; FILE-01, a reference's statement is missing.
+        OperatingError: COINS-10 for an invalid setting; FILE-01 if a reference's attestation is missing.
     """
-    usual = Settings(layers=1) if for_inputs else Settings()
+    defaults = Settings(layers=1) if for_inputs else Settings()
     if data is None:
-        return Said(usual)
+        return Said(defaults)
     try:
         table = parse_table(data)
     except TextError as error:
         refuse("COINS-10", f"{path} {error.fact}", error.next_step)
-    known = [one.name for one in fields(Settings)]
+    known = [field.name for field in fields(Settings)]
     for name in table:
         if name not in (*known, "references", "suspects"):
             near = get_close_matches(name, [*known, "references", "suspects"], 1)
-            fact = f"{path} has the setting {quote(name)}, which there is not"
-            refuse("COINS-10", fact, f"write {near[0]}" if near else f"known are {', '.join(known)}")
+            fact = f"{path} has the unknown setting {quote(name)}"
+            refuse("COINS-10", fact, f"write {near[0]}" if near else f"use one of {', '.join(known)}")
     given = {name: _read_setting(path, name, table[name]) for name in known if name in table}
     if for_inputs and given.get("layers", 1) != 1:
-        refuse("COINS-10", f"{path}: one coin falls for an input, so layers is 1")
-    settings = Settings(**{**{name: getattr(usual, name) for name in known}, **given})
+        refuse("COINS-10", f"{path}: layers must be 1 in a plan with inputs")
+    settings = Settings(**{**{name: getattr(defaults, name) for name in known}, **given})
     return Said(settings, _read_references(path, table.get("references", [])), _read_suspects(path, table))
 
 
 def _read_setting(path: Path, name: str, value: Any) -> Any:  # noqa: ANN401 - as TOML has it
     if name == "weighting":
         if value != WEIGHTING:
-            refuse("COINS-10", f"{path}: weighting is {quote(value)}, and there is only {WEIGHTING}")
+            refuse("COINS-10", f"{path}: weighting is {quote(value)}, but only {WEIGHTING} is supported")
         return value
     if name == "temperature":
         return _read_temperature(path, value)
     least, most = _LEAST_AND_MOST[name]
     if type(value) is not int or not least <= value <= most:
-        allowed = f"it can only be {least}" if least == most else f"a whole number from {least} to {most} is meant"
+        allowed = f"must be {least}" if least == most else f"must be an integer from {least} to {most}"
         refuse(
             "COINS-10",
-            f"{path}: {name} is {quote(value)}, and {allowed}",
+            f"{path}: {name} is {quote(value)}, but {allowed}",
             f"write {name} = {getattr(Settings(), name)}",
         )
     return value
 
 
 def _read_temperature(path: Path, value: object) -> str:
-    """Return a temperature as statements have decimals: without exponent or zeros at the end."""
+    """Return a temperature as a canonical decimal string, without exponent or trailing zeros."""
     try:
         number = Decimal(str(value)) if type(value) in (int, float, str) else Decimal("NaN")
     except InvalidOperation:
@@ -116,50 +116,54 @@ def _read_temperature(path: Path, value: object) -> str:
 
 
 def _read_references(path: Path, value: object) -> tuple[str, ...]:
-    """Return the content roots of references: each is given as one, or by the file of a model's statement."""
+    """Resolve the references, each a content root or a model attestation file, to content roots."""
     words = cast("list[object]", value) if isinstance(value, list) else [None]
-    if not all(isinstance(one, str) for one in words):
-        refuse("COINS-10", f"{path}: references is no list of texts", 'write references = ["CONTENT ROOT OR FILE", …]')
+    if not all(isinstance(word, str) for word in words):
+        refuse(
+            "COINS-10", f"{path}: references is not a list of strings", 'write references = ["CONTENT ROOT OR FILE", …]'
+        )
     if len(words) > _REFERENCES_MAX:
         refuse("COINS-10", f"{path}: {len(words)} references are listed, at most {_REFERENCES_MAX} are allowed")
-    return tuple(dict.fromkeys(find_root(str(one), path.parent, f"{path}: the reference") for one in words))
+    return tuple(dict.fromkeys(find_root(str(word), path.parent, f"{path}: the reference") for word in words))
 
 
 def find_root(word: str, folder: Path, what: str) -> str:
-    """Return a model's content root in hexadecimal; raises as ``find_model``."""
+    """Return a model's hexadecimal content root. Raises as ``find_model``."""
     return find_model(word, folder, what)[0]
 
 
 def find_model(word: str, folder: Path, what: str) -> tuple[str, str | None]:
-    """Return a model's content root in hexadecimal, which the word is, or root and name from the statement in a file.
+    """Resolve a content root or a model attestation file to a hexadecimal root and, if known, the model's name.
 
-    ``what`` says what the word is to name.
+    ``what`` describes the value in error messages.
 
     Raises:
-        OperatingError: FILE-01, it is neither a root nor a file; COINS-10, the file states no model with one.
+        OperatingError: FILE-01 if it is neither; COINS-10 if the file attests no model with a content root.
     """
     if (found := _ROOT.fullmatch(word.strip())) is not None:
         return found[1].lower(), None
     place = folder / word
     if not place.is_file():
-        step = "give the content root that `glasslog attest model` prints, or the file of that statement"
-        refuse("FILE-01", f"{what} {quote(word)} is no content root, and there is no such file", step)
+        step = "give the content root that `glasslog attest model` prints, or the attestation file that it writes"
+        refuse("FILE-01", f"{what} {quote(word)} is neither a content root nor an existing file", step)
     if place.stat().st_size > JSON_BYTES_MAX:
-        refuse("COINS-10", f"{place} is too long for a statement", _attesting())
+        refuse("COINS-10", f"{place} is too large to be an attestation", _attesting())
     try:
-        said = Model.read(from_json(in_utf8(read_small(place, JSON_BYTES_MAX))))
+        model = Model.read(from_json(in_utf8(read_small(place, JSON_BYTES_MAX))))
     except ProtocolError as error:
-        refuse("COINS-10", f"{place} is no statement about a model: {error.fact}", _attesting())
-    root = None if said.content_root is None else said.content_root.digest.get(TENSORS)
+        refuse("COINS-10", f"{place} is not a model attestation: {error.fact}", _attesting())
+    root = None if model.content_root is None else model.content_root.digest.get(TENSORS)
     if not isinstance(root, bytes):
-        refuse("COINS-10", f"{place} states a model without a content root", "name a model whose tensors could be read")
-    return root.hex(), said.name
+        refuse(
+            "COINS-10", f"{place} attests a model without a content root", "name a model whose tensors could be read"
+        )
+    return root.hex(), model.name
 
 
 def find_given_model(word: str, what: str) -> tuple[str, str | None]:
-    """Do what ``find_model`` does for a command-line word, which may also be a model's location.
+    """Resolve a command-line value as ``find_model`` does, and also accept a model folder or URL.
 
-    A plan may come from a third party, so its references are never fetched.
+    References in a plan are never fetched, because a plan may come from a third party.
     """
     if _ROOT.fullmatch(word.strip()) or not (is_url(word) or (word and Path(word).is_dir())):
         return find_model(word, Path(), what)
@@ -172,17 +176,17 @@ def find_given_model(word: str, what: str) -> tuple[str, str | None]:
 
 
 def _attesting() -> str:
-    return "state it with `glasslog attest model WEIGHTS -o FILE`, or give its content root"
+    return "attest the model with `glasslog attest model WEIGHTS -o FILE`, or give its content root"
 
 
 def _read_suspects(path: Path, table: Mapping[str, Any]) -> NamedList | None:
     if "suspects" not in table:
         return None
     given: object = table["suspects"]
-    members = cast("dict[str, Any]", given) if isinstance(given, dict) else {}
-    if members.keys() != {"list", "count"}:
+    fields = cast("dict[str, Any]", given) if isinstance(given, dict) else {}
+    if fields.keys() != {"list", "count"}:
         _refuse_suspects(path)
-    digest, count = _DIGEST.fullmatch(str(members["list"])), members["count"]
+    digest, count = _DIGEST.fullmatch(str(fields["list"])), fields["count"]
     if digest is None or type(count) is not int or not 1 <= count <= 1 << 21:
         _refuse_suspects(path)
     return NamedList(bytes.fromhex(digest[1]), count)
@@ -190,4 +194,4 @@ def _read_suspects(path: Path, table: Mapping[str, Any]) -> NamedList | None:
 
 def _refuse_suspects(path: Path) -> NoReturn:
     step = 'write suspects = { list = "SHA-256 OF THE SALTED LIST", count = 3 }'
-    refuse("COINS-10", f"{path}: suspects is not the digest of a list, and how many are on it", step)
+    refuse("COINS-10", f"{path}: suspects needs the digest of a list and its length", step)

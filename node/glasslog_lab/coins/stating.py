@@ -1,4 +1,4 @@
-"""The public statement of a plan, and whether a folder is the plan that was stated (specs/coins.md, B2)."""
+"""Build a test plan's attestation, and compare a plan folder with it (specs/coins.md, B2)."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from glasslog.predicates.base import Subject
-from glasslog.predicates.coins import CoinsPlan, NamedSuspects
 from glasslog.predicates.schema import dump_record
 from glasslog.predicates.values import TENSORS, Commitment, Resource
+from glasslog.predicates.watermark import NamedSuspects, WatermarkPlan
 from glasslog.statement import Statement
 from glasslog_host.version import NAME, read_version
 from glasslog_lab.coins.plan import INPUTS, PROMPTS, TEXTS, TOKENIZER, Plan
@@ -19,42 +19,48 @@ _SETTINGS = ("window", "layers", "weighting", "skipped", "kept", "places", "leng
 
 
 def state_plan(plan: Plan, model: bytes) -> Statement:
-    """Return the statement that fixes a plan for a model, by its content root.
+    """Build the attestation that commits to a test plan for the model with this content root.
 
     Raises:
-        DecodeError: STMT-01, it lists more references than a statement holds.
+        DecodeError: STMT-01 if the plan lists too many references.
     """
     return describe_plan(plan).statement(Subject("model", {TENSORS: model}))
 
 
-def list_differences(plan: Plan, stated: CoinsPlan) -> list[str]:
-    """Return in words in what a folder is not the plan that was stated; nothing where it is.
+def list_differences(plan: Plan, stated: WatermarkPlan) -> list[str]:
+    """Describe each difference between a plan folder and an attested plan.
 
-    The program's version is no part of it: a later one reads the same settings.
+    The program version is ignored, because later versions read the same settings.
     """
     found, here = list[str](), describe_plan(plan)
     for field, name in _FILES.items():
         mine, theirs = getattr(here, field), getattr(stated, field)
         if _digests(mine) != _digests(theirs):
-            fact = "is none in the plan" if theirs is None else "is missing" if mine is None else "is another file"
+            fact = (
+                "is not in the attested plan"
+                if theirs is None
+                else "is missing"
+                if mine is None
+                else "differs from the attested file"
+            )
             found.append(f"{name} {fact}")
     for field in _SETTINGS:
         mine, theirs = getattr(here, field), getattr(stated, field)
         if mine != theirs:
-            found.append(f"{field} is {mine}, and {theirs} in the plan")
+            found.append(f"{field} is {mine}, but {theirs} in the attested plan")
     if {*map(_root, here.references)} != {*map(_root, stated.references)}:
-        found.append("the references are others")
+        found.append("the references differ")
     if here.suspects != stated.suspects:
-        found.append("the list of suspects is another")
+        found.append("the list of suspects differs")
     return found
 
 
-def describe_plan(plan: Plan) -> CoinsPlan:
-    """Return the plan as its statement has it: what a test does not use is left out."""
+def describe_plan(plan: Plan) -> WatermarkPlan:
+    """Convert a plan to its predicate, omitting settings that it does not use."""
     settings, suspects = plan.settings, plan.suspects
     fixed = {name: Commitment(digest={"sha256": digest}) for name, digest in plan.digests.items()}
     listed = None if suspects is None else Commitment(digest={"sha256": suspects.digest})
-    return CoinsPlan(
+    return WatermarkPlan(
         texts=fixed.get(TEXTS),
         prompts=fixed.get(PROMPTS),
         inputs=fixed.get(INPUTS),
@@ -73,10 +79,10 @@ def describe_plan(plan: Plan) -> CoinsPlan:
     )
 
 
-def describe_measured(suspect: Mapping[str, bytes], access: str, plan: CoinsPlan) -> dict[str, Any]:
-    """Return with what a table was measured, as it says so itself: the suspect's digests, and the plan as stated."""
-    said = json.loads(json.dumps(dump_record(plan), default=bytes.hex))
-    return {"suspect": {name: digest.hex() for name, digest in suspect.items()}, "access": access, "plan": said}
+def describe_measured(suspect: Mapping[str, bytes], access: str, plan: WatermarkPlan) -> dict[str, Any]:
+    """Build a score table's header from the suspect's digests, the access type and the plan that was followed."""
+    fields = json.loads(json.dumps(dump_record(plan), default=bytes.hex))
+    return {"suspect": {name: digest.hex() for name, digest in suspect.items()}, "access": access, "plan": fields}
 
 
 def _digests(fixed: Commitment | None) -> Mapping[str, bytes | str]:

@@ -1,4 +1,7 @@
-"""A suspect by what is at hand of it: weights, an address, or a file of what it said. All end in the same table."""
+"""Build a suspect's score table from its weights, its API or a file of its outputs (specs/coins.md, B10).
+
+No key is needed. The table records the settings actually used, so that the test can detect deviations from the plan.
+"""
 
 from __future__ import annotations
 
@@ -30,11 +33,10 @@ _FILES = (".csv", ".gz", ".json", ".jsonl", ".ndjson", ".parquet", ".table", ".t
 
 @dataclass(frozen=True)
 class Measuring:
-    """One measurement: ``suspect`` and ``reference`` as a person names them, and how to ask an interface.
+    """A request to measure a suspect. ``suspect`` and ``reference`` are paths, URLs or model names.
 
-    ``root`` is the content root of the model whose answers a file has, where it is known.
-    What a suspect answers on the way is written to ``kept``, to measure again from it. ``note`` is told in words what
-    whoever reads the table should know, ``steps`` how far it is.
+    ``root`` is the content root of the model behind an outputs file, if known. Generated outputs are saved to ``kept``,
+    so that the measurement is repeatable. ``note`` receives warnings, and ``steps`` progress.
     """
 
     plan: Plan
@@ -50,28 +52,32 @@ class Measuring:
     steps: Steps = tell_nobody
 
     def measure(self) -> Table:
-        """Return the table.
+        """Measure the suspect and return its score table.
 
         Raises:
-            OperatingError: FILE-01, there is no such suspect; COINS-21, it cannot be measured by this plan; COINS-22,
-                a file does not fit the plan; COINS-23, an interface does not answer.
+            OperatingError: FILE-01 if the suspect does not exist; COINS-21 if this plan cannot measure it; COINS-22 if
+                a file does not match the plan; COINS-23 if an API fails.
         """
         place, is_address = Path(self.suspect), self.suspect.startswith(("http://", "https://"))
         is_model = place.is_dir() or (bool(_MODEL_NAME.fullmatch(self.suspect)) and place.suffix not in _FILES)
         if not (is_url(self.suspect) or place.is_file() or is_model):
-            refuse("FILE-01", f"there is no {quote(self.suspect)}", "name a folder, a file, an address or a model")
+            refuse(
+                "FILE-01",
+                f"{quote(self.suspect)} does not exist",
+                "name a folder, a file, a URL or a model on the Hugging Face Hub",
+            )
         if place.is_file() and is_weights(place.name):
             step = (
                 "name the folder that save_pretrained wrote; or serve the file, as llama.cpp does, and name its address"
             )
-            refuse("COINS-21", f"{quote(self.suspect)} holds weights, and not how they are a model", step)
+            refuse("COINS-21", f"{quote(self.suspect)} contains weights but no model configuration", step)
         if self.plan.inputs:
             if is_address:
                 step = "name the model's folder, or a file with a row for each of the plan's inputs"
-                refuse("COINS-22", "the plan has candidates, between which an interface is not asked to choose", step)
+                refuse("COINS-22", "a plan with candidate pairs cannot be measured through an API", step)
             if place.is_file():
-                usual = None if self.reference is None else Path(self.reference)
-                return measure_labels(self.plan, place, usual, self.root)
+                baseline = None if self.reference is None else Path(self.reference)
+                return measure_labels(self.plan, place, baseline, self.root)
             reference, other = self._open_reference()
             suspect = LanguageModel.open(self.suspect)
             return measure_versions(self.plan, suspect, suspect.find_root(self.cache), reference, other, self.steps)
@@ -84,20 +90,20 @@ class Measuring:
         return self._measure_model(examination)
 
     def _prepare(self) -> Examination:
-        """Load the reference, which has to read the owner's tokens (specs/coins.md, B11)."""
+        """Load the reference model, which must use the plan's tokenizer (specs/coins.md, B11)."""
         reference, root = self._open_reference()
         tokenizer = Tokenizer(self.plan.folder / TOKENIZER)
         if not reference.has_words_of(tokenizer):
-            fact = f"the reference {quote(reference.name)} has another tokenizer than the plan"
-            refuse("COINS-21", fact, "name one that reads the owner's tokens; only the suspect need not")
+            fact = f"the reference {quote(reference.name)} has a different tokenizer than the plan"
+            refuse("COINS-21", fact, "name a reference with the plan's tokenizer; only the suspect may use another")
         return Examination(self.plan, tokenizer, reference, root, self.steps, self.note)
 
     def _open_reference(self) -> tuple[LanguageModel, bytes]:
         if self.reference is None:
             known = ", ".join(self.plan.references)
-            listed = f"; the plan's have the content roots {known}" if known else ""
-            step = f"add --reference with its nearest ancestor that is older than the key{listed}"
-            refuse("COINS-21", "no reference is named, and a preference shows only beside another's", step)
+            listed = f"; the plan's references have the content roots {known}" if known else ""
+            step = f"add --reference with the suspect's nearest ancestor that is older than the key{listed}"
+            refuse("COINS-21", "no reference model was given to compare the suspect with", step)
         reference = LanguageModel.open(self.reference)
         root = reference.find_root(self.cache)
         if root.hex() not in self.plan.references:
@@ -110,9 +116,9 @@ class Measuring:
         if self.plan.texts and not self.as_text:
             if suspect.has_words_of(examination.tokenizer):
                 return examination.measure_weights(suspect, root)
-            self.note(f"{self.suspect} has another tokenizer than the plan, so only the text that it writes counts")
+            self.note(f"{self.suspect} has a different tokenizer than the plan, so only its generated text is scored")
         if not self.plan.prompts:
-            refuse("COINS-21", "the plan has no prompts for a suspect to go on with", "measure by a plan that has some")
+            refuse("COINS-21", "the plan has no prompts for the suspect to continue", "use a plan with prompts")
         rows, left = list[str](), self.plan.prompts
         for seed in range(SAMPLES_MAX):  # an empty output is sampled again, as from an API
             outputs = [*zip(left, self._count("prompts", suspect.write(left, self.plan.settings, seed)), strict=True)]
@@ -129,16 +135,14 @@ class Measuring:
 
     def _ask(self, examination: Examination) -> None:
         if self.model is None:
-            refuse(
-                "COINS-23", "an interface is asked for a model by its name", "add --model NAME, as its makers call it"
-            )
+            refuse("COINS-23", "the API needs a model name", "add --model NAME, with the provider's name for the model")
         interface = Interface(self.suspect, self.model, self.token)
         if self.kept.exists():
-            self.note(f"{self.kept} exists, so only outputs that it lacks are requested; delete it to start again")
+            self.note(f"{self.kept} exists, so only missing outputs are requested; delete it to start again")
         texts = () if self.as_text else examination.list_texts()
         gather(interface, texts, self.plan.prompts, self.plan.settings, self.kept, steps=self.steps, note=self.note)
 
-    def _count(self, what: str, some: Iterable[str]) -> Iterable[str]:
-        for done, one in enumerate(some, 1):
+    def _count(self, what: str, items: Iterable[str]) -> Iterable[str]:
+        for done, item in enumerate(items, 1):
             self.steps(what, done, len(self.plan.prompts))
-            yield one
+            yield item

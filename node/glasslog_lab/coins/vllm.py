@@ -1,12 +1,13 @@
-"""vLLM: ``--logits-processors glasslog_lab.coins.vllm:CoinsProcessor`` serves under keys that the environment names.
+"""Watermark a vLLM server's outputs: ``--logits-processors glasslog_lab.watermark.vllm:WatermarkProcessor``.
 
-``GLASSLOG_COINS_KEY`` is the key's file, or several with what separates paths between them: the first is for all, and
-the others are for their groups. Every sampled request is watermarked with the first, whatever it says. Only with
-``GLASSLOG_COINS_TRUST_REQUESTS=1``, for a server behind a gateway, does ``coins`` in a request's extra arguments count:
-false for no watermark, or a group's name.
+``GLASSLOG_COINS_KEY`` names the key file, or several separated by ``os.pathsep``: the first is the default, and the
+others are for account groups. Every sampled request is watermarked with the default key.
 
-vLLM has two interfaces for processors, by which of its model runners runs. This class has both. In the first it comes
-after the temperature, in the second before; in both vLLM cuts by top-k and top-p after it.
+Behind a gateway, set ``GLASSLOG_COINS_TRUST_REQUESTS=1``. The field ``coins`` in a request's extra arguments then
+selects a group by name, or disables the watermark if it is false.
+
+The processor implements the interfaces of both vLLM model runners. The first runner calls it after applying the
+temperature, and the second before. Both apply top-k and top-p afterwards.
 """
 
 from __future__ import annotations
@@ -31,31 +32,31 @@ from glasslog_lab.coins.serving import Array, Coins
 VARIABLE = "GLASSLOG_COINS_KEY"
 TRUST_VARIABLE = "GLASSLOG_COINS_TRUST_REQUESTS"
 OPTION = "coins"
-GREEDY = 1e-5  # vLLM takes a lower temperature for none
+GREEDY = 1e-5  # vLLM decodes greedily below this temperature
 _SWITCH = {"true": True, "1": True, "1.0": True, "false": False, "0": False, "0.0": False}
-Foreign: TypeAlias = Any  # vLLM's own types: it need not be there
+Foreign: TypeAlias = Any  # vLLM's own types; vLLM is optional
 
 
 def _list_interfaces() -> Iterator[type]:
     for module in ("vllm.v1.sample.logits_processor", "vllm.v1.worker.gpu.sample.logits_processor"):
-        with suppress(ImportError, AttributeError):  # older releases have the first alone, newer ones the second
+        with suppress(ImportError, AttributeError):  # older releases have only the first, newer ones the second
             yield import_module(module).LogitsProcessor
 
 
 @dataclass(slots=True)
 class _Request:
-    """A request that is served under coins. ``answer`` grows while vLLM writes it; the second interface has none."""
+    """The state of a watermarked request. Under the first interface, vLLM appends to ``answer`` as it generates."""
 
-    coins: Coins
+    watermarker: Coins
     text: Text
     temperature: float
     answer: Sequence[int] = ()
     prompt: Sequence[int] = ()
 
-    def read_on(self) -> bool:
-        """Read what was answered since; whether the last token is known, for which vLLM may have a negative number."""
+    def advance(self) -> bool:
+        """Consume new output tokens. Return False if the last token is still vLLM's negative placeholder."""
         if self.text.length > len(self.prompt) + len(self.answer):  # vLLM discarded tokens
-            self.text = Text(self.coins.vocabulary)
+            self.text = Text(self.watermarker.vocabulary)
         self.text.extend(self.prompt[self.text.length :])
         new = self.answer[self.text.length - len(self.prompt) :]
         known = next((at for at, token in enumerate(new) if token < 0), len(new))
@@ -64,7 +65,17 @@ class _Request:
 
 
 class CoinsProcessor(*_list_interfaces()):  # type: ignore[misc]  # pyright: ignore[reportUntypedBaseClass]  # not installed where types are checked
-    """A logits processor as vLLM loads it by name."""
+    """A vLLM logits processor that applies the watermark. vLLM instantiates it and calls all of its methods.
+
+    Args:
+        vllm_config: vLLM's configuration, which names the model's tokenizer.
+        place: The device under the first interface, or the request state under the second.
+        is_pin_memory: Unused; passed by the first interface.
+
+    Raises:
+        OperatingError: FILE-01 if a key file is missing or none is named; SEAL-20 if other users can read one; COINS-10
+            if one is invalid; COINS-13 if a key is not for text.
+    """
 
     def __init__(self, vllm_config: Foreign, place: Foreign, is_pin_memory: bool = False) -> None:  # noqa: ARG002 - as vLLM calls it
         transformers: Any = import_module("transformers")
@@ -74,7 +85,7 @@ class CoinsProcessor(*_list_interfaces()):  # type: ignore[misc]  # pyright: ign
         )
         self._vocabulary = Vocabulary.read(tokenizer)
         self._keys = [Coins(key, self._vocabulary) for key in _read_keys(os.environ.get(VARIABLE, ""))]
-        self._state = place  # of the second interface: all tokens of each request
+        self._state = place  # under the second interface, holds each request's tokens
         self._requests = dict[int, _Request]()
         self._trusts_requests = _trusts_requests()
         if len(self._keys) > 1 and not self._trusts_requests:
@@ -83,15 +94,21 @@ class CoinsProcessor(*_list_interfaces()):  # type: ignore[misc]  # pyright: ign
 
     @classmethod
     def validate_params(cls, sampling_params: Foreign) -> None:
-        """Reject an unknown choice of a trusted request. The message reaches the client, so it names no group.
+        """Validate a trusted request's watermark choice, and disable the watermark if it asks for several outputs.
 
-        A request for several outputs is split before a processor sees it, so it is marked here.
+        vLLM splits such a request before the processor sees it, so it must be marked here.
+
+        Args:
+            sampling_params: The request's ``SamplingParams``; ``extra_args`` may be modified.
+
+        Raises:
+            ValueError: if the request names an unknown group. The message reaches the client, so it lists no groups.
         """
         if not _trusts_requests():
             return
-        said = _read_extra(sampling_params)
+        choice = _read_extra(sampling_params)
         groups = [key.group for key in _read_keys(os.environ.get(VARIABLE, "")) if key.group]
-        if not isinstance(said, bool) and said not in groups:
+        if not isinstance(choice, bool) and choice not in groups:
             raise ValueError("invalid value in vllm_xargs")
         if sampling_params.n > 1:
             sampling_params.extra_args = {**(sampling_params.extra_args or {}), OPTION: False}
@@ -102,30 +119,37 @@ class CoinsProcessor(*_list_interfaces()):  # type: ignore[misc]  # pyright: ign
             return None
         if not self._trusts_requests:  # otherwise `n=2` or the format `.*` would switch the watermark off
             return self._keys[0]
-        said, formats = _read_extra(params), ("structured_outputs", "guided_decoding")
-        if said is False or params.n > 1 or any(getattr(params, name, None) is not None for name in formats):
+        choice, formats = _read_extra(params), ("structured_outputs", "guided_decoding")
+        if choice is False or params.n > 1 or any(getattr(params, name, None) is not None for name in formats):
             return None
-        return next((coins for coins in self._keys if coins.group == said), self._keys[0])
+        return next((watermarker for watermarker in self._keys if watermarker.group == choice), self._keys[0])
 
-    def _favour(self, logits: Array, rows: Mapping[int, _Request], *, is_heated: bool) -> Array:
-        heat = () if is_heated else [rows[at].temperature if at in rows else 1.0 for at in range(len(logits))]
-        for coins in self._keys:
-            texts = [one.text if (one := rows.get(at)) and one.coins is coins else None for at in range(len(logits))]
-            logits = coins.favour(logits, texts, heat)
+    def _favour(self, logits: Array, rows: Mapping[int, _Request], *, is_scaled: bool) -> Array:
+        temperatures = () if is_scaled else [rows[at].temperature if at in rows else 1.0 for at in range(len(logits))]
+        for watermarker in self._keys:
+            texts = [
+                request.text if (request := rows.get(at)) and request.coins is watermarker else None
+                for at in range(len(logits))
+            ]
+            logits = watermarker.favour(logits, texts, temperatures)
         return logits
 
     # --- the first interface: vllm.v1.sample.logits_processor ------------------------------------
 
     def is_argmax_invariant(self) -> bool:
-        """Say that what is not sampled stays as it is. vLLM then calls after the temperature, and only to sample."""
+        """Return True, so that vLLM calls the processor after the temperature and only for sampled requests."""
         return True
 
     def needs_output_token_ids(self) -> bool:
-        """Ask for the tokens that were answered, and not only how many there are."""
+        """Return True, because the processor needs the generated token IDs and not only their count."""
         return True
 
     def update_state(self, batch_update: Foreign) -> None:
-        """Follow the requests: which came, went and changed places."""
+        """Track the requests that were added to, removed from or moved within the batch.
+
+        Args:
+            batch_update: vLLM's ``BatchUpdate``, or None if the batch is unchanged.
+        """
         if batch_update is None:
             return
         requests = self._requests
@@ -133,8 +157,8 @@ class CoinsProcessor(*_list_interfaces()):  # type: ignore[misc]  # pyright: ign
             requests.pop(at, None)
         for at, params, prompt, answer in batch_update.added:
             requests.pop(at, None)
-            if coins := self._choose(params):
-                requests[at] = _Request(coins, Text(self._vocabulary), params.temperature, answer, prompt or ())
+            if watermarker := self._choose(params):
+                requests[at] = _Request(watermarker, Text(self._vocabulary), params.temperature, answer, prompt or ())
         for source, target, direction in batch_update.moved:
             moved, other = requests.pop(source, None), requests.pop(target, None)
             if moved:
@@ -145,21 +169,37 @@ class CoinsProcessor(*_list_interfaces()):  # type: ignore[misc]  # pyright: ign
     # --- the second interface: vllm.v1.worker.gpu.sample.logits_processor ------------------------
 
     def add_request(self, req_idx: int, sampling_params: Foreign) -> bool:
-        """Take note of a request; whether coins fall on it."""
+        """Register a request.
+
+        Args:
+            req_idx: The request's slot in the batch.
+            sampling_params: The request's ``SamplingParams``.
+
+        Returns:
+            Whether the request will be watermarked.
+        """
         self._requests.pop(req_idx, None)
-        if coins := self._choose(sampling_params):
-            self._requests[req_idx] = _Request(coins, Text(self._vocabulary), sampling_params.temperature)
-        return coins is not None
+        if watermarker := self._choose(sampling_params):
+            self._requests[req_idx] = _Request(watermarker, Text(self._vocabulary), sampling_params.temperature)
+        return watermarker is not None
 
     # --- both -------------------------------------------------------------------------------------
 
     def apply(self, logits: Array, ctx: Foreign = None) -> Array:
-        """Return the scores of a step's next tokens under the coins."""
+        """Apply the watermark to one decoding step.
+
+        Args:
+            logits: The next-token logits, one row per position.
+            ctx: The step's context under the second interface; None under the first.
+
+        Returns:
+            The watermarked logits, with the shape and type of ``logits``.
+        """
         if ctx is None:
             return self._favour(
-                logits, {at: one for at, one in self._requests.items() if one.read_on()}, is_heated=True
+                logits, {at: request for at, request in self._requests.items() if request.advance()}, is_scaled=True
             )
-        return self._favour(logits, dict(self._find_rows(ctx)), is_heated=False)
+        return self._favour(logits, dict(self._find_rows(ctx)), is_scaled=False)
 
     def _find_rows(self, ctx: Foreign) -> Iterator[tuple[int, _Request]]:
         """Yield the rows to watermark, each with the text before it.
@@ -175,7 +215,7 @@ class CoinsProcessor(*_list_interfaces()):  # type: ignore[misc]  # pyright: ign
             if request is None or token < 0 or request.text.length != place:  # a negative token pads a short draft
                 continue
             if draft:
-                request = latest[slot] = _Request(request.coins, copy(request.text), request.temperature)
+                request = latest[slot] = _Request(request.watermarker, copy(request.text), request.temperature)
             request.text.extend([token])
             yield row, request
 
@@ -199,15 +239,15 @@ def _trusts_requests() -> bool:
 
 
 def _read_extra(params: Foreign) -> Any:  # noqa: ANN401 - whatever a client sent
-    """Return what a request says of coins. vLLM's server makes numbers of true and false."""
+    """Return a request's watermark choice: a boolean or a group name. vLLM's server turns booleans into numbers."""
     extra: Mapping[str, Any] = params.extra_args or {}
-    said = extra.get(OPTION, True)
-    return _SWITCH.get(str(said).lower(), said)
+    choice = extra.get(OPTION, True)
+    return _SWITCH.get(str(choice).lower(), choice)
 
 
 @cache
 def _read_keys(paths: str) -> tuple[ServingKey, ...]:
-    keys = tuple(ServingKey.read(Path(one)) for one in paths.split(os.pathsep) if one)
+    keys = tuple(ServingKey.read(Path(path)) for path in paths.split(os.pathsep) if path)
     if not keys:
         refuse("FILE-01", f"{VARIABLE} names no key file", f"set it: {VARIABLE}=lab-1.key vllm serve ...")
     return keys

@@ -1,5 +1,5 @@
-"""How one set of tensors follows from others: base model, a run's states, a release (specs/weights.md, K13 to K15).
+"""Prove that a model's tensors derive from a base model or a recorded training state (specs/weights.md, K13 to K15).
 
-``recipe`` is the format. The planner (``matching``, ``merging``, ``planner``, ``guessing``) proposes recipes and may be
-wrong. ``verifier`` redoes a recipe and alone decides. ``linking`` is the entry point.
+``recipe`` is the format. ``planner`` and its helpers propose recipes and may be wrong. ``verifier`` recomputes a recipe
+and alone decides. ``linking`` is the entry point.
 """

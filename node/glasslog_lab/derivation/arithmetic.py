@@ -1,4 +1,4 @@
-"""Casts, and the intervals that a correctly rounded merge or average lies in (K15).
+"""Cast tensors, and bound the result of a correctly rounded adapter merge or average (K15).
 
 A tensor is an array of unsigned integers with its elements' bits, since NumPy has no bfloat16. Rounding is monotone, so
 rounding both ends of an interval gives the interval of the rounded value.
@@ -20,7 +20,7 @@ ROUNDOFF = {"F64": 2.0**-53, "F32": 2.0**-24, "F16": 2.0**-11, "BF16": 2.0**-8}
 """The largest relative error of rounding to each type."""
 _SMALLEST = {"F64": 2.0**-1074, "F32": 2.0**-149, "F16": 2.0**-24, "BF16": 2.0**-133}
 _FORMS = {"F64": "<f8", "F32": "<f4", "F16": "<f2"}
-_BLOCK = 1 << 17  # elements worked on at once: temporaries stay small, and in the processor's cache
+_BLOCK = 1 << 17  # elements per block, so that temporaries fit in the CPU cache
 
 
 def read_bits(data: bytearray, dtype: str, shape: tuple[int, ...]) -> Array:

@@ -1,4 +1,4 @@
-"""Summarizes a verified recipe as the operations of an attestation, and as words for people."""
+"""Summarize a verified recipe as an attestation's operations and as a sentence."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _LAYOUT = {"stack": "fused", "concat": "fused", "index": "split", "chunk": "spli
 
 
 def list_operations(recipe: Recipe, ties: Sequence[set[str]] = (), *, is_start: bool = False) -> tuple[Operation, ...]:
-    """Return what a recipe does, by the operation names that all releases of glasslog know.
+    """Return a recipe's operations, using only names that every release of glasslog knows.
 
     ``ties`` are the groups of names that shared memory in the recorded state.
     """
@@ -73,7 +73,7 @@ def _describe_names(recipe: Recipe, nodes: Sequence[Node], is_start: bool) -> li
 
 
 def _find_copies(recipe: Recipe, ties: Sequence[set[str]]) -> dict[str, str]:
-    """Return the tied names that one side leaves out, each with the name that it keeps."""
+    """Map each tied name that the source or the target omits to the name that it keeps."""
     copies, first = dict[str, str](), dict[Node, str]()
     for name, node in sorted(recipe.derived.items(), key=lambda pair: _is_renamed(*pair)):
         if first.setdefault(node, name) != name and plain(first[node]) != plain(name):
@@ -96,13 +96,13 @@ def _is_renamed(name: str, node: Node) -> bool:
 
 
 def describe(label: str, source: str, verdict: Verdict, operations: Sequence[Operation]) -> str:
-    """Return one sentence about how the model ``label`` follows from ``source``."""
+    """Describe in one sentence how the model ``label`` derives from ``source``."""
     derivation, tensors = verdict.derivation, verdict.recipe.target.tensors
     names = {operation.name for operation in operations}
     is_whole = derivation.dropped_parameters < sum(tensor.parameters for tensor in tensors)
     adapts = "adapter" in names and (is_adapter(tensors) or not (is_whole or derivation.new_parameters))
-    told = [operation for operation in operations if not (adapts and operation.name in ("tied", "renamed"))]
-    steps = [step for operation in told if (step := _describe_operation(operation))]
+    relevant = [operation for operation in operations if not (adapts and operation.name in ("tied", "renamed"))]
+    steps = [step for operation in relevant if (step := _describe_operation(operation))]
     relation = "is the adapter in" if adapts else "is derived from"
     parts = [f"{label} {relation} {source}", *([", ".join(steps)] if steps else []), _CHECKS[derivation.checked]]
     if "part" in names:

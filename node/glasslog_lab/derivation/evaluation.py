@@ -1,4 +1,4 @@
-"""Evaluates a recipe's expressions over weights at hand, holding a few tensors at a time."""
+"""Evaluate a recipe's expressions on local weights, with only a few tensors in memory at a time."""
 
 from __future__ import annotations
 
@@ -29,21 +29,21 @@ def _view(node: Node, array: Array) -> Array:
 
 
 class MismatchError(OperatingError):
-    """MODEL-08: the sources do not give the model."""
+    """MODEL-08: the model cannot be reproduced from the sources."""
 
     def __init__(self, fact: str, next_step: str | None = None) -> None:
         super().__init__("MODEL-08", fact, next_step or "name exactly the files that the model was made from")
 
 
 class Evaluator:
-    """Finds a tensor by its digest in ``files``, or recomputes it from them as ``restored`` says."""
+    """An evaluator that finds each tensor by digest in ``files``, or recomputes it as ``restored`` specifies."""
 
     def __init__(self, files: Sequence[Weights], restored: Mapping[Node, Node]) -> None:
         self._files: dict[Key, tuple[Weights, Tensor]] = {}
         for weights in reversed(files):
             self._files |= {key_of(tensor): (weights, tensor) for tensor in weights.measured.tensors}
         self.restored = {key_of(leaf.tensor): node for leaf, node in restored.items()}
-        # The experts of a fused tensor are asked for one after another, so the last operand of a view is kept.
+        # The experts of a fused tensor are read consecutively, so the last operand of a view is cached.
         self._kept_bits: dict[Node, Array] = {}
         self._kept_bounds: dict[Node, Interval] = {}
 
@@ -55,7 +55,7 @@ class Evaluator:
         except ImportError as error:
             from glasslog_host.installation import advise_extra
 
-            fact = "redoing a cast or a merge needs NumPy, which is not installed"
+            fact = "recomputing a cast or a merge needs NumPy, which is not installed"
             raise OperatingError("EXTRA-01", fact, advise_extra("lab")) from error
         return arithmetic
 
@@ -99,11 +99,11 @@ class Evaluator:
             return self._numbers.read_bits(weights.read(stored), tensor.dtype, tensor.shape)
         bits = self.bits(self.restored[key_of(tensor)])
         if self._hash(bits) != tensor.content:
-            raise MismatchError(f"the files do not give the recorded tensor {quote(tensor.name)}")
+            raise MismatchError(f"the files do not reproduce the recorded tensor {quote(tensor.name)}")
         return bits
 
     def count_outside(self, leaf: Node, node: Node) -> int:
-        """Return how many elements of the tensor ``leaf`` no rounding of the expression gives."""
+        """Count the elements of the tensor ``leaf`` that fall outside the expression's rounding interval."""
         found = self.floats(leaf)
         low, high = self.bounds(node, found)
         return int(found.size - ((low <= found) & (found <= high)).sum())

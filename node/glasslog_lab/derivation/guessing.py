@@ -1,6 +1,6 @@
-"""Planner: guesses tensor lists behind a content root, where no list was saved (K13).
+"""Guess the tensor list behind a content root when the recorder saved none (K13).
 
-A guess counts only if it has the root, so a wrong one costs a little time and does no harm.
+A guess counts only if it hashes to the root, so a wrong guess costs time but does no harm.
 """
 
 from __future__ import annotations

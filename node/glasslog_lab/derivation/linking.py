@@ -1,4 +1,4 @@
-"""Links a released model to the run or the files that it derives from (K13, K15). The entry point of this package."""
+"""Link a released model to the run or the files that it derives from (K13, K15). This is the package's entry point."""
 
 from __future__ import annotations
 

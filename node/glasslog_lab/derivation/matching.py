@@ -1,4 +1,4 @@
-"""Planner: finds by digest which source tensors give a wanted tensor, so that no architecture needs a table."""
+"""Match target tensors to source tensors by digest, so that no architecture needs its own mapping table."""
 
 from __future__ import annotations
 
@@ -43,36 +43,37 @@ def make_pool(tensors: TensorSet) -> Pool:
     return [(plain(leaf.tensor.name), leaf) for leaf in ordered]
 
 
-def pair_by_name(wanted: Sequence[Tensor], pool: Pool) -> dict[str, list[Node]]:
-    """Return for each wanted tensor the pool's tensors of the same name, apart from wrappers and a prefix."""
-    contents = {plain(tensor.name): tensor.content for tensor in wanted}
+def pair_by_name(targets: Sequence[Tensor], pool: Pool) -> dict[str, list[Node]]:
+    """Map each target tensor to the pool's tensors of the same name, ignoring wrappers and a prefix."""
+    contents = {plain(tensor.name): tensor.content for tensor in targets}
     shift = find_shift({name: leaf.tensor.content for name, leaf in pool}, contents)
     named = defaultdict[str, list[Node]](list)
     for name, leaf in pool:
         named[shift.apply(name)].append(leaf)
-    return {tensor.name: named.get(plain(tensor.name), []) for tensor in wanted}
+    return {tensor.name: named.get(plain(tensor.name), []) for tensor in targets}
 
 
 def list_namesakes(tensor: Tensor, pairs: Mapping[str, Sequence[Node]]) -> list[Node]:
-    """Return the sources that have a tensor's name and shape."""
+    """Return the source tensors that have this tensor's name and shape."""
     return [leaf for leaf in pairs[tensor.name] if leaf.shape == tensor.shape]
 
 
 class Matcher:
-    """Matches wanted tensors to exact expressions."""
+    """A search for exact expressions that reproduce target tensors."""
 
     def __init__(self, evaluator: Evaluator, digests: Digests) -> None:
         self._evaluator, self._digests = evaluator, digests
 
     def match(
-        self, wanted: Sequence[Tensor], pool: Pool, pairs: Mapping[str, Sequence[Node]], *, strict: bool
+        self, targets: Sequence[Tensor], pool: Pool, pairs: Mapping[str, Sequence[Node]], *, strict: bool
     ) -> dict[str, Node]:
-        """Return an expression for each wanted tensor that the pool gives.
+        """Return an expression for each target tensor that the pool can reproduce.
 
-        With ``strict``, a tensor can only come from its namesake if it has one: swapped layers are not a renaming.
+        With ``strict``, a tensor that has a source of the same name must come from it: swapped layers are not a
+        renaming.
         """
         found, open_ = dict[str, Node](), list[Tensor]()
-        for tensor in wanted:
+        for tensor in targets:
             namesakes = list_namesakes(tensor, pairs)
             casts = (self._convert(leaf, tensor.dtype) for leaf in namesakes)
             if node := next((node for node in casts if node and self.digest(node) == tensor.content), None):
@@ -95,14 +96,14 @@ class Matcher:
             found |= self._search(open_, nodes, casts=search > 0)
         return found
 
-    def _search(self, wanted: Sequence[Tensor], nodes: Iterable[Node], *, casts: bool) -> dict[str, Node]:
-        """Give each wanted tensor its own node where equal tensors have several, and otherwise a shared one."""
+    def _search(self, targets: Sequence[Tensor], nodes: Iterable[Node], *, casts: bool) -> dict[str, Node]:
+        """Assign nodes to target tensors by digest. Equal tensors share a node only if there are too few."""
         waiting, dtypes = defaultdict[Hashable, deque[str]](deque), defaultdict[Shape, set[str]](set)
-        for tensor in wanted:
+        for tensor in targets:
             waiting[key_of(tensor), _locate_experts(ref(b"", tensor))].append(tensor.name)
             dtypes[tensor.shape].add(tensor.dtype)
         found, first = dict[str, Node](), dict[Hashable, Node]()
-        places = {(tensor.shape, _locate_experts(ref(b"", tensor))) for tensor in wanted}
+        places = {(tensor.shape, _locate_experts(ref(b"", tensor))) for tensor in targets}
         for candidate in nodes:
             place = _locate_experts(candidate)
             if (candidate.shape, place) not in places and (candidate.shape, None) not in places:
@@ -113,7 +114,7 @@ class Matcher:
                     if key := next(filter(waiting.get, [(content, place), (content, None)]), None):
                         found[waiting[key].popleft()] = node
                         first.setdefault(key, node)
-            if len(found) == len(wanted):
+            if len(found) == len(targets):
                 break
         return found | {name: node for key, node in first.items() for name in waiting[key]}
 

@@ -1,4 +1,4 @@
-"""Planner: which weights a LoRA adapter applies to, and the ways in which PEFT may have merged it."""
+"""Find the weights that a LoRA adapter applies to, and enumerate the ways in which PEFT may have merged it."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _SAMPLE = 256
 
 
 class AdapterConfig:
-    """What ``adapter_config.json`` says about a merge."""
+    """The merge settings in an adapter's ``adapter_config.json``."""
 
     def __init__(self, adapter: Weights) -> None:
         self._adapter = adapter
@@ -90,7 +90,7 @@ class Adapted:
 
 
 class Method(NamedTuple):
-    """How a merge was computed: the types of the weights and of the update, and what else the files do not say."""
+    """A candidate method of a merge: the types of the weights and the update, and details that files do not record."""
 
     dtype: str | None = None  # None: as in the source
     update: str = "F32"
@@ -129,7 +129,7 @@ def _adapt(module: str, parts: Mapping[str, Node], layer: Pool, config: AdapterC
     names = ["lora_embedding_A", "lora_embedding_B"] if is_embedding else ["lora_A", "lora_B"]
     names += ["lora_magnitude_vector"] if "lora_magnitude_vector" in parts and not is_embedding else []
     if set(names) != set(parts) or any(leaf.dtype not in FLOATS for leaf in parts.values()):
-        fact = f"the adapter of {quote(module)} has {', '.join(sorted(parts))}, and such a merge cannot be redone"
+        fact = f"the adapter of {quote(module)} has {', '.join(sorted(parts))}, and such a merge cannot be recomputed"
         raise MismatchError(fact, RELEASE_ADAPTER)
     a, b, *magnitude = (parts[name] for name in names)
     for target, weight in _list_weights(module, layer, a):
@@ -137,7 +137,7 @@ def _adapt(module: str, parts: Mapping[str, Node], layer: Pool, config: AdapterC
         if fits and weight.dtype in FLOATS:
             if magnitude and (len(weight.shape) != 2 or magnitude[0].shape != b.shape[:1]):
                 raise MismatchError(
-                    f"DoRA on {quote(module)}, which is no linear layer, cannot be redone", RELEASE_ADAPTER
+                    f"DoRA on {quote(module)} cannot be recomputed, because it is not a linear layer", RELEASE_ADAPTER
                 )
             return Adapted(target, weight, (a, b, *magnitude), is_embedding, config)
     fact = f"the adapter of {quote(module)} fits no floating-point weight of the base model"
@@ -147,7 +147,7 @@ def _adapt(module: str, parts: Mapping[str, Node], layer: Pool, config: AdapterC
 
 
 def _list_weights(module: str, layer: Pool, a: Node) -> Iterator[tuple[str, Node]]:
-    """Yield what an adapter may apply to, the most likely first, with the name that PEFT's patterns see."""
+    """Yield the weights that an adapter may apply to, most likely first, each with the name that PEFT matches."""
     yield from ((module, leaf) for name, leaf in layer if name == f"{module}.weight")
     yield from ((name, leaf) for name, leaf in layer if name.rpartition(".")[0] == module)
     # A base model's file may name the module differently, keep experts apart, or leave out a tied output layer.
@@ -161,7 +161,7 @@ def _list_weights(module: str, layer: Pool, a: Node) -> Iterator[tuple[str, Node
 
 
 class Merges:
-    """The merged weights of a model: which of its tensors is which, and their expressions for each method."""
+    """The assignment of a model's tensors to merged weights, with their expressions for each method."""
 
     def __init__(self, adapted: Sequence[Adapted]) -> None:
         self._adapted = adapted
@@ -176,11 +176,11 @@ class Merges:
         self._places: dict[Tensor, tuple[Node, Node]] = {}  # the weight, and the part of it
 
     def has(self, tensor: Tensor) -> bool:
-        """Return whether a tensor of the model is taken to be a merge."""
+        """Return whether a tensor of the model is assigned to a merge."""
         return tensor in self._places
 
     def assign_named(self, tensor: Tensor, namesakes: Sequence[Node], *, tied: bool = False) -> None:
-        """Take a tensor as a merge if its namesake is an adapted weight or, with ``tied``, a copy of one."""
+        """Assign a tensor to a merge if its same-name source is adapted or, with ``tied``, a copy of such a weight."""
         for leaf in namesakes if tensor.dtype in FLOATS else ():
             if items := self._by_content.get(_identify(leaf)) if tied else self._by_weight.get(leaf):
                 self._places[tensor] = items[0].weight, items[0].weight

@@ -1,4 +1,4 @@
-"""Tensor names as frameworks write them: PEFT's wrappers, and prefixes that differ between memory and file."""
+"""Normalize tensor names across PEFT's wrappers and prefixes that differ between memory and file."""
 
 from __future__ import annotations
 
@@ -55,13 +55,13 @@ def is_adapter(tensors: Iterable[Tensor]) -> bool:
 
 @lru_cache(1 << 16)
 def plain(name: str) -> str:
-    """Return a name without what PEFT, compilers and activation checkpointing add to it."""
+    """Strip the wrappers that PEFT, compilers and activation checkpointing add to a name."""
     lora = parse_lora(name)
     return _WRAPPERS.sub("", f"{lora.module}.{lora.part}" if lora else name).removeprefix(PEFT_PREFIX)
 
 
 def find_layer(name: str) -> str:
-    """Return the first number in a name, which is its layer, or nothing."""
+    """Return the layer number in a name, which is its first number, or an empty string."""
     found = _NUMBER.search(name)
     return found[0] if found else ""
 
@@ -75,7 +75,7 @@ def list_splits(name: str) -> Iterator[tuple[str, str]]:
 
 
 def find_common_prefix(names: Iterable[str]) -> str:
-    """Return the innermost module that contains all these tensors, with its dot, or nothing."""
+    """Return the prefix of the innermost module that contains all these tensors, or an empty string."""
     ordered = sorted(names)
     return max((prefix for prefix, _ in list_splits(ordered[0]) if ordered[-1].startswith(prefix)), key=len)
 

@@ -1,4 +1,4 @@
-"""Planner: proposes recipes for a model from a recorded state or from files, and hands them to the verifier."""
+"""Propose recipes that derive a model from a recorded state or from files, and pass them to the verifier."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from glasslog_lab.derivation.weights import Weights
 
 @dataclass
 class Draft:
-    """What the planner found for a target: exact expressions, merges, and for the rest the sources of the same name."""
+    """A partial plan for a target: exact expressions, merges, and same-name sources for the remaining tensors."""
 
     target: TensorSet
     sets: Sequence[TensorSet]
@@ -69,7 +69,7 @@ def decide(recipes: Iterable[Recipe], model: Weights | None, files: Sequence[Wei
     """Return the first recipe that the verifier accepts.
 
     Raises:
-        MismatchError: why the first recipe, which is the most likely one, does not hold.
+        MismatchError: the failure of the first recipe, which is the most likely one.
     """
     errors = list[MismatchError]()
     for recipe in recipes:
@@ -87,7 +87,7 @@ def decide(recipes: Iterable[Recipe], model: Weights | None, files: Sequence[Wei
 
 
 class Planner:
-    """Plans recipes, and remembers the digests that it computed."""
+    """A recipe planner that caches the digests it computes."""
 
     def __init__(self) -> None:
         self._digests = Digests()
@@ -97,14 +97,14 @@ class Planner:
         return Matcher(Evaluator(files, {}), self._digests)
 
     def restore(self, state: TensorSet, files: Sequence[Weights]) -> dict[Node, Node]:
-        """Return how to recompute those tensors of a state that no file holds as they are."""
+        """Return expressions that recompute the tensors of a state that no file stores unchanged."""
         evaluator, found = Evaluator(files, {}), dict[str, Node]()
-        wanted = [tensor for tensor in state.tensors if not evaluator.has_file(tensor)]
+        missing = [tensor for tensor in state.tensors if not evaluator.has_file(tensor)]
         for weights in files:
-            if wanted := [tensor for tensor in wanted if tensor.name not in found]:
+            if missing := [tensor for tensor in missing if tensor.name not in found]:
                 pool = make_pool(weights.listed)
                 pairs = pair_by_name(state.tensors, pool)
-                found |= Matcher(evaluator, self._digests).match(wanted, pool, pairs, strict=False)
+                found |= Matcher(evaluator, self._digests).match(missing, pool, pairs, strict=False)
         return {leaf: found[leaf.tensor.name] for leaf in state.refs if leaf.tensor.name in found}
 
     def from_state(
@@ -112,14 +112,14 @@ class Planner:
     ) -> Draft:
         """Plan a model from a recorded state, whose values come from the model itself and from ``files``.
 
-        ``twin`` is the recorder's bfloat16 cast of the state. With ``prefer_files`` it is used only for tensors
-        that cannot be redone; otherwise it spares reading the files.
+        ``twin`` is the recorder's bfloat16 cast of the state. With ``prefer_files`` it is used only for tensors that
+        cannot be recomputed; otherwise it saves reading the files.
         """
         is_merged, pool = has_lora(state.tensors) and not has_lora(model.listed.tensors), make_pool(state)
         everything = [*files, model] if is_merged else [model, *files]  # a failed search reads a file several times
         sets = [state, *([twin] if twin else []), *(weights.listed for weights in files)]
         draft = Draft(model.listed, sets, Evaluator((), {}), pair_by_name(model.listed.tensors, pool))
-        if not is_merged:  # digests alone may do, and then no file is read
+        if not is_merged:  # digests alone may suffice, and then no file is read
             self._match(draft, pool, draft.pairs)
             if twin and draft.missing and not prefer_files:
                 self._match_twin(draft, twin, ())
@@ -130,7 +130,7 @@ class Planner:
         draft.derived, draft.restored = {}, self.restore(state, everything)
         draft.evaluator = Evaluator(everything, draft.restored)
         self._merge_and_match(draft, pool, files if is_merged else ())
-        if twin and draft.missing:  # a merge is redone from exact values, so only its digests can help
+        if twin and draft.missing:  # a merge needs exact values, so only the cast's digests can help
             self._match_twin(draft, twin, () if is_merged else everything)
         return draft
 
@@ -213,7 +213,9 @@ def plan_average(model: Weights, terms: Sequence[tuple[Weights, Draft]]) -> Iter
                 copied.setdefault(tensor.name, operands[-1])
         if tensor.name not in copied:
             if any(dtype not in FLOATS for dtype in (tensor.dtype, *(node.dtype for node in operands))):
-                raise MismatchError(f"{quote(tensor.name)} of {model.label} is in no file, and is no average of floats")
+                raise MismatchError(
+                    f"{quote(tensor.name)} of {model.label} is in none of the files, and is not an average of floats"
+                )
             averaged[tensor] = operands
     if not averaged:
         raise MismatchError(f"every tensor of {model.label} is copied from one of the files: nothing was averaged")

@@ -66,7 +66,7 @@ class Node(NamedTuple):
 
 
 def key_of(tensor: Tensor) -> Key:
-    """Return what identifies a tensor's values under any name."""
+    """Return the key that identifies a tensor's values regardless of its name."""
     return tensor.dtype, tensor.shape, tensor.content
 
 
@@ -176,7 +176,7 @@ class TensorSet:
 
     @property
     def attested_root(self) -> bytes:
-        """The root by which attestations refer to it."""
+        """The root by which attestations refer to this list."""
         return self.cast_of or self.root
 
     @cached_property
@@ -186,16 +186,16 @@ class TensorSet:
 
     @cached_property
     def keys(self) -> frozenset[Key]:
-        """The keys of its tensors."""
+        """The keys of the list's tensors."""
         return frozenset(map(key_of, self.tensors))
 
 
 @dataclass(frozen=True)
 class Recipe:
-    """How ``target`` follows from ``others``.
+    """The derivation of ``target`` from ``others``.
 
-    ``derived`` has an expression for each target tensor that is not new. ``restored`` says how to recompute, from
-    files, a tensor of a recorded state that no file holds.
+    ``derived`` has an expression for each target tensor that is not new. ``restored`` has expressions that recompute,
+    from files, the tensors of a recorded state that no file stores.
     """
 
     target: TensorSet

@@ -1,4 +1,4 @@
-"""A recorded run as a source: its states, saved or guessed, and the proof of a step (K13, K14)."""
+"""List a recorded run's saved or guessed states as derivation sources, and prove a step (K13, K14)."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from glasslog_lab.recorder.states import read_states
 
 
 class Run:
-    """A journal with its tensor lists."""
+    """A recorded training run: its journal and its saved tensor lists."""
 
     def __init__(self, path: Path) -> None:
         self.path, self.journal = path, read_journal(path)
@@ -102,7 +102,7 @@ class Run:
         return guessing.guess_later_state(first.tensors, updated, self.ties)
 
     def describe_end(self) -> str:
-        """Return in a clause what the run ended with."""
+        """Describe the run's final state in a clause."""
         end = self.journal.end
         if end.params is None:
             reason = self.start.environment.get(UNWATCHED) or f"level L{int(self.start.level)}"
@@ -110,13 +110,13 @@ class Run:
         return f"{self.label} ended with {TENSORS} {end.params.hex()} after step {end.last_step}"
 
     def name_state(self, step: int, root: bytes) -> RecordedState:
-        """Return a state as an attestation names it."""
+        """Return the reference to a state that an attestation uses."""
         run = Commitment(digest={HEAD: self.start.run})
         return RecordedState(run=run, step=step, params_root=Commitment(digest={TENSORS: root}))
 
 
 def read_runs(journals: Sequence[Path]) -> list[Run]:
-    """Read journals. Of the ranks of one training run, only the one that speaks for the others is kept."""
+    """Read journals, keeping only the primary rank of each distributed run."""
     runs = [Run(path) for path in journals]
     return [run for run in runs if SAME_RUN not in run.start.environment] or runs
 
@@ -131,7 +131,7 @@ class State:
 
     @property
     def sets(self) -> tuple[TensorSet, ...]:
-        """Its list, and the bfloat16 list if there is one."""
+        """The state's tensor list, and its bfloat16 list if there is one."""
         return (self.tensors, self.twin) if self.twin else (self.tensors,)
 
     @property
@@ -141,7 +141,7 @@ class State:
 
     @property
     def recorded(self) -> RecordedState:
-        """The state as an attestation names it."""
+        """The reference to this state that an attestation uses."""
         return self.run.name_state(self.step, self.tensors.root)
 
     @cached_property

@@ -1,4 +1,4 @@
-"""Searches recorded runs for the state that a model derives from, and explains why there is none (K13)."""
+"""Search recorded runs for the state that a model derives from, or explain why there is none (K13)."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _OTHER_RUN = "name the run that produced this model, or save the model again wit
 
 @dataclass(frozen=True)
 class Found:
-    """A model's state. ``verdict`` is None if the model has the state's own content root."""
+    """A recorded state that a model derives from. ``verdict`` is None if their content roots are equal."""
 
     state: State
     draft: Draft
@@ -47,7 +47,7 @@ class _Failure(NamedTuple):
 
 
 class Search:
-    """One model's search. It can be continued with other files, and keeps the most likely cause of failure."""
+    """A search for one model's state. It can continue with more files, and keeps the most likely cause of failure."""
 
     def __init__(self, model: Weights, runs: Sequence[Run], planner: Planner) -> None:
         self._model, self._runs, self._planner = model, runs, planner
@@ -55,7 +55,7 @@ class Search:
 
     @property
     def cause(self) -> OperatingError | None:
-        """Why the model has no link although it has a run's architecture; None if it resembles no run."""
+        """The reason why the model has no link despite having a run's architecture; None if it resembles no run."""
         return self._failure and self._failure.error
 
     def find(self, files: Sequence[Weights], base: Weights | None = None) -> Found | None:
@@ -66,8 +66,8 @@ class Search:
         for run in self._runs:
             if run.first and not any(tensor.shape in shapes for tensor in run.first.tensors.tensors):
                 continue
-            telling = [model, *(files if run.first else sources)]  # with a first list, the base adds nothing to a guess
-            for state in run.list_states(telling, self._planner.match_files([model, *sources])):
+            hints = [model, *(files if run.first else sources)]  # with a first list, the base adds nothing to a guess
+            for state in run.list_states(hints, self._planner.match_files([model, *sources])):
                 if link := self._try(state, sources, prefer_files=bool(files)):
                     found.append(link)
                     if all(link.rank):
@@ -78,7 +78,7 @@ class Search:
         model = self._model
         try:
             draft = self._planner.from_state(model, state.tensors, state.twin, files, prefer_files=prefer_files)
-        except MismatchError as error:  # the state's own adapter is at hand, and cannot be merged
+        except MismatchError as error:  # the state's own adapter is available but cannot be merged
             self._note(_Failure((0, _is_last(state), len(state.tensors.tensors), 0), error))
             return None
         if model.listed.root == state.tensors.root:
@@ -163,7 +163,7 @@ class Search:
 
 
 def _list_adapted(state: State, missing: Sequence[Tensor], draft: Draft) -> set[Tensor]:
-    """Return those missing tensors that a merge of an adapter which is not at hand would explain."""
+    """Return the missing tensors that a merge of an unavailable adapter would explain."""
     if draft.merges.weights:
         return set()
     modules = {plain(f"{lora.module}.") for tensor in state.tensors.tensors if (lora := parse_lora(tensor.name))}
@@ -198,7 +198,7 @@ def _is_last(state: State) -> bool:
 
 
 def _rank(state: State, draft: Draft) -> tuple[float, bool, int, int]:
-    """Prefer a state whose trained tensors the model mostly has, then the last one, then the attempt that knew most."""
+    """Prefer a state whose trained tensors the model mostly has, then the last, then the best-informed attempt."""
     used = {leaf.tensor.name for node in draft.derived.values() for leaf in node.refs()}
     share = len(used & state.trained) / max(1, len(state.trained))
     readable = sum(map(draft.evaluator.can_read, state.tensors.refs))

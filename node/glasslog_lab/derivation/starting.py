@@ -1,4 +1,4 @@
-"""Links a run's first state to its base model (K13)."""
+"""Link a run's initial state to its base model (K13)."""
 
 from __future__ import annotations
 
@@ -93,7 +93,7 @@ def _check_new(draft: Draft, refusal: str) -> str:
     """Refuse a base that does not explain the state. Return a note about tensors that only count as new."""
     known = {leaf for node in draft.derived.values() for leaf in node.refs()}
     known |= {leaf for leaves in draft.pairs.values() for leaf in leaves}
-    spare = defaultdict[str, list[Tensor]](list)  # by layer: what the state has neither by name nor by content
+    spare = defaultdict[str, list[Tensor]](list)  # by layer: base tensors that the state lacks by name and content
     for leaf in draft.sets[0].refs:
         if leaf not in known and (layer := find_layer(leaf.tensor.name)):
             spare[layer].append(leaf.tensor)

@@ -1,4 +1,4 @@
-"""Redoes a recipe and decides whether it holds (K15). It trusts nothing that the planner found."""
+"""Recompute a recipe and check it against the model (K15), trusting nothing from the planner."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _Span = tuple[Fraction, Fraction]
 
 
 class UnmergedError(MismatchError):
-    """The model is the base model of an adapter, whichever adapter is tried."""
+    """The model has the base model's unchanged weights, so no adapter was merged."""
 
     def __init__(self, label: str) -> None:
         fact = f"{label} is not the merge of the adapter: it has the unchanged weights of the base model"
@@ -42,7 +42,7 @@ class PartialMergeError(MismatchError):
 
 @dataclass(frozen=True)
 class Verdict:
-    """A recipe that holds. ``dropped`` has, for each source tensor that is not fully used, its unused parameters."""
+    """A verified recipe. ``dropped`` has the number of unused parameters of each source tensor that has any."""
 
     recipe: Recipe
     encoded: bytes
@@ -50,24 +50,24 @@ class Verdict:
     dropped: Mapping[Tensor, int]
 
     def list_needed(self, files: Sequence[Weights]) -> tuple[Weights, ...]:
-        """Return those of ``files`` that redoing the recipe reads, besides the model."""
+        """Return the ``files`` that verifying the recipe reads, besides the model."""
         keys = {key_of(leaf.tensor) for leaf in _list_read(self.recipe)} - self.recipe.target.keys
         return tuple(weights for weights in files if keys & weights.listed.keys)
 
 
 def redo(recipe: bytes, model: Weights | None, sources: Sequence[Weights]) -> Derivation:
-    """Redo a recipe with the files at hand, and return what its attestation must have as ``derivation``.
+    """Verify a recipe against local files, and return the ``derivation`` field that its attestation must have.
 
-    ``model`` is None for a run's first state, which is in no file. The order of ``sources`` does not matter.
+    ``model`` is None for a run's initial state, which is in no file. The order of ``sources`` does not matter.
 
     Raises:
-        OperatingError: MODEL-08 the result is not the model; MODEL-13 a malformed recipe; MODEL-14 missing weights.
+        OperatingError: MODEL-08 if the result differs; MODEL-13 for a malformed recipe; MODEL-14 for missing weights.
     """
     return verify(recipe, model, sources).derivation
 
 
 def verify(encoded: bytes, model: Weights | None, sources: Sequence[Weights]) -> Verdict:
-    """Redo a recipe; raises as ``redo``."""
+    """Verify a recipe and return the full result. Raises as ``redo``."""
     recipe = Recipe.decode(encoded)
     label = "the run's first state" if model is None else model.label
     if model is not None and (model.listed.root != recipe.target.root or recipe.target.cast_of):
@@ -102,8 +102,8 @@ def _check_limits(recipe: Recipe) -> dict[Key, Fraction]:
     """Refuse a recipe that could assemble any model from any other. Return the used share of each source tensor."""
     if not recipe.derived:
         raise MismatchError("the recipe derives nothing: all its tensors are new")
-    wanted = {tensor.name: tensor for tensor in recipe.target.tensors}
-    results = [(wanted[name], node) for name, node in recipe.derived.items()]
+    targets = {tensor.name: tensor for tensor in recipe.target.tensors}
+    results = [(targets[name], node) for name, node in recipe.derived.items()]
     for tensor, node in [*results, *((leaf.tensor, node) for leaf, node in recipe.restored.items())]:
         if (node.dtype, node.shape) != (tensor.dtype, tensor.shape):
             refuse_recipe(f"gives {quote(tensor.name)} another type or shape than it has")
@@ -127,7 +127,7 @@ def _check_limits(recipe: Recipe) -> dict[Key, Fraction]:
 
 
 def _collect_spans(node: Node, spans: defaultdict[Node, set[_Span]]) -> None:
-    """Note which range of which whole tensor an expression takes. A tensor is cut at the outside only, and once."""
+    """Record the range of a whole tensor that an expression takes. A tensor may be split only once, outermost."""
     views = list[Node]()
     while node.op in ("cast", *VIEWS):
         views += [node] if node.op != "cast" else []

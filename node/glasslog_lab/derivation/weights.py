@@ -1,4 +1,4 @@
-"""Weights at hand: their tensor list, and the bytes of one tensor at a time."""
+"""Read a model's tensor list, and the bytes of one tensor at a time."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from glasslog_lab.weights.measuring import ModelMeasured
 
 
 class Weights:
-    """A model, an adapter or a checkpoint in files, with what ``measure`` found in them."""
+    """A stored model, adapter or checkpoint, with its measured digests."""
 
     def __init__(self, where: Where, measured: ModelMeasured) -> None:
         self.location, self.measured = as_location(where), measured
@@ -30,7 +30,7 @@ class Weights:
 
     @cached_property
     def _held(self) -> Mapping[str, Held]:
-        """Where each tensor is stored. Files that were not measured are left out."""
+        """The location of each tensor, omitting files that were not measured."""
         names = {file.name for file in self.measured.files}
         return find_tensors(self.location, main=self.measured.main, follow=True, skip=lambda name: name not in names)
 
@@ -40,8 +40,8 @@ class Weights:
         Raises:
             OperatingError: FILE-nn, LOCATION-nn: they cannot be read, or are not the ones that were measured.
         """
-        data, held = bytearray(), self._held.get(tensor.name)
-        for piece in () if held is None else held.read_bytes():
+        data, stored = bytearray(), self._held.get(tensor.name)
+        for piece in () if stored is None else stored.read_bytes():
             data += piece
         if blake3(data).digest() != tensor.content:
             fact = f"{quote(tensor.name)} of {self.label} is not the tensor that was measured"

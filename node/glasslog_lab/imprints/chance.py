@@ -1,4 +1,4 @@
-"""How much more two matrices have in common than chance gives, in standard deviations (F4)."""
+"""Compute z-scores for the similarity of two matrices' sign bits (F4)."""
 
 from __future__ import annotations
 
@@ -10,18 +10,17 @@ import numpy as np
 from glasslog_lab.weights.numbers import Array
 
 MATCH = 6.0
-"""From here on two matrices match."""
+"""The z-score above which two matrices match."""
 _IDLE = 2.0
-DIRECTIONS_MIN = 2  # with one there are no pairs of different ones to compare it with
-FOUND_SIGNS_MIN = 16  # with fewer, the first half of a row's signs leads to no row
+DIRECTIONS_MIN = 2  # a single direction gives no variance estimate across directions
+FOUND_SIGNS_MIN = 16  # with fewer, half of a row's sign bits cannot identify the row
 
 
 def compare_rows(first: Array, second: Array) -> float:
-    """Return how well rows go together one by one, against all ways to pair rows, and to pair directions.
+    """Return the z-score of the row-by-row correlation, under permutation of rows and of directions.
 
-    Strangers may have rows in common, as of the same words, or columns, as of the same pixels. Then what little of them
-    is large goes together by chance, more than other rows do, or more than other directions. So the larger of the two
-    variances counts. That over the rows is exact.
+    Unrelated models can share the meaning of rows (the same vocabulary) or columns (the same pixels), which inflates
+    chance correlation. So the larger of the two variances is used. The variance over rows is exact.
     """
     first, second = first - first.mean(axis=0), second - second.mean(axis=0)
     products = first.T @ second
@@ -33,21 +32,21 @@ def compare_rows(first: Array, second: Array) -> float:
 
 
 def compare_signs(first: Array, second: Array) -> float:
-    """Compare the signs of the same rows of two matrices; where one has more directions, the first ones count.
+    """Return the z-score of two matrices' sign bits for the same rows, using the directions that both have.
 
-    One direction alone shows nothing: what two matrices have in common there says the same of every row.
+    A single direction scores 0, because a match there cannot be told from a shared bias of all rows.
     """
     count = min(first.shape[1], second.shape[1])
     if len(first) != len(second) or count < DIRECTIONS_MIN:
         return 0.0
     first, second = first[:, :count], second[:, :count]
     if abs(2 * np.count_nonzero(first == second) - first.size) < _IDLE * math.sqrt(first.size):
-        return 0.0  # as nearly all strangers: no need to work it out
+        return 0.0  # shortcut for nearly all unrelated matrices
     return compare_rows(first * 2.0 - 1, second * 2.0 - 1)
 
 
 class Projected:
-    """All rows of a matrix on the directions, among which the rows of an imprint are looked for."""
+    """The random projections of all rows of a matrix, for finding a fingerprint's rows after a permutation."""
 
     def __init__(self, rows: Array) -> None:
         rows = np.nan_to_num(rows.astype("<f8"))
@@ -55,7 +54,7 @@ class Projected:
         self._halves = dict[int, tuple[Array, Array]]()
 
     def find(self, signs: Array) -> float:
-        """Look for each row by the first half of its signs, and judge by the other half what was found."""
+        """Locate each row by the first half of its sign bits, and return the z-score of the second half."""
         half = signs.shape[1] // 2
         if not FOUND_SIGNS_MIN <= 2 * half <= self._rows.shape[1] or len(self._rows) < len(signs):
             return 0.0
@@ -65,37 +64,37 @@ class Projected:
         return compare_rows(sought[:, half:], rest[(sought[:, :half] @ names.T).argmax(axis=1)])
 
     def _halve(self, half: int) -> tuple[Array, Array]:
-        """Return the first half, each row of length 1, and the second without what the first tells of it.
+        """Return the normalized first half of each row, and the residual of the second half after regressing on it.
 
-        Rows of strangers who learned from the same data have directions in common. So what was found by the first half
-        would fit the second better than chance, were that not taken out by least squares.
+        Unrelated models trained on the same data have correlated directions. Without the regression, a row found by its
+        first half would also match in its second half.
         """
         if half not in self._halves:
             centred: Array = self._rows - self._rows.mean(axis=0)
             names: Array = centred[:, :half]
             rest: Array = centred[:, half : 2 * half]
-            told = cast("Array", np.linalg.lstsq(names, rest, rcond=None)[0])
+            coefficients = cast("Array", np.linalg.lstsq(names, rest, rcond=None)[0])
             lengths = np.linalg.norm(names, axis=1, keepdims=True)
-            self._halves[half] = names / np.where(lengths > 0, lengths, 1), rest - names @ told
+            self._halves[half] = names / np.where(lengths > 0, lengths, 1), rest - names @ coefficients
         return self._halves[half]
 
 
 def correct(z: float, tries: int) -> float:
-    """Return what the best of so many comparisons is worth alone (Sidak's correction)."""
+    """Return the z-score that is equivalent to the best of ``tries`` comparisons (Sidak's correction)."""
     if tries < 2 or z <= -5:
         return z
     tail = _log_tail(z)
-    one = math.exp(tail)
-    wanted = tail + math.log(tries) if one < 1e-9 else math.log(-math.expm1(tries * math.log1p(-one)) or 1e-300)
+    p_value = math.exp(tail)
+    target = tail + math.log(tries) if p_value < 1e-9 else math.log(-math.expm1(tries * math.log1p(-p_value)) or 1e-300)
     low, high = -9.0, z
     for _ in range(50):
         middle = (low + high) / 2
-        low, high = (middle, high) if _log_tail(middle) > wanted else (low, middle)
+        low, high = (middle, high) if _log_tail(middle) > target else (low, middle)
     return low
 
 
 def _log_tail(z: float) -> float:
-    """Return the logarithm of the chance that a normal number is greater."""
+    """Return the natural logarithm of the standard normal upper tail probability."""
     if z < 30:
         return math.log(math.erfc(z / math.sqrt(2)) / 2)
     return -z * z / 2 - math.log(z * math.sqrt(2 * math.pi))

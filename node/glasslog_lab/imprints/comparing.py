@@ -1,4 +1,4 @@
-"""Comparing the weights of a suspect with imprints, while they are read once (F4, F5)."""
+"""Compare a suspect's weights with fingerprints in one pass over its files (F4, F5)."""
 
 from __future__ import annotations
 
@@ -21,10 +21,9 @@ from glasslog_lab.weights.numbers import Array, read_numbers
 
 @dataclass(slots=True)
 class Match:
-    """The best of all comparisons of one matrix of an imprint with a suspect's.
+    """The best match of one fingerprinted matrix among a suspect's matrices.
 
-    ``tries`` counts the comparisons, 0 where the suspect has no matrix of this form. ``is_moved``: the rows were found
-    in another order.
+    ``tries`` counts the comparisons, and is 0 if no matrix has this shape. ``is_moved`` means that rows were permuted.
     """
 
     best: float = 0.0
@@ -34,16 +33,16 @@ class Match:
 
     @property
     def z(self) -> float:
-        """How much more the two have in common than chance gives, with all tries allowed for."""
+        """The best z-score, corrected for the number of comparisons."""
         return correct(self.best, self.tries)
 
     @property
     def holds(self) -> bool:
-        """Whether they match."""
+        """Whether the z-score exceeds the threshold."""
         return self.tries > 0 and self.z > MATCH
 
     def add(self, z: float, tensor: str, *, is_moved: bool) -> None:
-        """Take one comparison."""
+        """Record one comparison."""
         self.tries += 1
         if z > self.best:
             self.best, self.tensor, self.is_moved = z, tensor, is_moved
@@ -51,7 +50,7 @@ class Match:
 
 @dataclass(frozen=True, slots=True)
 class Compared:
-    """What a suspect was measured to be, and how each matrix of each imprint matches it."""
+    """A suspect's digests, and its match with each matrix of each fingerprint."""
 
     measured: ModelMeasured
     matches: Sequence[Sequence[Match]]
@@ -59,50 +58,50 @@ class Compared:
 
 def compare_weights(
     path: Where,
-    imprints: Sequence[Sequence[Imprinted]],
+    fingerprints: Sequence[Sequence[Imprinted]],
     *,
     main: str | None = None,
     follow: bool = False,
     on_read: Progress = lambda _count: None,
 ) -> Compared:
-    """Compare the weights at ``path`` with imprints, each matrix with all of its form, as they are and turned over.
+    """Compare each fingerprinted matrix with all matrices at ``path`` that have its shape, also transposed.
 
     Raises:
         OperatingError: as ``measure``.
     """
     path = as_location(path)
-    matches = [[Match() for _ in one] for one in imprints]
-    wanted = defaultdict[tuple[int, int], list[tuple[Imprinted, Match]]](list)
-    for imprint, found in zip(imprints, matches, strict=True):
-        for one, match in zip(imprint, found, strict=True):
-            wanted[one.rows, one.columns].append((one, match))
-    lock = Lock()  # files are read side by side
+    matches = [[Match() for _ in matrix] for matrix in fingerprints]
+    by_shape = defaultdict[tuple[int, int], list[tuple[Imprinted, Match]]](list)
+    for fingerprint, found in zip(fingerprints, matches, strict=True):
+        for matrices, match in zip(fingerprint, found, strict=True):
+            by_shape[matrices.rows, matrices.columns].append((matrices, match))
+    lock = Lock()  # files are read in parallel
     watchers = {
-        one.source: Rows(one, _Suspect(one, wanted, lock).take)
-        for one in list_matrices(path, main=main, follow=follow)
-        if (one.rows, one.columns) in wanted or (one.columns, one.rows) in wanted
+        matrix.source: Rows(matrix, _Suspect(matrix, by_shape, lock).take)
+        for matrix in list_matrices(path, main=main, follow=follow)
+        if (matrix.rows, matrix.columns) in by_shape or (matrix.columns, matrix.rows) in by_shape
     }
     measured = measure(path, digests={"tensors"}, main=main, follow=follow, on_read=on_read, watchers=watchers)
     return Compared(measured, matches)
 
 
 class _Suspect:
-    """One matrix of a suspect, which is compared as soon as its last row was read."""
+    """An accumulator for one matrix of a suspect, which runs the comparisons after its last row."""
 
     def __init__(
-        self, matrix: Matrix, wanted: dict[tuple[int, int], list[tuple[Imprinted, Match]]], lock: Lock
+        self, matrix: Matrix, by_shape: dict[tuple[int, int], list[tuple[Imprinted, Match]]], lock: Lock
     ) -> None:
         self._matrix = matrix
-        self._wanted = wanted
+        self._by_shape = by_shape
         self._lock = lock
-        self._sample: Sample | None = None  # this and the next are there from the first row to the last
+        self._sample: Sample | None = None  # this and the arrays below exist only while the matrix is being read
         self._rows: Array = None
         self._columns: Array = None
         self._along: Array = None
         self._sums: Array = None
 
     def take(self, first: int, data: Array) -> None:
-        """Take the rows from ``first`` on."""
+        """Consume a block of rows that starts at row ``first``."""
         rows, columns = self._matrix.rows, self._matrix.columns
         if self._sample is None:
             self._sample = Sample(self._matrix, EPOCH)
@@ -127,13 +126,18 @@ class _Suspect:
 
     def _compare(self, sample: Sample) -> None:
         rows, columns = self._matrix.rows, self._matrix.columns
-        signs = [read_signs(one, EPOCH, count_signs(one.shape[1], SEALED)) for one in (sample.rows, sample.columns)]
-        whole = [Projected(self._rows), Projected(self._columns)]
+        signs = [
+            read_signs(matrix, EPOCH, count_signs(matrix.shape[1], SEALED)) for matrix in (sample.rows, sample.columns)
+        ]
+        projected = [Projected(self._rows), Projected(self._columns)]
         with self._lock:
-            for turned in (False, True):
-                for one, match in self._wanted.get((columns, rows) if turned else (rows, columns), ()):
-                    for side, own, all_of_it in zip(
-                        one.signs, signs[::-1] if turned else signs, whole[::-1] if turned else whole, strict=True
+            for transposed in (False, True):
+                for matrix, match in self._by_shape.get((columns, rows) if transposed else (rows, columns), ()):
+                    for side, own, all_rows in zip(
+                        matrix.signs,
+                        signs[::-1] if transposed else signs,
+                        projected[::-1] if transposed else projected,
+                        strict=True,
                     ):
                         match.add(compare_signs(side, own), self._matrix.name, is_moved=False)
-                        match.add(all_of_it.find(side), self._matrix.name, is_moved=True)
+                        match.add(all_rows.find(side), self._matrix.name, is_moved=True)

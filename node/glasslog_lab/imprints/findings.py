@@ -1,4 +1,4 @@
-"""What a comparison with imprints came to, in words and as graded findings: leads at best (F9, F10)."""
+"""Report fingerprint matches as text and as findings, which are leads at most (F9, F10)."""
 
 from __future__ import annotations
 
@@ -18,22 +18,22 @@ from glasslog_lab.imprints.judging import Outcome, Traced
 from glasslog_lab.imprints.statements import METHOD
 from glasslog_lab.imprints.taking import LEFT_MIN
 
-_PAIRS, _RATE = "300", "0.01"  # of strangers, and what share of them may be linked (specs/imprints.md, F10)
+_PAIRS, _RATE = "300", "0.01"  # unrelated pairs measured, and the false-positive bound (specs/imprints.md, F10)
 
 
 @dataclass(frozen=True, slots=True)
 class Searched:
-    """The log whose imprints a suspect was compared with.
+    """The log whose fingerprints were searched.
 
-    ``is_confirmed``: it was read whole, and a policy says whose it is. ``strange`` counts imprints that cannot be
-    compared, and ``sealed`` the entries of which nobody here knows what they are. ``is_whole``: no part was missing.
+    ``is_confirmed`` means that it was read completely and verified against a trust policy, and ``is_whole`` that no
+    part was missing. ``strange`` counts unsupported fingerprints, and ``sealed`` entries with hidden content.
     """
 
     origin: str
     size: int
     root: bytes
     is_confirmed: bool
-    authors: Mapping[int, str]  # of its imprints, by log index
+    authors: Mapping[int, str]  # the author of each fingerprint, by log index
     strange: int = 0
     sealed: int = 0
     is_whole: bool = True
@@ -41,7 +41,7 @@ class Searched:
 
 @dataclass(frozen=True, slots=True)
 class Suspect:
-    """Whose weights are examined, and by whom."""
+    """The name and content root of the examined model, and the examiner's name."""
 
     name: str
     root: bytes
@@ -49,14 +49,14 @@ class Suspect:
 
     @property
     def resource(self) -> Resource:
-        """The suspect as a statement names it."""
+        """The suspect as a resource of an attestation."""
         return Resource(name=self.name, digest={TENSORS: self.root})
 
 
 def tell_outcome(traced: Traced) -> str:
-    """Return the outcome in a sentence: never which came from which."""
-    imprint = traced.imprint
-    values: dict[str, object] = {"name": imprint.name, "index": imprint.index, "left": traced.left}
+    """Describe the outcome in one sentence, without claiming which model derives from which."""
+    fingerprint = traced.imprint
+    values: dict[str, object] = {"name": fingerprint.name, "index": fingerprint.index, "left": traced.left}
     match traced.outcome:
         case "linked":
             origin = say("imprint.origin.or-start" if traced.start == "unknown" else "imprint.origin")
@@ -68,58 +68,62 @@ def tell_outcome(traced: Traced) -> str:
 
 
 def tell_reasons(traced: Traced, log: Searched, suspect: Suspect) -> Iterator[str]:
-    """Yield what was struck and why, and which models of others match as well."""
+    """Yield why matrices were excluded, and which other logged models also match."""
     if traced.imprint.root == suspect.root:
         yield say("imprint.same")
-    for strike, count in Counter(traced.struck).items():
+    for exclusion, count in Counter(traced.struck).items():
         values: dict[str, object] = {"count": count}
-        if strike.reason in ("formula", "public", "older", "unseen"):
-            values["by"] = strike.by
-        if strike.reason == "public":
-            values["root"] = strike.root.hex()[:16]
-        if strike.reason in ("older", "unseen"):
-            values |= {"index": strike.index, "author": log.authors[strike.index or 0]}
-        yield say(f"imprint.struck.{strike.reason}", **values)
-    for one in traced.named:
-        if one.root != suspect.root:
-            kind = "own" if one.author == traced.imprint.author else "younger"
-            yield say(f"imprint.{kind}", name=one.name, index=one.index, author=one.author)
+        if exclusion.reason in ("formula", "public", "older", "unseen"):
+            values["by"] = exclusion.by
+        if exclusion.reason == "public":
+            values["root"] = exclusion.root.hex()[:16]
+        if exclusion.reason in ("older", "unseen"):
+            values |= {"index": exclusion.index, "author": log.authors[exclusion.index or 0]}
+        yield say(f"imprint.struck.{exclusion.reason}", **values)
+    for model in traced.named:
+        if model.root != suspect.root:
+            kind = "own" if model.author == traced.imprint.author else "younger"
+            yield say(f"imprint.{kind}", name=model.name, index=model.index, author=model.author)
 
 
 def tell_none(traced: Sequence[Traced], log: Searched) -> str:
-    """Return in words that no imprint matches, and how many could be compared."""
-    compared = sum(one.compared > 0 for one in traced)
-    said = [say("imprint.none", count=len(traced), log=log.origin, size=log.size, compared=compared)]
-    said += [] if log.is_whole else [say("imprint.partial")]
-    said += [say("imprint.strange", count=log.strange)] if log.strange else []
-    said += [say("imprint.sealed", count=log.sealed)] if log.sealed else []
-    return " ".join(said)
+    """Report that no fingerprint matches, and how many could be compared."""
+    compared = sum(result.compared > 0 for result in traced)
+    sentences = [say("imprint.none", count=len(traced), log=log.origin, size=log.size, compared=compared)]
+    sentences += [] if log.is_whole else [say("imprint.partial")]
+    sentences += [say("imprint.strange", count=log.strange)] if log.strange else []
+    sentences += [say("imprint.sealed", count=log.sealed)] if log.sealed else []
+    return " ".join(sentences)
 
 
 def tell_limits(traced: Sequence[Traced]) -> Iterator[str]:
-    """Yield what all of it is worth, and what it does not show."""
-    if any(one.outcome == "linked" for one in traced):
+    """Yield sentences on the strength and limits of the result."""
+    if any(result.outcome == "linked" for result in traced):
         yield say("imprint.lead")
     yield say("imprint.limits", limits=say("imprint.does-not-show"))
 
 
 def state_findings(traced: Sequence[Traced], log: Searched, suspect: Suspect) -> list[Statement]:
-    """Return a finding for each imprint that matched anywhere; where none did, one for all of them."""
-    matching = [one for one in traced if one.matching]
+    """Build a finding for each fingerprint with a matching matrix, or one for the whole log if there is none."""
+    matching = [result for result in traced if result.matching]
     if matching:
-        return [_state_one(one, log, suspect) for one in matching]
-    whole = Resource(name=f"the imprints in {log.origin}", digest={"sha256": log.root})
-    outcome: Outcome = "not-linked" if any(one.compared for one in traced) else "inconclusive"
+        return [_state_one(result, log, suspect) for result in matching]
+    whole = Resource(name=f"the fingerprints in {log.origin}", digest={"sha256": log.root})
+    outcome: Outcome = "not-linked" if any(result.compared for result in traced) else "inconclusive"
     return [_state(suspect, whole, outcome, tell_none(traced, log), [_rule_log("F5", log)], None)]
 
 
 def _state_one(traced: Traced, log: Searched, suspect: Suspect) -> Statement:
-    imprint = traced.imprint
+    fingerprint = traced.imprint
     rules = [TestedRule(rule="F6", state="held"), _rule_log("F7", log), _rule_start(traced)]
     rules.append(TestedRule(rule="F10", state="unknown", note=say("imprint.rule.calibration")))
-    reference = Resource(name=imprint.name, digest={TENSORS: imprint.root})
+    reference = Resource(name=fingerprint.name, digest={TENSORS: fingerprint.root})
     says = ". ".join([tell_outcome(traced).rstrip("."), *tell_reasons(traced, log, suspect)]) + "."
-    public = {one.root: Resource(name=one.by, digest={TENSORS: one.root}) for one in traced.struck if one.root}
+    public = {
+        exclusion.root: Resource(name=exclusion.by, digest={TENSORS: exclusion.root})
+        for exclusion in traced.struck
+        if exclusion.root
+    }
     z = traced.z if traced.left >= LEFT_MIN else None
     return _state(suspect, reference, traced.outcome, says, rules, z, tuple(public.values()))
 

@@ -1,4 +1,4 @@
-"""What follows from matching matrices: first all is struck that strangers share, then the common start (F6 to F9)."""
+"""Decide which logged models a suspect is related to, after excluding matrices that prove nothing (F5 to F9)."""
 
 from __future__ import annotations
 
@@ -21,10 +21,11 @@ Reason: TypeAlias = Literal["formula", "older", "public", "unseen", "double", "s
 
 @dataclass(frozen=True, slots=True)
 class Strike:
-    """Why a matrix proves nothing: ``by`` names the formula, or the model that has it too; ``index`` is its imprint's.
+    """The reason why a matrix is excluded from the count.
 
-    ``unseen``: an older model may have it too, whose imprint leaves out matrices of this size. ``root`` is the
-    content root of a ``public`` one.
+    ``by`` names the formula or the other model that has the matrix, ``index`` is that model's log index, and ``root``
+    the content root of a ``public`` model. ``unseen`` means that an older model's fingerprint omits matrices of this
+    shape, so that model may have it too.
     """
 
     reason: Reason
@@ -35,7 +36,7 @@ class Strike:
 
 @dataclass(frozen=True, slots=True)
 class Public:
-    """A public model at hand that is older than the imprints: how it matches each of them."""
+    """A local public model that is older than the fingerprints, with its matches by log index."""
 
     name: str
     root: bytes
@@ -44,7 +45,7 @@ class Public:
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """A model's first weights as its author logged them, and which of its matrices still resemble them."""
+    """The fingerprint of a model's initial weights, and the indexes of the trained matrices that resemble them."""
 
     imprint: LoggedImprint
     resembling: Collection[int]
@@ -53,13 +54,17 @@ class Start:
 
 @dataclass(frozen=True, slots=True)
 class Traced:
-    """How a suspect compares with one imprint.
+    """The result of comparing a suspect with one fingerprint.
 
-    ``compared`` counts the matrices that the suspect has of the same form, ``matching`` those of them that match before
-    anything was struck, ``left`` and ``hits`` the same afterwards. ``struck`` has each that was struck once, with the
-    reason. ``z`` is what the weakest of the matches has that a link needs: with it the outcome stands or falls.
-    ``start``: whether it is known what the ``hits`` began as, so that no common start is left. ``named`` are models in
-    the log that match the imprint too and strike nothing: younger ones of others, and older ones of its author.
+    Attributes:
+        compared: The number of matrices for which the suspect has one of the same shape.
+        matching: The number of these that match, before exclusions.
+        struck: The reason for each excluded matrix.
+        left: The number of compared matrices after exclusions.
+        hits: The number of these that match.
+        z: The z-score of the weakest match that a link needs, which decides the outcome.
+        start: Whether and how a shared initialisation was ruled out.
+        named: Matching logged models that cause no exclusion: newer ones by others, and older ones by the same author.
     """
 
     imprint: LoggedImprint
@@ -74,7 +79,7 @@ class Traced:
 
     @property
     def outcome(self) -> Outcome:
-        """Linked from three matrices and a tenth of what is left on; with fewer than three left, nothing is said."""
+        """Linked if at least three and a tenth of the remaining matrices match; inconclusive if under three remain."""
         if self.left < LEFT_MIN:
             return "inconclusive"
         return "linked" if self.z > MATCH else "not-linked"
@@ -82,24 +87,24 @@ class Traced:
 
 @dataclass(frozen=True, slots=True)
 class Tracing:
-    """All that a suspect is judged by: the imprints of a log, and how it matches each, by log index."""
+    """A log's fingerprints with a suspect's matches by log index, and the other inputs of the exclusion rules."""
 
     imprints: LoggedImprints
     matches: Mapping[int, Sequence[Match]]
     public: Sequence[Public] = ()
-    rebuilt: Mapping[int, Sequence[Match]] = field(default_factory=dict[int, Sequence[Match]])  # first weights at hand
-    committed: Collection[tuple[str, bytes]] = ()  # whose runs had committed to those, each with their content root
+    rebuilt: Mapping[int, Sequence[Match]] = field(default_factory=dict[int, Sequence[Match]])  # initial weights
+    committed: Collection[tuple[str, bytes]] = ()  # author and content root of runs that committed to those weights
 
     def judge(self, imprint: LoggedImprint) -> Traced:
-        """Return what the suspect has in common with a model, in the order of the rules."""
+        """Apply the exclusion rules in order, and count the remaining matches with one fingerprint."""
         matches = self.matches[imprint.index]
-        compared = [at for at, one in enumerate(matches) if one.tries]
+        compared = [at for at, match in enumerate(matches) if match.tries]
         if not any(matches[at].holds for at in compared):
             return Traced(imprint, len(compared), 0, (), len(compared), 0, _find_weakest(matches), "unknown")
         struck = dict[int, Strike]()
-        for strikes in (self._strike_known(imprint), self._strike_older(imprint), _strike_doubles(imprint)):
-            for at, strike in strikes:
-                struck.setdefault(at, strike)
+        for exclusions in (self._strike_known(imprint), self._strike_older(imprint), _strike_doubles(imprint)):
+            for at, exclusion in exclusions:
+                struck.setdefault(at, exclusion)
         start = self._find_start(imprint)
         if start is not None and not start.is_rebuilt:
             for at in compared:
@@ -119,13 +124,13 @@ class Tracing:
             hits=len(hits),
             z=_find_weakest([matches[at] for at in left]),
             start="unknown" if start is None else "rebuilt" if start.is_rebuilt else "struck",
-            named=[one for one in self.imprints.trained if _is_named(imprint, one) and _share(imprint, one)],
+            named=[model for model in self.imprints.trained if _is_named(imprint, model) and _share(imprint, model)],
         )
 
     def _strike_known(self, imprint: LoggedImprint) -> Iterator[tuple[int, Strike]]:
-        """Yield what comes from a formula, or is in a public model at hand."""
-        for at, (one, match) in enumerate(zip(imprint.matrices, self.matches[imprint.index], strict=True)):
-            if match.tries and (formula := name_formula(one.rows, one.columns, one.signs, EPOCH)) is not None:
+        """Yield the matrices that come from a formula or occur in a given public model."""
+        for at, (matrix, match) in enumerate(zip(imprint.matrices, self.matches[imprint.index], strict=True)):
+            if match.tries and (formula := name_formula(matrix.rows, matrix.columns, matrix.signs, EPOCH)) is not None:
                 yield at, Strike("formula", formula)
         for model in self.public:
             for at, match in enumerate(model.matches[imprint.index]):
@@ -133,72 +138,78 @@ class Tracing:
                     yield at, Strike("public", model.name, root=model.root)
 
     def _strike_older(self, imprint: LoggedImprint) -> Iterator[tuple[int, Strike]]:
-        """Yield what older models of others have too, and then what they may have, for their imprints leave it out."""
-        others = (one for one in self.imprints.trained if one.author != imprint.author and one.index < imprint.index)
+        """Yield the matrices that older models of other authors have, then those that their fingerprints may omit."""
+        others = (
+            model for model in self.imprints.trained if model.author != imprint.author and model.index < imprint.index
+        )
         shared = [(older, found) for older in others if (found := self._find_shared(imprint, older))]
         for older, found in shared:
             yield from ((at, Strike("older", older.name, older.index)) for at in found)
         for older, _ in shared:
             if sum(match.holds for match in self.matches[older.index]) < LEFT_MIN:
                 continue
-            for at, one in enumerate(imprint.matrices):
-                if not older.left_out.isdisjoint([(one.rows, one.columns), (one.columns, one.rows)]):
+            for at, matrix in enumerate(imprint.matrices):
+                if not older.left_out.isdisjoint([(matrix.rows, matrix.columns), (matrix.columns, matrix.rows)]):
                     yield at, Strike("unseen", older.name, older.index)
 
     def _find_shared(self, imprint: LoggedImprint, older: LoggedImprint) -> set[int]:
-        """Return which matrices another model has too: by its signs, or because both match one tensor of the suspect.
+        """Return the matrices that an older model shares: by its sign bits, or because both match one suspect tensor.
 
-        The second finds them where an owner has shuffled a model of others before calling it its own.
+        The second test catches an owner who permuted another author's model and logged it as their own.
         """
         tensors = {match.tensor for match in self.matches[older.index] if match.holds}
         matches = enumerate(self.matches[imprint.index])
         return {*_share(imprint, older), *(at for at, match in matches if match.holds and match.tensor in tensors)}
 
     def _find_start(self, imprint: LoggedImprint) -> Start | None:
-        """Return a model's first weights, if its author logged some that the model still resembles.
+        """Return a model's logged initial weights, if the trained model still resembles them.
 
-        Of weights at hand it is these that the model has to resemble, and not the signs that its author stated.
+        If the initial weights were rebuilt locally, the model must resemble those and not the attested sign bits.
         """
         found = list[Start]()
-        for one in self.imprints.initial:
-            if (one.author, one.root) == (imprint.author, imprint.root):
-                found.append(Start(one, _share(imprint, one), is_rebuilt=False))
-                if (one.author, one.first) in self.committed:
+        for initial in self.imprints.initial:
+            if (initial.author, initial.root) == (imprint.author, imprint.root):
+                found.append(Start(initial, _share(imprint, initial), is_rebuilt=False))
+                if (initial.author, initial.first) in self.committed:
                     again = [at for at, match in enumerate(self.rebuilt[imprint.index]) if match.holds]
-                    found.append(Start(one, again, is_rebuilt=True))
-        found = [one for one in found if len(one.resembling) >= LEFT_MIN]
-        return max(found, key=lambda one: one.is_rebuilt, default=None)
+                    found.append(Start(initial, again, is_rebuilt=True))
+        found = [start for start in found if len(start.resembling) >= LEFT_MIN]
+        return max(found, key=lambda start: start.is_rebuilt, default=None)
 
-    def _is_start(self, one: Imprinted, start: LoggedImprint) -> bool:
-        """Whether the suspect has of a matrix what it began as."""
+    def _is_start(self, matrix: Imprinted, start: LoggedImprint) -> bool:
+        """Return whether the suspect matches this matrix's initial weights."""
         matches = self.matches[start.index]
         return any(
-            match.holds and one.compare(first) > MATCH for first, match in zip(start.matrices, matches, strict=True)
+            match.holds and matrix.compare(first) > MATCH for first, match in zip(start.matrices, matches, strict=True)
         )
 
 
 def _find_weakest(matches: Sequence[Match]) -> float:
-    """Return how well the third best matches, or the last of the best tenth; 0 where there are fewer than three."""
-    found = sorted((one.z for one in matches if one.tries), reverse=True)
+    """Return the z-score of the weakest match that a link needs, or 0 if fewer than three were compared."""
+    found = sorted((match.z for match in matches if match.tries), reverse=True)
     return found[_count_needed(len(found)) - 1] if len(found) >= LEFT_MIN else 0.0
 
 
 def _count_needed(left: int) -> int:
-    """Return how many matches make a link."""
+    """Return the number of matches needed for a link."""
     return max(LEFT_MIN, ceil(LINKED_SHARE * left))
 
 
 def _is_named(imprint: LoggedImprint, other: LoggedImprint) -> bool:
-    """Whether what another model has in common with this one is told, and struck for nobody."""
+    """Return whether another model's matches are reported without causing an exclusion."""
     return other.root != imprint.root and (other.author == imprint.author) is (other.index < imprint.index)
 
 
 def _share(imprint: LoggedImprint, other: LoggedImprint) -> list[int]:
-    """Return which matrices of an imprint are in another as well."""
-    return [at for at, one in enumerate(imprint.matrices) if any(one.compare(its) > MATCH for its in other.matrices)]
+    """Return the indexes of a fingerprint's matrices that another fingerprint also has."""
+    return [
+        at
+        for at, matrix in enumerate(imprint.matrices)
+        if any(matrix.compare(candidate) > MATCH for candidate in other.matrices)
+    ]
 
 
 def _strike_doubles(imprint: LoggedImprint) -> Iterator[tuple[int, Strike]]:
-    for at, one in enumerate(imprint.matrices):
-        if any(one.compare(before) > MATCH for before in imprint.matrices[:at]):
+    for at, matrix in enumerate(imprint.matrices):
+        if any(matrix.compare(before) > MATCH for before in imprint.matrices[:at]):
             yield at, Strike("double")

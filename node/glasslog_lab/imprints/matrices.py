@@ -1,4 +1,4 @@
-"""Which tensors of a model are matrices to be imprinted, and their rows and columns as the file streams by (F1, F2)."""
+"""Select the tensors to fingerprint, and sample their rows and columns from a stream of bytes (F1, F2)."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _NUMBER = re.compile(r"(\d+)")
 
 @dataclass(frozen=True, slots=True)
 class Matrix:
-    """A tensor as a matrix, and where its bytes are."""
+    """A tensor viewed as a matrix, with the location of its bytes."""
 
     name: str
     dtype: str
@@ -35,14 +35,14 @@ class Matrix:
 
     @property
     def size(self) -> int:
-        """How many elements it has."""
+        """The number of elements."""
         return self.rows * self.columns
 
 
 def flatten(shape: Sequence[int]) -> tuple[int, int] | None:
-    """Return rows and columns of a tensor: the first dimension against the others, or the others against the last.
+    """Return a tensor's shape as a matrix, by splitting off its first or else its last dimension.
 
-    None where it is too small or too long either way.
+    Return None if the matrix would be too small or too long either way.
     """
     sides = [side for side in shape if side != 1]
     if len(sides) < 2 or prod(sides) < ELEMENTS_MIN:
@@ -54,41 +54,41 @@ def flatten(shape: Sequence[int]) -> tuple[int, int] | None:
 
 
 def list_matrices(path: Where, *, main: str | None = None, follow: bool = False) -> list[Matrix]:
-    """Return the matrices of the models at ``path`` in the order of their names, layer 2 before layer 10.
+    """List the matrices at ``path`` in natural order of their names (layer 2 before layer 10).
 
-    Only those whose numbers can be read: not 4-bit numbers in words of 32, as GPTQ and AWQ pack them.
+    Tensors that cannot be decoded are omitted, such as the packed 4-bit weights of GPTQ and AWQ.
 
     Raises:
         OperatingError: FILE-nn, INDEX-nn, WEIGHTS-nn.
     """
     found = list[Matrix]()
-    for one in (held.placed for held in find_tensors(path, main=main, follow=follow).values()):
-        shape = flatten(one.shape) if one.dtype in PACKINGS.keys() - COUNTS.keys() else None
-        if shape is not None and shape[1] % PACKINGS[one.dtype].count == 0:
-            found.append(Matrix(one.name, one.dtype, *shape, one.source))
-    return sorted(found, key=lambda one: _order(one.name))
+    for tensor in (stored.placed for stored in find_tensors(path, main=main, follow=follow).values()):
+        shape = flatten(tensor.shape) if tensor.dtype in PACKINGS.keys() - COUNTS.keys() else None
+        if shape is not None and shape[1] % PACKINGS[tensor.dtype].count == 0:
+            found.append(Matrix(tensor.name, tensor.dtype, *shape, tensor.source))
+    return sorted(found, key=lambda matrix: _order(matrix.name))
 
 
 def spread(listed: Sequence[T], count: int, size: Callable[[T], int]) -> list[T]:
-    """Return the ``count`` largest in their order; of those that are equally large, some from each part of it."""
+    """Return the ``count`` largest items in their original order, spreading ties evenly over the list."""
     if len(listed) <= count:
         return list(listed)
     least = sorted(map(size, listed), reverse=True)[count - 1]
-    larger = [at for at, one in enumerate(listed) if size(one) > least]
-    equal = [at for at, one in enumerate(listed) if size(one) == least]
+    larger = [at for at, item in enumerate(listed) if size(item) > least]
+    equal = [at for at, item in enumerate(listed) if size(item) == least]
     room = count - len(larger)
     larger += [equal[(2 * at + 1) * len(equal) // (2 * room)] for at in range(room)]
     return [listed[at] for at in sorted(larger)]
 
 
 def _order(name: str) -> list[tuple[int, str]]:
-    """Return what puts a name in its place; of two numbers without leading zeros the longer one is larger."""
+    """Return a natural sort key. Numbers compare by length, then by digits."""
     parts = [(part.lstrip("0"), part.isdecimal()) for part in _NUMBER.split(name)]
     return [(len(part) if is_number else -1, part) for part, is_number in parts]
 
 
 class Rows:
-    """Cuts a matrix's bytes into whole rows as they come, and hands them on with the number of the first."""
+    """A byte sink that passes complete matrix rows to a callback, with the index of the first row."""
 
     def __init__(self, matrix: Matrix, take: Callable[[int, Array], object]) -> None:
         packing = PACKINGS[matrix.dtype]
@@ -98,7 +98,7 @@ class Rows:
         self._rest = bytearray()
 
     def __call__(self, data: memoryview, /) -> None:
-        """Take the next bytes."""
+        """Consume the next bytes."""
         if self._rest:
             missing = self._width - len(self._rest)
             self._rest += data[:missing]
@@ -107,20 +107,20 @@ class Rows:
                 return
             self._give(memoryview(self._rest))
             self._rest = bytearray()
-        whole = len(data) - len(data) % self._width
-        if whole:
-            self._give(data[:whole])
-        self._rest += data[whole:]
+        complete = len(data) - len(data) % self._width
+        if complete:
+            self._give(data[:complete])
+        self._rest += data[complete:]
 
     def _give(self, data: memoryview) -> None:
         rows = np.frombuffer(data, np.uint8).reshape(-1, self._width)
-        with np.errstate(all="ignore"):  # a stranger's numbers may be anything
+        with np.errstate(all="ignore"):  # untrusted weights may contain any value
             self._take(self._next, rows)
         self._next += len(rows)
 
 
 class Sample:
-    """The rows and columns of a matrix that an imprint is taken of."""
+    """The sampled rows and columns of a matrix, from which its sign bits are computed."""
 
     def __init__(self, matrix: Matrix, epoch: str) -> None:
         packing = PACKINGS[matrix.dtype]
@@ -131,7 +131,7 @@ class Sample:
         self.columns = np.zeros((len(self._columns_at), matrix.rows), kept)
 
     def take(self, first: int, data: Array) -> None:
-        """Take what is wanted of the rows from ``first`` on."""
+        """Copy the sampled elements from a block of rows that starts at row ``first``."""
         begin, end = np.searchsorted(self._rows_at, [first, first + len(data)])
         if end > begin:
             numbers = read_numbers(data[self._rows_at[begin:end] - first], self._dtype)

@@ -1,7 +1,7 @@
-"""The signs of an imprint, the same bits on every machine (F3).
+"""Compute a fingerprint's SimHash sign bits, identically on every machine (F3).
 
-Which rows are taken, and which directions they are projected on, comes out of SHAKE-256. The rows are rounded to whole
-numbers of 16 bits; from there on every sum is one of whole numbers, which binary64 and 64 bits hold exactly.
+SHAKE-256 selects the rows and the projection directions. Rows are rounded to 16-bit integers, so every later sum is
+exact in float64 and int64.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ import numpy as np
 from glasslog_lab.weights.numbers import Array
 
 EPOCH = "public-1"
-TAKEN = 48  # rows, and columns, of each matrix
-SIGNS_MAX = 64  # of each row
-SIDE_MAX = 1 << 19  # with more, the sums could pass 64 bits
+TAKEN = 48  # rows, and as many columns, per matrix
+SIGNS_MAX = 64  # per row
+SIDE_MAX = 1 << 19  # longer rows could overflow int64
 _DOMAIN = b"glasslog/imprint/v1"
 _WHOLE = 1 << 15
 _CHUNK = 1 << 14
@@ -28,25 +28,25 @@ def _draw(epoch: str, use: str, count: int) -> bytes:
 
 
 def choose(epoch: str, length: int) -> Array:
-    """Return which rows of so many are taken, in order: those whose 8 drawn bytes are the smallest numbers."""
+    """Return the sorted indexes of the sampled rows: those with the smallest pseudorandom 8-byte keys."""
     drawn = np.frombuffer(_draw(epoch, "rows", length), ">u8")
     return np.sort(np.argsort(drawn, kind="stable")[:TAKEN])
 
 
 def count_signs(size: int, dimensions: int) -> int:
-    """Return how many signs a row of ``size`` numbers gets: one for so many ``dimensions``, at most 64."""
+    """Return the number of sign bits for a row of ``size`` values: one per ``dimensions`` values, at most 64."""
     return min(SIGNS_MAX, size // dimensions)
 
 
 def draw_directions(epoch: str, first: int, last: int, count: int) -> Array:
-    """Return +1 or -1 for each of the dimensions ``first`` to ``last`` and each of ``count`` directions."""
-    together = 1 << (last - 1).bit_length()  # rows come a few at a time, and share what is drawn
+    """Return the +1 or -1 entries of ``count`` directions, for the dimensions ``first`` to ``last``."""
+    together = 1 << (last - 1).bit_length()  # round up, so that successive blocks hit the cache
     drawn = np.frombuffer(_draw(epoch, "directions", together), np.uint8).reshape(-1, 8)[first:last]
     return np.unpackbits(drawn, axis=1, bitorder="little")[:, :count] * 2.0 - 1
 
 
 def project(rows: Array, epoch: str, count: int) -> tuple[Array, Array]:
-    """Return the rows on each direction, and the sum of each direction's own numbers."""
+    """Return the rows' projections on each direction, and the sum of each direction's entries."""
     size = rows.shape[1]
     found, sums = np.zeros((len(rows), count)), np.zeros(count)
     for first in range(0, size, _CHUNK):
@@ -57,14 +57,14 @@ def project(rows: Array, epoch: str, count: int) -> tuple[Array, Array]:
 
 
 def read_signs(rows: Array, epoch: str, count: int) -> Array:
-    """Return ``count`` signs of each row, centred: of its own mean, and of the rows' common one.
+    """Return ``count`` sign bits per row, after subtracting each row's mean and the mean over all rows.
 
-    Numbers that are not finite count as 0.
+    Values that are not finite count as 0.
     """
-    whole = np.where(np.isfinite(rows), rows, 0).astype("<f8")
-    if not whole.size or not (largest := np.abs(whole).max()):
+    integers = np.where(np.isfinite(rows), rows, 0).astype("<f8")
+    if not integers.size or not (largest := np.abs(integers).max()):
         return np.zeros((len(rows), count), bool)
-    whole = np.rint(whole / largest * _WHOLE)
-    found, sums = (one.astype(np.int64) for one in project(whole, epoch, count))
-    centred = rows.shape[1] * found - whole.sum(axis=1).astype(np.int64)[:, None] * sums
+    integers = np.rint(integers / largest * _WHOLE)
+    found, sums = (array.astype(np.int64) for array in project(integers, epoch, count))
+    centred = rows.shape[1] * found - integers.sum(axis=1).astype(np.int64)[:, None] * sums
     return len(rows) * centred > centred.sum(axis=0)

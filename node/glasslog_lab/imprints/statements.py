@@ -1,4 +1,4 @@
-"""Imprints as statements, and the imprints that a log has (F2, F5)."""
+"""Encode fingerprints as attestations, and read them back from a log (F2, F5)."""
 
 from __future__ import annotations
 
@@ -21,61 +21,66 @@ from glasslog_lab.weights.numbers import Array
 
 METHOD = "matrices-v1"
 _FIRST = "first weights"
-_LEFT_OUT_MAX = 256  # sizes: few models have more, and a statement has room for them
+_LEFT_OUT_MAX = 256  # distinct shapes; few models have more, and this many fit in an attestation
 
 
 def state_imprint(taken: TakenImprint, name: str, first: TakenImprint | None = None) -> Statement:
-    """Return the statement of a model's imprint; where ``first`` is given, of the imprint of its first weights.
+    """Build the attestation of a model's fingerprint or, if ``first`` is given, of its initial weights' fingerprint.
 
     Raises:
-        OperatingError: IMPRINT-05, these are the trained ones.
+        OperatingError: IMPRINT-05 if the initial weights equal the trained weights.
     """
     if first is not None and first.root == taken.root:
-        refuse("IMPRINT-05", f"the first weights of {quote(name)} are the trained ones, bit for bit")
-    said = first or taken
-    sides = [np.packbits(side, bitorder="little").tobytes() for one in said.matrices for side in one.signs]
-    rest = sorted(said.left_out.items(), key=lambda one: (-one[0][0] * one[0][1], one))[:_LEFT_OUT_MAX]
-    imprint = WeightFingerprint(
+        refuse("IMPRINT-05", f"the initial weights of {quote(name)} are identical to its trained weights")
+    source = first or taken
+    sides = [np.packbits(side, bitorder="little").tobytes() for matrix in source.matrices for side in matrix.signs]
+    rest = sorted(source.left_out.items(), key=lambda item: (-item[0][0] * item[0][1], item))[:_LEFT_OUT_MAX]
+    predicate = WeightFingerprint(
         method=METHOD,
-        epoch=said.epoch,
+        epoch=source.epoch,
         of="trained" if first is None else "initial",
-        dimensions=said.dimensions,
-        matrices=tuple(MatrixSize(rows=one.rows, columns=one.columns) for one in said.matrices),
+        dimensions=source.dimensions,
+        matrices=tuple(MatrixSize(rows=matrix.rows, columns=matrix.columns) for matrix in source.matrices),
         left_out=tuple(MatricesLeftOut(rows=rows, columns=columns, count=count) for (rows, columns), count in rest),
         signs=b64encode(b"".join(sides)).decode(),
     )
     subjects = [Subject(name, {TENSORS: taken.root})]
     if first is not None:
         subjects.append(Subject(_FIRST, {TENSORS: first.root}))
-    return imprint.statement(*subjects)
+    return predicate.statement(*subjects)
 
 
-def read_imprint(said: WeightFingerprint) -> Sequence[Imprinted] | None:
-    """Return the matrices of an imprint; None where it was made in another way, or its signs are not as many."""
-    if said.method != METHOD or said.epoch != EPOCH or not said.dimensions or len(said.matrices) > MATRICES_MAX:
+def read_imprint(predicate: WeightFingerprint) -> Sequence[Imprinted] | None:
+    """Decode a fingerprint's matrices. Return None for an unknown method or a wrong number of sign bits."""
+    if (
+        predicate.method != METHOD
+        or predicate.epoch != EPOCH
+        or not predicate.dimensions
+        or len(predicate.matrices) > MATRICES_MAX
+    ):
         return None
-    bits, found = np.frombuffer(b64decode(said.signs), np.uint8), list[Imprinted]()
-    for one in said.matrices:
-        if not 0 < min(one.rows, one.columns) <= max(one.rows, one.columns) <= SIDE_MAX:
+    bits, found = np.frombuffer(b64decode(predicate.signs), np.uint8), list[Imprinted]()
+    for matrix in predicate.matrices:
+        if not 0 < min(matrix.rows, matrix.columns) <= max(matrix.rows, matrix.columns) <= SIDE_MAX:
             return None
         sides = list[Array]()
-        for count, size in ((one.rows, one.columns), (one.columns, one.rows)):
-            shape = min(count, TAKEN), count_signs(size, said.dimensions)
+        for count, size in ((matrix.rows, matrix.columns), (matrix.columns, matrix.rows)):
+            shape = min(count, TAKEN), count_signs(size, predicate.dimensions)
             length = -(-shape[0] * shape[1] // 8)
             if len(bits) < length:
                 return None
             sides.append(np.unpackbits(bits[:length], bitorder="little")[: shape[0] * shape[1]].reshape(shape) > 0)
             bits = bits[length:]
-        found.append(Imprinted(one.rows, one.columns, (sides[0], sides[1])))
+        found.append(Imprinted(matrix.rows, matrix.columns, (sides[0], sides[1])))
     return None if len(bits) else found
 
 
 @dataclass(frozen=True, slots=True)
 class LoggedImprint:
-    """An imprint in a log: where it stands, who made it, and of which model.
+    """A logged fingerprint: its log index, author, and the model's name and content root.
 
-    ``left_out`` are rows and columns of the model's matrices that it leaves out. ``first`` is the content root of the
-    first weights, where it is of these.
+    ``left_out`` has the shapes of the matrices that it omits. For a fingerprint of initial weights, ``first`` is their
+    content root.
     """
 
     index: int
@@ -89,7 +94,7 @@ class LoggedImprint:
 
 @dataclass(frozen=True, slots=True)
 class LoggedImprints:
-    """The imprints of a log in its order, and how many more there are that cannot be compared."""
+    """A log's fingerprints in log order. ``strange`` counts those that this release cannot compare."""
 
     trained: Sequence[LoggedImprint]
     initial: Sequence[LoggedImprint]
@@ -97,22 +102,29 @@ class LoggedImprints:
 
 
 def list_imprints(claims: Claims, opened: Iterable[LoggedImprint] = ()) -> LoggedImprints:
-    """Return the imprints that a log shows, and those sealed ones that were ``opened``."""
-    found = [read_logged(claims.statement(one), one.index, one.author) for one in claims.every(WeightFingerprint)]
-    known = sorted([*filter(None, found), *opened], key=lambda one: one.index)
-    trained, initial = ([one for one in known if (one.first is None) is wanted] for wanted in (True, False))
+    """List a log's public fingerprints together with the revealed ones in ``opened``."""
+    found = [
+        read_logged(claims.statement(entry), entry.index, entry.author) for entry in claims.every(WeightFingerprint)
+    ]
+    known = sorted([*filter(None, found), *opened], key=lambda fingerprint: fingerprint.index)
+    trained, initial = (
+        [fingerprint for fingerprint in known if (fingerprint.first is None) is is_trained]
+        for is_trained in (True, False)
+    )
     return LoggedImprints(trained, initial, found.count(None))
 
 
 def read_logged(statement: Statement, index: int, author: str) -> LoggedImprint | None:
-    """Return the imprint that an entry states; None where it is none that can be compared."""
-    said = WeightFingerprint.read(statement)
-    matrices = read_imprint(said)
+    """Decode a logged fingerprint attestation, or return None if it cannot be compared."""
+    predicate = WeightFingerprint.read(statement)
+    matrices = read_imprint(predicate)
     models = [
-        (one.called, root) for one in list_subjects(statement) if isinstance(root := one.digest.get(TENSORS), bytes)
+        (subject.called, root)
+        for subject in list_subjects(statement)
+        if isinstance(root := subject.digest.get(TENSORS), bytes)
     ]
     if matrices is None or not models:
         return None
-    left_out = frozenset((one.rows, one.columns) for one in said.left_out)
-    first = None if said.of == "trained" else models[-1][1]
+    left_out = frozenset((size.rows, size.columns) for size in predicate.left_out)
+    first = None if predicate.of == "trained" else models[-1][1]
     return LoggedImprint(index, author, *models[0], matrices, left_out, first)

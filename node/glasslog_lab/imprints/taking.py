@@ -1,4 +1,4 @@
-"""Taking an imprint in the pass in which a model is hashed: both are of the same bytes (F2)."""
+"""Compute a model's fingerprint in the same pass as its content root, so that both cover the same bytes (F2)."""
 
 from __future__ import annotations
 
@@ -19,15 +19,15 @@ from glasslog_lab.weights.numbers import Array
 from glasslog_lab.weights.sides import require_tensors
 
 MATRICES_MAX = 24
-LEFT_MIN = 3  # with fewer, nothing can be said of a suspect
+LEFT_MIN = 3  # minimum number of matrices for any conclusion
 PUBLIC, SEALED = 16, 2
-"""So many numbers a row has for each of its signs, at least: what is public must not give the row away."""
-_READ_MAX = 64  # matrices that are read, of which formulas and doubles are then left out
+"""Row values per sign bit. A public fingerprint has fewer bits, so that it does not leak the rows."""
+_READ_MAX = 64  # matrices sampled before formulas and duplicates are dropped
 
 
 @dataclass(frozen=True, slots=True)
 class Imprinted:
-    """One matrix of an imprint: the signs of its rows and of its columns. ``name`` is not published."""
+    """The sign bits of one matrix's rows and columns. ``name`` is not published."""
 
     rows: int
     columns: int
@@ -35,7 +35,7 @@ class Imprinted:
     name: str = ""
 
     def compare(self, other: Imprinted) -> float:
-        """Return how well the signs of two matrices go together, as they are or one of them turned over."""
+        """Return the best z-score between two matrices' sign bits, also trying the transpose."""
         found = list[float]()
         if (self.rows, self.columns) == (other.rows, other.columns):
             found += map(compare_signs, self.signs, other.signs)
@@ -46,7 +46,7 @@ class Imprinted:
 
 @dataclass(frozen=True, slots=True)
 class TakenImprint:
-    """An imprint, and the model that it is of. ``left_out`` counts the model's other matrices by rows and columns."""
+    """A model's fingerprint and digests. ``left_out`` counts the omitted matrices by shape."""
 
     measured: ModelMeasured
     root: bytes
@@ -66,27 +66,32 @@ def take_imprint(
     epoch: str = EPOCH,
     on_read: Progress = lambda _count: None,
 ) -> TakenImprint:
-    """Return the content root and the imprint of the weights at ``path``, from one reading.
+    """Compute the content root and the fingerprint of the weights at ``path`` in one pass.
 
-    ``like`` names the matrices that are wanted, where the model has them: those of its later weights.
+    ``like`` names the matrices to prefer, so that initial weights get the same ones as the trained model.
 
     Raises:
-        OperatingError: IMPRINT-01 too few matrices; as ``measure``; WEIGHTS-07 no tensors are read of it.
+        OperatingError: IMPRINT-01 if there are too few matrices; WEIGHTS-07 if no tensor is readable; as ``measure``.
     """
     path = as_location(path)
     listed = list_matrices(path, main=main, follow=follow)
-    named = [one for one in listed if one.name in like]
-    wanted = named if len(named) >= LEFT_MIN else listed
-    read = {one.source: (one, Sample(one, epoch)) for one in spread(wanted, _READ_MAX, lambda one: one.size)}
-    watchers = {source: Rows(one, sample.take) for source, (one, sample) in read.items()}
+    named = [matrix for matrix in listed if matrix.name in like]
+    candidates = named if len(named) >= LEFT_MIN else listed
+    read = {
+        matrix.source: (matrix, Sample(matrix, epoch))
+        for matrix in spread(candidates, _READ_MAX, lambda matrix: matrix.size)
+    }
+    watchers = {source: Rows(matrix, sample.take) for source, (matrix, sample) in read.items()}
     measured = measure(path, digests={"tensors"}, main=main, follow=follow, on_read=on_read, watchers=watchers)
     root = require_tensors(path, measured)
-    there = {(one.name, one.dtype, flatten(one.shape)) for one in measured.tensors}  # not in a copy beside the model
-    found = [pair for pair in read.values() if (pair[0].name, pair[0].dtype, (pair[0].rows, pair[0].columns)) in there]
-    chosen = _choose([_imprint(one, sample, dimensions, epoch) for one, sample in found], epoch)
+    hashed = {(matrix.name, matrix.dtype, flatten(matrix.shape)) for matrix in measured.tensors}  # not duplicate files
+    found = [pair for pair in read.values() if (pair[0].name, pair[0].dtype, (pair[0].rows, pair[0].columns)) in hashed]
+    chosen = _choose([_imprint(matrix, sample, dimensions, epoch) for matrix, sample in found], epoch)
     if len(chosen) < LEFT_MIN:
         refuse("IMPRINT-01", _describe_few(path, measured, listed, len(chosen)))
-    left_out = Counter((one.rows, one.columns) for one in listed) - Counter((one.rows, one.columns) for one in chosen)
+    left_out = Counter((matrix.rows, matrix.columns) for matrix in listed) - Counter(
+        (matrix.rows, matrix.columns) for matrix in chosen
+    )
     return TakenImprint(measured, root, chosen, left_out, dimensions, epoch)
 
 
@@ -98,25 +103,25 @@ def _imprint(matrix: Matrix, sample: Sample, dimensions: int, epoch: str) -> Imp
 
 
 def _choose(found: Sequence[Imprinted], epoch: str) -> list[Imprinted]:
-    """Return the matrices of the imprint: neither formulas nor what is there a second time, for both prove nothing."""
+    """Select the largest matrices, skipping formulas and duplicates because they prove nothing."""
     left = list(found)
     while True:
-        chosen = spread(left, MATRICES_MAX, lambda one: one.rows * one.columns)
-        gone = {id(one) for at, one in enumerate(chosen) if _is_idle(one, chosen[:at], epoch)}
+        chosen = spread(left, MATRICES_MAX, lambda matrix: matrix.rows * matrix.columns)
+        gone = {id(matrix) for at, matrix in enumerate(chosen) if _is_idle(matrix, chosen[:at], epoch)}
         if not gone:
             return chosen
-        left = [one for one in left if id(one) not in gone]
+        left = [matrix for matrix in left if id(matrix) not in gone]
 
 
-def _is_idle(one: Imprinted, before: Sequence[Imprinted], epoch: str) -> bool:
-    is_double = any(one.compare(other) > MATCH for other in before)
-    return is_double or name_formula(one.rows, one.columns, one.signs, epoch) is not None
+def _is_idle(matrix: Imprinted, before: Sequence[Imprinted], epoch: str) -> bool:
+    is_duplicate = any(matrix.compare(other) > MATCH for other in before)
+    return is_duplicate or name_formula(matrix.rows, matrix.columns, matrix.signs, epoch) is not None
 
 
 def _describe_few(path: Location, measured: ModelMeasured, listed: Sequence[Matrix], count: int) -> str:
-    has = f"{quote(str(path))} has {count} matrices that an imprint could be made of, and {LEFT_MIN} are needed"
+    has = f"{quote(str(path))} has {count} matrices suitable for a fingerprint, but {LEFT_MIN} are needed"
     if listed and measured.packing is None:
         return has
-    kinds = ", ".join(sorted({one.dtype for one in measured.tensors}))
-    cause = "or its matrices are small" if measured.packing is None else f"and {measured.packing}"
-    return f"{has}: its numbers are of {kinds}, {cause}"
+    kinds = ", ".join(sorted({tensor.dtype for tensor in measured.tensors}))
+    cause = "or its matrices are too small" if measured.packing is None else f"and {measured.packing}"
+    return f"{has}: its tensors have the types {kinds}, {cause}"

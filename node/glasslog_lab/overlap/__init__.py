@@ -1,1 +1,1 @@
-"""How much of one data set is in another, by the word sequences of their texts (specs/overlap.md)."""
+"""Index a dataset's n-grams and sample overlap challenges from its records (specs/overlap.md)."""

@@ -1,4 +1,4 @@
-"""Draws the sequences to ask for out of an owner's data set, while it is read (specs/overlap.md, H7)."""
+"""Sample the n-grams of an overlap challenge while reading the owner's dataset (specs/overlap.md, H7)."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DataFiles:
-    """A data set, and how it was read when it was attested. ``apart`` lie beside its files and are none of them."""
+    """A dataset's files and the options with which it was attested. ``apart`` are neighbouring files to ignore."""
 
     path: Path | Location
     options: ReadOptions = field(default_factory=ReadOptions)
@@ -38,7 +38,7 @@ class DataFiles:
     on_steps: Steps = tell_nobody
 
     def measure(self, index: Path, on_records: OnRecords) -> bytes:
-        """Read it for its sequences, write the index of its records, and return the records root.
+        """Read the dataset with its texts, write its record index, and return the records root.
 
         Raises:
             OperatingError: as ``measure_dataset``.
@@ -52,18 +52,18 @@ class DataFiles:
 
 
 def measure_texts(data: DataFiles, on_records: OnRecords) -> bytes:
-    """Read a data set for its sequences alone, and return its records root; raises as ``DataFiles.measure``."""
+    """Read a dataset's texts without keeping an index, and return its records root. Raises as ``DataFiles.measure``."""
     with tempfile.TemporaryDirectory(dir=data.options.tmp) as folder:
         return data.measure(Path(folder) / "records", on_records)
 
 
 class Drawing:
-    """The sequences of an owner's records that come first in a draw, for one index that is to be asked."""
+    """A running sample of the owner's lowest-ranked n-grams, for a challenge to one index."""
 
     def __init__(
         self, index: Index, draw: bytes, count: int, public: Sequence[Path | Location], options: ReadOptions
     ) -> None:
-        """Read the public texts, whose sequences are not asked for.
+        """Read the public corpora whose n-grams are excluded.
 
         Raises:
             OperatingError: as ``measure_texts``; EXTRA-01.
@@ -75,9 +75,9 @@ class Drawing:
         self._reader = SequenceReader(index.epoch, index.one_in, index.reading)
         self._kept: list[NDArray[np.uint64]] = []
         self._best = dict[int, Place]()  # by rank
-        self._largest = -1  # rank that may still be asked for, once there are enough
+        self._largest = -1  # the highest rank in the sample, once it is full
         self._public = [(path.name, *self._read_public(path, options)) for path in public]
-        self._struck = np.unique(np.concatenate([np.zeros(0, np.uint64), *[found for *_, found in self._public]]))
+        self._excluded = np.unique(np.concatenate([np.zeros(0, np.uint64), *[found for *_, found in self._public]]))
 
     def _read_public(self, path: Path | Location, options: ReadOptions) -> tuple[bytes, NDArray[np.uint64]]:
         found = SequenceSet(self.index.epoch, self.index.one_in, self.index.reading)
@@ -85,13 +85,13 @@ class Drawing:
         return root, found.numbers()
 
     def add(self, records: Sequence[Record]) -> None:
-        """Take more records."""
+        """Add a batch of records."""
         import numpy as np
 
         found, places = self._reader.read(records)
         self._kept.append(found.numbers)
         before = len(self._best), self._largest
-        for at in np.flatnonzero(~np.isin(found.numbers, self._struck)).tolist():
+        for at in np.flatnonzero(~np.isin(found.numbers, self._excluded)).tolist():
             ranked = rank(int(found.numbers[at]), self._draw)
             if self._largest < 0 or ranked < self._largest:
                 record, text = places[int(found.texts[at])]
@@ -103,26 +103,26 @@ class Drawing:
             self._check_size()
 
     def _check_size(self) -> None:
-        """Refuse, before memory is full, what no file of questions could hold."""
+        """Fail early if the sampled records would exceed the size limit of a challenge file."""
         records = {id(place.record): place.record for place in self._best.values()}
         if sum(len(text) for record in records.values() for text in list_record_texts(record)) > QUESTIONS_BYTES_MAX:
-            fact = f"the records to be shown with the questions pass {QUESTIONS_BYTES_MAX} bytes"
+            fact = f"the records that the challenge would disclose exceed {QUESTIONS_BYTES_MAX} bytes"
             raise OperatingError("OVERLAP-06", fact, f"add --questions {max(1, self._count // 4)}")
 
     def finish(self, owner: Side, examiner: str, prove: Callable[[Record], bytes]) -> Questions:
-        """Return the questions; ``prove`` gives the proof that a record is in the owner's data set.
+        """Build the challenge. ``prove`` returns a record's inclusion proof in the owner's dataset.
 
         Raises:
-            OperatingError: OVERLAP-07, the data set has no sequence that the index would keep.
+            OperatingError: OVERLAP-07 if the index would sample none of the dataset's n-grams.
         """
         import numpy as np
 
         kept = np.unique(np.concatenate(self._kept)) if self._kept else np.zeros(0, np.uint64)
         if not self._best:
             seen, one_in = self._reader.sequences, self.index.one_in
-            fact = f"none of its {seen} sequences would be in an index that keeps one in {one_in}"
+            fact = f"an index that samples 1 in {one_in} would contain none of the dataset's {seen} n-grams"
             if len(kept):
-                fact = f"all {len(kept)} sequences that could be asked for are in the public texts"
+                fact = f"all {len(kept)} candidate n-grams also occur in the public texts"
             refuse("OVERLAP-07", fact, "ask for an index with a lower --one-in, or name fewer public texts")
         shown, numbered, asked = list[ShownRecord](), dict[bytes, int](), list[Question]()
         for _, place in sorted(self._best.items()):
@@ -131,10 +131,10 @@ class Drawing:
                 shown.append(show_record(place.record, prove(place.record)))
             asked.append(Question(numbered[place.record.digest], place.text, place.word))
         public, left = list[PublicText](), kept
-        for name, root, found in self._public:  # what several texts have counts once
-            struck = np.isin(left, found)
-            public.append(PublicText(name, root, int(struck.sum())))
-            left = left[~struck]
+        for name, root, found in self._public:  # an n-gram in several corpora counts once
+            excluded = np.isin(left, found)
+            public.append(PublicText(name, root, int(excluded.sum())))
+            left = left[~excluded]
         return Questions(
             owner=owner.root, index=self.index.root, epoch=self.index.epoch, one_in=self.index.one_in, draw=self._draw,
             examiner=examiner, kept=len(kept), records=tuple(shown), asked=tuple(asked),
@@ -145,18 +145,18 @@ class Drawing:
 def draw_questions(
     data: DataFiles, case: Case, examiner: str, *, count: int, public: Sequence[Path | Location] = ()
 ) -> Questions:
-    """Go through all records of an owner's data set, and return the questions to the other side of a case.
+    """Read all of the owner's dataset, and return a challenge to the other side of a case.
 
-    Until all are read nobody knows which of the two sides this is; so the questions to both are drawn.
+    The records root identifies the owner's side only at the end, so challenges to both sides are sampled.
 
     Raises:
-        OperatingError: DATA-nn, the data set cannot be read; OVERLAP-04, it is none of the case, or the other side has
+        OperatingError: DATA-nn if the dataset is unreadable; OVERLAP-04 if it is not in the case or the other side has
             no index; OVERLAP-06, OVERLAP-07.
         ProtocolError: as ``Case.draw_epoch``.
     """
     indexes = {side.root: index for side in case.sides if (index := case.find_index(side)) is not None}
     if not indexes:
-        refuse("OVERLAP-04", "no statement in the case has an index that could be asked")
+        refuse("OVERLAP-04", "no attestation in the case has an n-gram index to query")
     drawings = {
         root: Drawing(index, case.draw_questions(index).value, count, public, data.options)
         for root, index in indexes.items()
@@ -171,7 +171,7 @@ def draw_questions(
         owner = find_owner(case, data.measure(records, add), data.path)
         drawing = drawings.get(case.find_other(owner).root)
         if drawing is None:
-            fact = f"no statement in the case has an index of {case.find_other(owner)}, the one to be asked"
+            fact = f"the case has no n-gram index of {case.find_other(owner)}, the dataset to be queried"
             refuse(
                 "OVERLAP-04",
                 fact,
@@ -184,14 +184,14 @@ def draw_questions(
 
 
 def find_owner(case: Case, root: bytes, data: Path | Location) -> Side:
-    """Return which side of a case a data set is, by its records root.
+    """Return the side of a case that has this records root.
 
     Raises:
-        OperatingError: OVERLAP-04, it is neither.
+        OperatingError: OVERLAP-04 if neither side has it.
     """
     for side in case.sides:
         if side.root == root:
             return side
-    fact = f"{data} has the records root {root.hex()}, and neither data set of the case has it"
-    step = "read it with the options and the secret with which it was attested, or name the data set that was logged"
+    fact = f"{data} has the records root {root.hex()}, which matches neither dataset in the case"
+    step = "read it with the options and the secret with which it was attested, or name the dataset that was logged"
     raise OperatingError("OVERLAP-04", fact, step)

@@ -1,6 +1,6 @@
-"""The sequences of many texts at once, with the kernel or with numpy (specs/overlap.md, H1 and H2).
+"""Hash the n-grams of many texts at once, with the native extension or NumPy (specs/overlap.md, H1 and H2).
 
-What a sequence is, and its number, is defined in ``glasslog.detection.overlap.sequences``.
+``glasslog.detection.overlap.sequences`` has the reference definition.
 """
 
 from __future__ import annotations
@@ -35,11 +35,11 @@ if TYPE_CHECKING:
 
 _PROSE = re.compile(rb"[A-DF-HJ-MO-Z]")  # no JSON token begins with one of these
 _KNOWN_WORDS_MAX = 1 << 20
-_TOGETHER_CHARACTERS = 4 << 20  # words take some ten times the room of their text
+_TOGETHER_CHARACTERS = 4 << 20  # batch size: word lists take about ten times the memory of their text
 
 
 class Kept(NamedTuple):
-    """Sequences that are kept: the number of each, the place of its text among those given, and of its first word."""
+    """Sampled n-grams as parallel arrays: hash, index of the text, and index of the first word."""
 
     numbers: NDArray[np.uint64]
     texts: NDArray[np.int64]
@@ -47,22 +47,22 @@ class Kept(NamedTuple):
 
 
 class Hasher:
-    """Finds the sequences that an index keeps, under one epoch. ``sequences`` counts all that it has seen."""
+    """An n-gram hasher for one epoch and sampling rate. ``sequences`` counts all n-grams seen."""
 
     def __init__(self, epoch: bytes, one_in: int, reading: int = PINNED_READING) -> None:
-        """Raise OperatingError EXTRA-01 where numpy is not installed."""
+        """Raise OperatingError EXTRA-01 if NumPy is not installed."""
         try:
             import numpy as np
         except ImportError as error:
             step = advise_extra("detect")
-            raise OperatingError("EXTRA-01", "sequences are found with the Python package numpy", step) from error
+            raise OperatingError("EXTRA-01", "hashing n-grams needs the Python package numpy", step) from error
         self._largest = np.uint64(largest_kept(one_in))
         self._epoch, self._reading = epoch, reading
         self._words = _find_words(epoch)
         self.sequences = 0
 
     def find(self, texts: Sequence[str]) -> Kept:
-        """Return the sequences of some texts that are kept, in order; none runs from one text into the next."""
+        """Return the sampled n-grams of the texts, in order. No n-gram spans two texts."""
         import numpy as np
 
         found, first, size = list[Kept](), 0, 0
@@ -74,7 +74,7 @@ class Hasher:
         return Kept(*map(np.concatenate, zip(*found, strict=True))) if found else self._find([], 0)
 
     def _find(self, texts: Sequence[str], first: int) -> Kept:
-        """Find them in a few texts, the first of which is number ``first``."""
+        """Hash one batch of texts, whose first has the index ``first``."""
         import numpy as np
 
         if has_kernel():
@@ -98,13 +98,13 @@ class Hasher:
         at = np.flatnonzero(numbers <= self._largest)
         bounds = np.array([0, *ends], np.int64)
         places = np.searchsorted(bounds, at, side="right") - 1
-        whole = at + WORDS <= bounds[np.minimum(places + 1, len(ends))]
-        at, places = at[whole], places[whole]
+        complete = at + WORDS <= bounds[np.minimum(places + 1, len(ends))]
+        at, places = at[complete], places[complete]
         return Kept(numbers[at], places + first, at - bounds[places])
 
 
 def decode_packed(texts: bytes, reading: int) -> bytes:
-    """Apply ``decode_texts`` to texts that the kernel has packed: each behind its length, in 8 bytes."""
+    """Apply ``decode_texts`` to texts in the native extension's format, each prefixed with an 8-byte length."""
     if reading < PINNED_READING or not (b'"' in texts or b"\\" in texts):
         return texts
     parts, at = list[bytes](), 0
@@ -120,12 +120,12 @@ def decode_packed(texts: bytes, reading: int) -> bytes:
 def _pack(texts: Sequence[str]) -> bytes:
     from glasslog_kernel.boundary import pack
 
-    # Half of a surrogate pair separates words, as the mark does that stands for it.
+    # An unpaired surrogate separates words, and so does its replacement character.
     return pack(text.encode(errors="replace") for text in texts)
 
 
 def find_packed(texts: bytes, epoch: bytes, largest: int, reading: int) -> Sequences:
-    """Return what the kernel finds in texts that are packed for it. It is told what this Python knows of Unicode."""
+    """Hash the n-grams of packed texts in the native extension, using this Python's Unicode tables."""
     from glasslog_kernel import words
 
     folded, characters = fold(words.list_unfolded(texts), reading), _told.characters
@@ -139,7 +139,7 @@ def find_packed(texts: bytes, epoch: bytes, largest: int, reading: int) -> Seque
 
 
 class _Told:
-    """A byte for each character, as the kernel wants it, of those that came so far. Threads replace it whole."""
+    """A cache of one class byte per code point for the native extension. Threads replace it atomically."""
 
     characters = b""
 
@@ -148,7 +148,7 @@ _told = _Told()
 
 
 def _mix(numbers: NDArray[np.uint64]) -> NDArray[np.uint64]:
-    """Mix each number as ``sequences.mix`` does, in place."""
+    """Mix each hash in place, as the reference definition does."""
     import numpy as np
 
     for shift, factor in MIXING:
@@ -158,7 +158,7 @@ def _mix(numbers: NDArray[np.uint64]) -> NDArray[np.uint64]:
 
 
 class _Words(dict[str, int]):
-    """The numbers of words, each worked out once."""
+    """A cache of word hashes."""
 
     def __init__(self, epoch: bytes) -> None:
         super().__init__()
@@ -169,4 +169,4 @@ class _Words(dict[str, int]):
         return found
 
 
-_find_words = lru_cache(1)(_Words)  # the pieces of a data set have most words in common
+_find_words = lru_cache(1)(_Words)  # the chunks of a dataset share most words

@@ -1,11 +1,8 @@
-"""The index of a data set's sequences: made in the pass that attests it, asked later (specs/overlap.md, H4).
+"""Write and query a dataset's n-gram index, which is built while the dataset is attested (specs/overlap.md, H4).
 
-    magic · the sequences' keys, as ``datasets.keys`` has them · a CBOR array · its length
-
-The array has the epoch, one in, the records root, and since release 0.3.0 the reading version, the number of records
-and how many of them gave no text.
-
-Sequences are to this index what records are to a data set: the same tree, the same blinding, the same proofs.
+The file has the magic line, the n-gram keys in the format of a record index, a CBOR array and its length. The array has
+the epoch, the sampling rate and the records root; since 0.3.0 also the reading version, the number of records and the
+number without text. The Merkle tree, blinding and proofs are those of a dataset, with n-grams in place of records.
 """
 
 from __future__ import annotations
@@ -37,22 +34,22 @@ MAGIC = b"glasslog-overlap-index/v1\n"
 _DOMAIN = "glasslog/overlap-index/v1"
 _SECRET = b"glasslog/overlap-secret/v1\0"
 ONE_IN = 1_000
-ENOUGH = 1_000  # sequences: with fewer a share is told too roughly
+ENOUGH = 1_000  # n-grams; fewer give too coarse an estimate
 
 
 def blind_index(blinding: Blinding | None, epoch: bytes) -> Blinding | None:
-    """Return the secret of an index, made from that of its data set: what answers open tells nothing about records."""
+    """Derive an index's blinding secret from the dataset's, so that responses reveal nothing about records."""
     return None if blinding is None else Blinding(hmac.digest(blinding.secret, _SECRET + epoch, "sha256"))
 
 
 def list_indexes(records: Path) -> list[Path]:
-    """Return the indexes of sequences that lie beside an index of records."""
+    """List the n-gram indexes next to a record index."""
     return sorted(records.parent.glob(f"{escape(records.name)}.overlap*"))
 
 
 @dataclass(frozen=True, slots=True)
 class IndexMade:
-    """An index that was written: its root, what it keeps, and what it was made from."""
+    """The root, sampling parameters and counts of a newly written index."""
 
     path: Path
     root: bytes
@@ -63,7 +60,7 @@ class IndexMade:
     without_text: int
 
     def describe(self) -> Facts:
-        """Return what a statement says of it."""
+        """Return the index's fields for a dataset attestation."""
         return {
             "root": {"digest": {RECORDS: self.root.hex()}}, "kept": self.kept, "oneIn": self.one_in,
             "epoch": {"digest": {"sha256": self.epoch.hex()}},
@@ -71,25 +68,25 @@ class IndexMade:
 
 
 class IndexMaker:
-    """Writes the index of the sequences that ``measure_dataset`` finds; ``check`` may refuse its records root first."""
+    """A writer for the n-grams that ``measure_dataset`` finds. ``check`` may reject the records root first."""
 
     def __init__(
         self, path: Path, epoch: bytes, one_in: int, blinding: Blinding | None, check: Callable[[bytes], object],
         reading: int = PINNED_READING,
     ) -> None:  # fmt: skip
-        """Raise OperatingError EXTRA-01 where numpy is not installed."""
+        """Raise OperatingError EXTRA-01 if NumPy is not installed."""
         self._path, self._check = path, check
-        from glasslog_lab.overlap.texts import SequenceKeying  # not above: slow, and most passes do without
+        from glasslog_lab.overlap.texts import SequenceKeying  # lazy: slow, and rarely needed
 
         self.keying = SequenceKeying(epoch, one_in, blind_index(blinding, epoch), reading)
         self.keying.key_records([])
         self.made: IndexMade | None = None
 
     def take(self, records_root: bytes, keys: BinaryIO, found: Found, writer: KeysWriter) -> None:
-        """Write the index of the data set with this root.
+        """Write the index of the dataset with this records root.
 
         Raises:
-            OperatingError: FILE-08 it cannot be written; OVERLAP-07 there is no sequence to write.
+            OperatingError: FILE-08 if it cannot be written; OVERLAP-07 if it would be empty.
         """
         self._check(records_root)
         path, epoch, one_in, blinding = self._path, self.keying.epoch, self.keying.one_in, self.keying.blinding
@@ -117,24 +114,24 @@ class IndexMaker:
 
 def _explain_nothing(found: Found, one_in: int) -> OperatingError:
     if not (sequences := found.sequences):
-        fact = "there is no text of eight words in the data set, so nothing of it can be looked for"
+        fact = "the dataset has no text of at least eight words, so it has no n-grams to index"
         fact += f": {found.without_text} of its {found.records} records gave no text" if found.without_text else ""
-        return OperatingError("OVERLAP-07", fact, "leave --overlap out; text in an unusual encoding is saved as UTF-8")
-    fact = f"of {sequences} sequences in the data set none is kept, where one in {one_in} is"
+        return OperatingError("OVERLAP-07", fact, "omit --overlap, or convert text in an unusual encoding to UTF-8")
+    fact = f"sampling 1 in {one_in} keeps none of the dataset's {sequences} n-grams"
     return OperatingError("OVERLAP-07", fact, f"add --one-in {max(1, sequences // (2 * ENOUGH))}")
 
 
 class OverlapIndex:
-    """An index, open for proofs. ``records_root`` is that of the dataset that it was made from.
+    """An n-gram index opened for proofs. ``records_root`` identifies its dataset.
 
-    ``without_text`` of its ``records`` gave no text; both are 0 where the index does not say.
+    ``without_text`` of its ``records`` had no text. Both are 0 in an older index.
     """
 
     def __init__(self, path: Path) -> None:
-        """Open an index.
+        """Open an index file.
 
         Raises:
-            OperatingError: FILE-01 not readable, OVERLAP-01 no such index.
+            OperatingError: FILE-01 if it is unreadable; OVERLAP-01 if it is not an n-gram index.
         """
         try:
             self._file = path.open("rb")
@@ -152,7 +149,7 @@ class OverlapIndex:
         except (DecodeError, OperatingError) as error:
             self._file.close()
             step = "name the file that `attest dataset --overlap` wrote: it ends in .overlap"
-            raise OperatingError("OVERLAP-01", f"{path} is no index of sequences, or is damaged", step) from error
+            raise OperatingError("OVERLAP-01", f"{path} is not an n-gram index, or is damaged", step) from error
         self.root, self.kept = self._keys.roots.records, self._keys.roots.distinct
         self.is_blinded = self._keys.roots.keys_root is not None
 
@@ -163,11 +160,11 @@ class OverlapIndex:
         self._file.close()
 
     def prove(self, number: int, blinding: Blinding | None) -> Inclusion | Exclusion:
-        """Return the proof that a sequence is in the index, or is not; ``blinding`` is what ``blind_index`` made.
+        """Prove that an n-gram hash is or is not in the index. ``blinding`` comes from ``blind_index``.
 
         Raises:
-            OperatingError: DATA-26 the index is damaged, DATA-30 it was made with another secret.
+            OperatingError: DATA-26 if the index is damaged; DATA-30 if it was built with another secret.
         """
-        from glasslog.detection.overlap.asking import sequence_digest  # not above: attesting does without
+        from glasslog.detection.overlap.asking import sequence_digest  # lazy: attesting does not need it
 
         return self._keys.prove(sequence_digest(number, self.epoch), blinding)

@@ -1,4 +1,4 @@
-"""The texts of records as a data set's readers give them, and records as questions show them (specs/overlap.md, H3)."""
+"""Extract texts and n-grams from dataset records, and disclose records in a challenge (specs/overlap.md, H3)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def list_record_texts(record: Record) -> list[str]:
-    """Return a record's texts, as ``ShownRecord.texts`` finds them in what is shown of it."""
+    """Return a record's texts, exactly as a verifier finds them in the disclosed record."""
     if record.kind in {"json", "typed"}:
         value = record.meaning if record.row is None else record.row
         return list(find_texts(value, typed=record.kind == "typed"))
@@ -32,7 +32,7 @@ def list_record_texts(record: Record) -> list[str]:
 
 
 def show_record(record: Record, proof: bytes) -> ShownRecord:
-    """Return a record as questions show it, whole, with the proof that it is in its data set."""
+    """Return a record in disclosed form, with its inclusion proof."""
     if isinstance(record.content, Mapping):
         parts = [_show_part(name, part) for name, part in _sort_parts(record.content)]
         return ShownRecord(record.kind, None, tuple(parts), proof)
@@ -45,7 +45,7 @@ def _show_part(name: str, part: Record) -> Part:
 
 
 def _find_content(record: Record) -> bytes | None:
-    """Return the bytes that a record's digest is of; None where they are no text."""
+    """Return the bytes that a record's digest covers, or None if they are not text."""
     if record.kind in {"json", "typed"}:
         value = record.meaning if record.row is None else record.row
         return None if isinstance(value, bytes) else write(value)
@@ -60,7 +60,7 @@ def _sort_parts(parts: Mapping[str, Record]) -> list[tuple[str, Record]]:
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """Where a sequence stands: in a text of a record, from a word on."""
+    """The position of an n-gram: its record, text index and first word."""
 
     record: Record
     text: int
@@ -68,20 +68,20 @@ class Place:
 
 
 class SequenceReader:
-    """Finds the kept sequences of records; ``without_text`` counts records in which there is nothing to read."""
+    """An extractor of the sampled n-grams of records. ``without_text`` counts records that have no text."""
 
     def __init__(self, epoch: bytes, one_in: int, reading: int) -> None:
-        """Raise OperatingError EXTRA-01 where numpy is not installed."""
+        """Raise OperatingError EXTRA-01 if NumPy is not installed."""
         self._hasher, self._reading = Hasher(epoch, one_in, reading), reading
         self.without_text = 0
 
     @property
     def sequences(self) -> int:
-        """How many sequences were seen, each time that they came."""
+        """The number of n-grams seen, including repeats."""
         return self._hasher.sequences
 
     def read(self, records: Sequence[Record]) -> tuple[Kept, Sequence[tuple[Record, int]]]:
-        """Return the kept sequences, and for each text among which they are its record and its place there."""
+        """Return the sampled n-grams, and the record and text index of each text that they refer to."""
         texts, places = list[str](), list[tuple[Record, int]]()
         for record in records:
             found = list_record_texts(record)
@@ -94,9 +94,9 @@ class SequenceReader:
 
 @dataclass(frozen=True, slots=True)
 class SequenceKeys:
-    """What an index of sequences needs of some records: the keys of those that are kept, 32 bytes each, as they came.
+    """The 32-byte index keys of a batch's sampled n-grams, in reading order.
 
-    ``seen`` counts all sequences, ``without_text`` the records in which there is nothing to read.
+    ``seen`` counts all n-grams, and ``without_text`` the records that have no text.
     """
 
     keys: bytes
@@ -106,7 +106,7 @@ class SequenceKeys:
 
 @dataclass(frozen=True, slots=True)
 class SequenceKeying:
-    """Which sequences an index keeps, and the secret of that index (H4)."""
+    """The parameters that turn n-grams into index keys: epoch, sampling rate and blinding secret (H4)."""
 
     epoch: bytes
     one_in: int
@@ -114,13 +114,13 @@ class SequenceKeying:
     reading: int = PINNED_READING
 
     def key_records(self, records: Sequence[Record]) -> SequenceKeys:
-        """Return the keys of the sequences in records that were read with ``ReadOptions.texts``."""
+        """Return the n-gram keys of records that were read with ``ReadOptions.texts``."""
         reader = SequenceReader(self.epoch, self.one_in, self.reading)
         numbers = reader.read(records)[0].numbers.tolist()
         return SequenceKeys(self._key(numbers), reader.sequences, reader.without_text)
 
     def key_packed(self, texts: bytes, without_text: int) -> SequenceKeys:
-        """Return the keys of the sequences in the texts that the kernel has found in records."""
+        """Return the n-gram keys of texts that the native extension extracted from records."""
         found = find_packed(decode_packed(texts, self.reading), self.epoch, largest_kept(self.one_in), self.reading)
         return SequenceKeys(self._key(memoryview(found.numbers).cast("Q").tolist()), found.seen, without_text)
 
@@ -130,19 +130,19 @@ class SequenceKeying:
 
 
 class SequenceSet:
-    """Gathers the kept sequences of records, each once: 8 bytes for each that came."""
+    """An in-memory set of sampled n-gram hashes, which takes 8 bytes per occurrence."""
 
     def __init__(self, epoch: bytes, one_in: int, reading: int) -> None:
-        """Raise OperatingError EXTRA-01 where numpy is not installed."""
+        """Raise OperatingError EXTRA-01 if NumPy is not installed."""
         self.reader = SequenceReader(epoch, one_in, reading)
         self._found: list[NDArray[np.uint64]] = []
 
     def add(self, records: Sequence[Record]) -> None:
-        """Take more records."""
+        """Add a batch of records."""
         self._found.append(self.reader.read(records)[0].numbers)
 
     def numbers(self) -> NDArray[np.uint64]:
-        """Return the sequences' numbers in order."""
+        """Return the distinct hashes, sorted."""
         import numpy as np
 
         return np.unique(np.concatenate([np.zeros(0, np.uint64), *self._found]))

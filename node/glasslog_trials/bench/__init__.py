@@ -1,1 +1,1 @@
-"""Load against a real local network, measured from outside: processes, loopback, disks and all."""
+"""Benchmarks that measure real processes from outside, including loopback networking and disks."""

@@ -1,7 +1,7 @@
-"""The load driver's HTTP: so little of it that a driver beside 26 busy nodes measures them, and not itself.
+"""A minimal HTTP client for the load generator, so that the benchmark measures the nodes and not the client.
 
-httpx takes milliseconds a request, and more for each connection that waits. Where all processors are busy, a process
-gets no more than its share, and requests then queue in the driver. This speaks to a glasslog node and to nothing else.
+httpx takes milliseconds per request, and more for each waiting connection. With all CPUs busy, requests would then
+queue in the generator. This client can only talk to a glasslog node.
 """
 
 from __future__ import annotations
@@ -15,49 +15,49 @@ import trio
 from glasslog_host.errors import OperatingError
 from glasslog_host.node_address import UNIX_PREFIX
 
-_IDLE_SECONDS = 2.0  # a node closes a connection that has rested for longer than several times this
+_IDLE_SECONDS = 2.0  # well below the node's keep-alive timeout
 
 
 class Answer(NamedTuple):
-    """What a node answered; the names of its headers are in lower case."""
+    """An HTTP response, with lowercase header names."""
 
     status: int
     headers: dict[str, str]
     body: bytes
 
     def json(self) -> dict[str, Any]:
-        """Return the object that the body is."""
+        """Parse the body as a JSON object."""
         value: dict[str, Any] = json.loads(self.body)
         return value
 
 
 class Asker:
-    """Asks the node at an ``http.bind``, with a connection for each request that is under way."""
+    """A client for the node at an ``http.bind`` address, with one connection per request in flight."""
 
-    def __init__(self, bind: str, token: str, patience: float) -> None:
-        self._bind, self._patience = bind, patience
+    def __init__(self, bind: str, token: str, timeout: float) -> None:
+        self._bind, self._timeout = bind, timeout
         host = "node" if bind.startswith(UNIX_PREFIX) else bind
         self._headers = f"host: {host}\r\nauthorization: Bearer {token}\r\n"
-        self._idle = deque[tuple[float, trio.SocketStream]]()  # each with since when, the oldest first
+        self._idle = deque[tuple[float, trio.SocketStream]]()  # with the time of last use, oldest first
 
     async def ask(self, target: str, statements: bytes | None = None) -> Answer:
-        """Return the answer to a GET, or to a POST of ``statements``.
+        """Send a GET request, or a POST if ``statements`` is given.
 
         Raises:
-            OperatingError: BENCH-02, there is no whole answer in time.
+            OperatingError: BENCH-02 if no complete response arrives in time.
         """
         head = f"{'GET' if statements is None else 'POST'} {target} HTTP/1.1\r\n{self._headers}"
         if statements is not None:
             head += f"content-type: application/cbor\r\ncontent-length: {len(statements)}\r\n"
         try:
-            with trio.fail_after(self._patience):
+            with trio.fail_after(self._timeout):
                 return await self._exchange(f"{head}\r\n".encode() + (statements or b""))
         except (OSError, EOFError, KeyError, ValueError, trio.BrokenResourceError, trio.TooSlowError) as error:
-            fact = f"the lab at {self._bind} gave no whole answer to {target}: {error!r}"
+            fact = f"the node at {self._bind} sent no complete response to {target}: {error!r}"
             raise OperatingError("BENCH-02", fact, "read its node.log") from error
 
     def close(self) -> None:
-        """Close the connections, once no request is under way."""
+        """Close the connections. No request may be in flight."""
         while self._idle:
             self._idle.pop()[1].socket.close()
 

@@ -1,4 +1,4 @@
-"""How fast a long log is audited, in commands of their own, beside the bare hashing of the same leaves."""
+"""Benchmark `glasslog audit` on a long log, against plain SHA-256 hashing of the same entries."""
 
 from __future__ import annotations
 
@@ -20,16 +20,15 @@ from glasslog_host.processors import count_processors
 from glasslog_reader.sources import open_source
 from glasslog_trials.bench.gauges import anonymous_rss, list_family
 
-_LOOK_SECONDS = 0.1  # oftener, and the look itself would take a part of a processor
+_LOOK_SECONDS = 0.1  # sampling more often would itself use noticeable CPU
 
 
 @dataclass(frozen=True, slots=True)
 class AuditMeasured:
-    """The outcome, by the number of processes. Rates are attestations a second; ``hashing`` is SHA-256 of leaves alone.
+    """Audit benchmark results by number of processes, as attestations per second in the fastest round.
 
-    Of rates the quickest round counts: whatever else a machine does only adds to the others. ``speedup`` is how many
-    times as fast all processors audit as one, the median over the rounds: what lasts longer than a round slows both.
-    ``ceiling`` is the same for the bare hashing, which shares nothing: what the processors are worth together.
+    ``hashing`` is the rate of SHA-256 alone. ``speedup`` is the median ratio of all CPUs to one CPU over the rounds,
+    and ``ceiling`` the same ratio for plain hashing, which is the best that these CPUs allow.
     """
 
     attestations: int
@@ -42,10 +41,10 @@ class AuditMeasured:
 
 
 def measure_audits(folder: Path, attestations: int, rounds: int, tell: Callable[[str], None]) -> AuditMeasured:
-    """Audit the replica that ``make_replica`` wrote, ``rounds`` times with one process and with all processors.
+    """Audit the log that ``make_replica`` wrote, ``rounds`` times each with one process and with all CPUs.
 
     Raises:
-        OperatingError: BENCH-02, an audit did not end as it should; BENCH-03, there can be no processes.
+        OperatingError: BENCH-02 if an audit fails; BENCH-03 if no process can be started.
     """
     counts = sorted({1, count_processors()})
     hashing, auditing = ({count: list[float]() for count in counts} for _ in range(2))
@@ -54,7 +53,7 @@ def measure_audits(folder: Path, attestations: int, rounds: int, tell: Callable[
         if executor is None:
             raise OperatingError("BENCH-03", "no process can be started", "raise the limits of this container")
         for number in range(rounds):
-            for count in counts if number % 2 else reversed(counts):  # so that neither always comes after the other
+            for count in counts if number % 2 else reversed(counts):  # alternate the order
                 hashing[count].append(_hash_all(executor, count, folder / "replica"))
                 seconds, peak = _audit(folder, count)
                 auditing[count].append(seconds)
@@ -62,8 +61,8 @@ def measure_audits(folder: Path, attestations: int, rounds: int, tell: Callable[
                 hashed = f"{hashing[count][-1]:.2f} s of hashing"
                 tell(f"round {number + 1}: {count} processes, {hashed}, {seconds:.2f} s")
     speedup, ceiling = (
-        median(alone / together for alone, together in zip(one[1], one[counts[-1]], strict=True))
-        for one in (auditing, hashing)
+        median(alone / together for alone, together in zip(timings[1], timings[counts[-1]], strict=True))
+        for timings in (auditing, hashing)
     )
     return AuditMeasured(
         attestations, rounds,
@@ -74,7 +73,7 @@ def measure_audits(folder: Path, attestations: int, rounds: int, tell: Callable[
 
 
 def _hash_all(executor: Executor, count: int, replica: Path) -> float:
-    """Return the seconds that ``count`` processes take to hash the leaves, each its part."""
+    """Return the seconds that ``count`` processes take to hash the log, each hashing one range."""
     start = time.monotonic()
     for part in [executor.start(_hash_part, replica, number, count) for number in range(count)]:
         part()
@@ -91,7 +90,7 @@ def _hash_part(replica: Path, number: int, count: int) -> None:
 
 
 def _audit(folder: Path, processes: int) -> tuple[float, int]:
-    """Return an audit's own seconds, the start of Python not among them, and the most memory of all its processes."""
+    """Run an audit, and return its seconds without Python's start-up and the peak memory of all its processes."""
     words = ["audit", str(folder / "replica"), "--policy", str(folder / "policy"), "--json"]
     command = [sys.executable, "-P", "-m", "glasslog_node", *words, "--processes", str(processes)]
     peak = 0
@@ -102,5 +101,5 @@ def _audit(folder: Path, processes: int) -> tuple[float, int]:
         assert process.stdout is not None, "a pipe"
         answer = json.loads(process.stdout.read() or "{}")
     if answer.get("verdict") != "intact":
-        raise OperatingError("BENCH-02", f"the audit said {answer.get('verdict')}")
+        raise OperatingError("BENCH-02", f"the audit's verdict was {answer.get('verdict')}")
     return answer["seconds"], peak

@@ -1,4 +1,4 @@
-"""What processes use, read from outside: CPU, anonymous memory, bytes sent, bytes on disk."""
+"""Read the resource usage of node processes from outside: CPU, anonymous memory, bytes sent and bytes on disk."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from glasslog_trials.fleet import Fleet, open_client
 from glasslog_trials.testnet import TestnetNode
 
 SAMPLE_SECONDS = 0.5
-_ANSWER_SECONDS = 60.0  # a node that is far behind answers late
+_ANSWER_SECONDS = 60.0  # a lagging node responds late
 
 
 @dataclass(slots=True)
 class Usage:
-    """Totals at one moment: bytes sent by all nodes, and bytes on all disks."""
+    """The bytes sent and the bytes on disk, summed over all nodes at one moment."""
 
     sent_bytes: float
     disk_bytes: int
@@ -31,23 +31,23 @@ class Usage:
 
 @dataclass(slots=True)
 class Gauges:
-    """Reads a fleet's usage; ``peak_rss`` is the largest anonymous memory seen of each process, in bytes."""
+    """Resource meters for a running network. ``peak_rss`` is each process's peak anonymous memory in bytes."""
 
     fleet: Fleet
     peak_rss: dict[str, int] = field(default_factory=dict[str, int])
 
     def cpu(self) -> dict[str, float]:
-        """Return the processor seconds of each node so far. No node is asked, so this costs them nothing."""
+        """Return each node's CPU seconds so far, without sending it a request."""
         return {name: cpu_seconds(process.pid) for name, process in self.fleet.processes.items()}
 
     async def usage(self) -> Usage:
-        """Return the totals now; raises ``OperatingError`` BENCH-02 where a node does not say them."""
+        """Return the current totals. Raises ``OperatingError`` BENCH-02 if a node does not report them."""
         nodes = self.fleet.testnet.nodes
         sent = [await _sent_bytes(node) for node in nodes]
         return Usage(sum(sent), sum(_disk_bytes(node.config.data) for node in nodes))
 
     async def height(self) -> int:
-        """Return the height of the first validator; errors as ``usage``."""
+        """Return the first validator's height. Raises as ``usage``."""
         return int((await _ask(self.fleet.testnet.validators[0], "/v1/status")).json()["height"])
 
     async def watch(self) -> None:
@@ -60,30 +60,30 @@ class Gauges:
 
 
 def list_family(pid: int) -> list[int]:
-    """Return a process and all that live below it, whichever of its threads started them."""
+    """Return the IDs of a process and all its descendants."""
     family = [pid]
-    with suppress(OSError):  # it has gone, or the system does not say
+    with suppress(OSError):  # it has exited, or there is no /proc
         for thread in Path(f"/proc/{pid}/task").iterdir():
             with suppress(OSError):
                 children = (thread / "children").read_text(encoding="ascii").split()
-                family += [one for child in children for one in list_family(int(child))]
+                family += [descendant for child in children for descendant in list_family(int(child))]
     return family
 
 
 def cpu_seconds(pid: int) -> float:
-    """Return the processor time, user and system, of a process and of its children, living or waited for."""
+    """Return the user and system CPU seconds of a process and its running or reaped children."""
     total = 0.0
-    for one in list_family(pid):
+    for member in list_family(pid):
         with suppress(OSError, psutil.NoSuchProcess):  # a child that ended just now is counted by its parent
-            times = psutil.Process(one).cpu_times()
+            times = psutil.Process(member).cpu_times()
             # Linux has a clock for each process (clock_getcpuclockid). Ticks of 10 ms are too coarse for an idle node.
-            own = time.clock_gettime(~one << 3 | 2) if sys.platform == "linux" else times.user + times.system
+            own = time.clock_gettime(~member << 3 | 2) if sys.platform == "linux" else times.user + times.system
             total += own + times.children_user + times.children_system
     return total
 
 
 def anonymous_rss(pid: int) -> int:
-    """Return a process's anonymous memory in bytes, 0 once it has gone. Pages of files that it maps are cache."""
+    """Return a process's anonymous memory in bytes, or 0 if it has exited. Mapped files are excluded as cache."""
     try:
         status = Path(f"/proc/{pid}/status").read_text(encoding="ascii", errors="replace")
     except OSError:
@@ -93,14 +93,14 @@ def anonymous_rss(pid: int) -> int:
 
 
 def _disk_bytes(folder: Path) -> int:
-    """Return what the files occupy: LMDB's map is sparse, so its length says nothing."""
+    """Return a folder's allocated bytes. File lengths would mislead, because LMDB's map is sparse."""
     return sum(path.stat().st_blocks * 512 for path in folder.rglob("*") if path.is_file())
 
 
 async def _sent_bytes(node: TestnetNode) -> float:
     found = re.search(r"^glasslog_sent_bytes (\S+)$", (await _ask(node, "/metrics")).text, re.MULTILINE)
     if found is None:
-        raise OperatingError("BENCH-02", f"{node.name} does not say what it has sent", "read its node.log")
+        raise OperatingError("BENCH-02", f"{node.name} has no metric glasslog_sent_bytes", "read its node.log")
     return float(found[1])
 
 

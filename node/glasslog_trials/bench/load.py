@@ -1,4 +1,4 @@
-"""Drives load through the labs' HTTP interfaces and follows every submission to its published checkpoint."""
+"""Generate load through the labs' HTTP APIs, and measure throughput and latency up to publication."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ from glasslog_trials.testnet import TestnetNode
 WARM_UP_SECONDS = 3.0
 DRAIN_SECONDS = 60.0
 STALLED_SECONDS = 300.0
-RECENT = 256  # submissions looked at again in the end; more are never under way at once
-BATCH = 2_048  # statements a request, where no rate is asked for
-IN_FLIGHT = 12  # batches a lab has acknowledged and not published, where no rate is asked for: throughput, not queueing
+RECENT = 256  # submissions checked again at the end; no more are ever in flight
+BATCH = 2_048  # attestations per request at full load
+IN_FLIGHT = 12  # unpublished batches per lab at full load; more would only queue
 FOLLOW_SECONDS = 50
-FOLLOWED_PER_SECOND = 20.0  # at a rate above this, only every k-th submission: following must not be the load
+FOLLOWED_PER_SECOND = 20.0  # above this rate only every k-th submission is followed, to keep polling cheap
 _RETRY_SECONDS = 0.1
 
 Tell = Callable[[str], None]
@@ -35,9 +35,9 @@ Tell = Callable[[str], None]
 
 @dataclass(slots=True)
 class Traffic:
-    """What happened: counts by when they were published, latencies in seconds from acknowledgement.
+    """Submission counts, and latencies to publication in seconds.
 
-    ``whole`` are the same latencies from before the request was sent.
+    ``latencies`` start at the acknowledgement, and ``whole`` at the sending of the request.
     """
 
     acknowledged: int = 0
@@ -49,7 +49,7 @@ class Traffic:
 
 @dataclass(frozen=True, slots=True)
 class Load:
-    """What to drive: statements a second over all labs (None: all there is room for; 0: none), and for how long."""
+    """A load to generate. ``rate`` is in attestations per second over all labs; None is full load, and 0 is idle."""
 
     entry_bytes: int
     rate: float | None
@@ -58,11 +58,11 @@ class Load:
 
 @dataclass(frozen=True, slots=True)
 class Measured:
-    """The outcome of one run. Processor time is that of the nodes alone; None is what nothing was seen of.
+    """The results of one load run. CPU time covers only the nodes, and None means that nothing was observed.
 
-    ``p50_whole_ms`` and ``longest_ms`` count from before a request was sent. ``drain_seconds`` is how long after the
-    load had ended everything was published. ``cpu_ms_per_height`` is that of one validator, the mean of all.
-    Bytes are those of the whole run, warm-up and end included, so that nothing is under way when they are counted.
+    ``p50_whole_ms`` and ``longest_ms`` start at the sending of a request. ``drain_seconds`` is the time from the end of
+    the load until everything was published. ``cpu_ms_per_height`` is the mean over validators. Byte counts cover the
+    whole run, including warm-up and drain, so that nothing is in flight when they are taken.
     """
 
     attestations_per_second: float
@@ -87,7 +87,7 @@ class Measured:
 
 @dataclass(frozen=True, slots=True)
 class _Window:
-    """What happened while it was measured."""
+    """Counts within the measurement window."""
 
     seconds: float
     published: int
@@ -96,7 +96,7 @@ class _Window:
 
 
 class Driver:
-    """Submits to one lab."""
+    """A load generator for one lab."""
 
     def __init__(self, node: TestnetNode, load: Load, traffic: Traffic) -> None:
         self._load = load
@@ -119,17 +119,17 @@ class Driver:
             due += 1 / rate
             await trio.sleep_until(due)
             if number % every:
-                nursery.start_soon(self._one, 1, None)
+                nursery.start_soon(self._submit, 1, None)
             else:
                 await self._slots.acquire_on_behalf_of(token := object())
-                nursery.start_soon(self._one, 1, token)
+                nursery.start_soon(self._submit, 1, token)
 
     async def offer(self, nursery: trio.Nursery, size: int) -> None:
-        """Submit one batch as soon as there is room, and follow it."""
+        """Submit one batch as soon as a slot is free, and follow it to publication."""
         await self._slots.acquire_on_behalf_of(token := object())
-        nursery.start_soon(self._one, size, token)
+        nursery.start_soon(self._submit, size, token)
 
-    async def _one(self, size: int, token: object | None) -> None:
+    async def _submit(self, size: int, token: object | None) -> None:
         """Submit one batch; with a token, also wait until its checkpoint is published."""
         body, sent = self._maker.batch(size), trio.current_time()
         location = await self._post(body)
@@ -148,15 +148,18 @@ class Driver:
             self._slots.release_on_behalf_of(token)
 
     def _note(self, state: dict[str, Any]) -> None:
-        """Count what is published: an author's entries are so in the order of their numbers, followed or not."""
+        """Update the published count.
+
+        An author's entries are published in order, so this covers unfollowed ones too.
+        """
         last = state["runs"][-1]
         published = max(self._published, last["number"] + last["count"])
         self._traffic.published += published - self._published
         self._published = published
 
     async def drain(self) -> None:
-        """Return once the last submissions, and so every one, are published."""
-        for location in self._recent:  # acknowledged side by side, so not in the order of their numbers
+        """Wait until the latest submissions, and therefore all, are published."""
+        for location in self._recent:  # concurrent requests are acknowledged out of order
             self._note(await self._follow(location))
 
     async def _post(self, body: bytes) -> str:
@@ -165,8 +168,8 @@ class Driver:
             if answer.status == 202:
                 return answer.headers["location"]
             if answer.status != 429:
-                said = answer.body.decode(errors="replace")[:200]
-                raise OperatingError("BENCH-02", f"the lab answered {said}", "read its node.log")
+                detail = answer.body.decode(errors="replace")[:200]
+                raise OperatingError("BENCH-02", f"the lab answered {detail}", "read its node.log")
             self._traffic.refused += 1
             await trio.sleep(_RETRY_SECONDS)
 
@@ -182,10 +185,11 @@ class Driver:
 
 
 async def measure(fleet: Fleet, load: Load, tell: Tell) -> Measured:
-    """Run the load on a running fleet: warm up, measure for ``load.seconds``, let everything drain.
+    """Apply a load to a running network: warm up, measure for ``load.seconds``, then drain.
 
     Raises:
-        OperatingError: BENCH-02 a lab refused, BENCH-03 not everything acknowledged was published.
+        OperatingError: BENCH-02 if a lab rejects a submission; BENCH-03 if an acknowledged attestation is not
+            published.
     """
     traffic, gauges = Traffic(), Gauges(fleet)
     labs = fleet.testnet.labs
@@ -220,10 +224,10 @@ async def measure(fleet: Fleet, load: Load, tell: Tell) -> Measured:
 
 
 async def fill(fleet: Fleet, entry_bytes: int, count: int) -> None:
-    """Have so many attestations published through the first lab.
+    """Publish ``count`` attestations through the first lab.
 
     Raises:
-        OperatingError: BENCH-02 it refused, BENCH-03 nothing was published for a long time.
+        OperatingError: BENCH-02 if it rejects a submission; BENCH-03 if publishing stalls.
     """
     driver = Driver(fleet.testnet.labs[0], Load(entry_bytes, None, 0), Traffic())
     async with trio.open_nursery() as following:
@@ -232,11 +236,11 @@ async def fill(fleet: Fleet, entry_bytes: int, count: int) -> None:
             following.cancel_scope.deadline = trio.current_time() + STALLED_SECONDS
     driver.close()
     if following.cancel_scope.cancelled_caught:
-        raise OperatingError("BENCH-03", f"what was submitted was not published within {STALLED_SECONDS:g} s")
+        raise OperatingError("BENCH-03", f"the submissions were not published within {STALLED_SECONDS:g} s")
 
 
 async def _watch(gauges: Gauges, traffic: Traffic, drivers: list[Driver], seconds: float) -> _Window:
-    """Measure for so long. A validator is asked for its height outside of that time: answering is work too."""
+    """Measure one window. The height is requested outside of it, because responding costs CPU time."""
     height = await gauges.height()
     cpu, published, begun = gauges.cpu(), traffic.published, trio.current_time()
     for driver in drivers:

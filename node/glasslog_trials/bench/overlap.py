@@ -1,4 +1,4 @@
-"""How near estimates of an overlap come to the truth on two real texts, and who can move them (specs/overlap.md)."""
+"""Measure the accuracy of overlap estimates on two real texts, and their resistance to gaming (specs/overlap.md)."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ if TYPE_CHECKING:
 FILE_BYTES_MAX = 256 << 20
 ONE_IN = (10, 100, 1_000)
 CHANGED = (0.0, 0.05, 0.15)
-_COPIED = 0.25  # of the first text goes into the other, some words changed
+_COPIED = 0.25  # fraction of the first text that is copied into the second
 _SNIPPETS = 400
 
 
 @dataclass(frozen=True, slots=True)
 class Estimated:
-    """So many of so many questions found, the bounds that follow, and the true share."""
+    """An overlap estimate: matches, questions, confidence interval and the true proportion."""
 
     found: int
     asked: int
@@ -40,11 +40,11 @@ class Estimated:
 
 @dataclass(frozen=True, slots=True)
 class OverlapMeasured:
-    """What two texts gave.
+    """The results of the overlap benchmark. Speeds are in MB/s on one core.
 
-    ``by_one_in``: estimates from indexes of these sizes; ``by_changed``: where a quarter of the first text is in the
-    other with this share of words changed. ``padded`` and ``cleaned``: what a side that knows the epoch beforehand
-    makes of the first estimate, and what is found under one that was drawn afterwards. Speeds are in MB/s of one core.
+    ``by_one_in`` has estimates by sampling rate. ``by_changed`` has estimates after copying a quarter of the first text
+    into the second, by the fraction of words changed. ``padded`` and ``cleaned`` each have the estimate of a
+    manipulated text under a predictable epoch, and under an epoch chosen afterwards.
     """
 
     sequences: int
@@ -56,13 +56,13 @@ class OverlapMeasured:
     sha256_speed: float
 
 
-def measure_overlap(one: Path, other: Path) -> OverlapMeasured:
-    """Measure how much of one text is in another.
+def measure_overlap(first_path: Path, second_path: Path) -> OverlapMeasured:
+    """Run the overlap benchmark on two text files.
 
     Raises:
         OperatingError: FILE-01, FILE-09; EXTRA-01.
     """
-    first, second = (read_small(path, FILE_BYTES_MAX) for path in (one, other))
+    first, second = (read_small(path, FILE_BYTES_MAX) for path in (first_path, second_path))
     texts = [data.decode(errors="replace") for data in (first, second)]
     epoch = sha256(first + second).digest()
     started = time.process_time()
@@ -70,10 +70,10 @@ def measure_overlap(one: Path, other: Path) -> OverlapMeasured:
     hashed = time.process_time()
     Hasher(epoch, 1_000).find(texts[1:])
     found = time.process_time()
-    own, strange = (_number([text], epoch) for text in texts)
+    own, foreign = (_number([text], epoch) for text in texts)
     return OverlapMeasured(
         sequences=len(own),
-        by_one_in={one_in: _estimate(own, strange, epoch, one_in) for one_in in ONE_IN},
+        by_one_in={one_in: _estimate(own, foreign, epoch, one_in) for one_in in ONE_IN},
         by_changed={
             share: _estimate(own, _number([texts[1], _copy(texts[0], share)], epoch), epoch, 100) for share in CHANGED
         },
@@ -101,13 +101,13 @@ def _estimate(own: NDArray[np.uint64], other: NDArray[np.uint64], draw: bytes, o
 
 
 def _copy(text: str, changed: float) -> str:
-    """Return a part of a text, with this share of its words changed."""
+    """Return the first quarter of a text with the given fraction of words changed."""
     drawn, words = random.Random(1), cut_words(text)  # noqa: S311  no secret: the same words each time
     return " ".join(f"{word}x" if drawn.random() < changed else word for word in words[: int(len(words) * _COPIED)])
 
 
 def _pad(texts: list[str], epoch: bytes) -> tuple[Estimated, Estimated]:
-    """Return what comes out where the owner adds snippets of the other text that a known draw asks for."""
+    """Estimate overlap after the owner inflates it with the snippets that a predictable seed would sample."""
     import numpy as np
 
     words, numbers = cut_words(texts[1]), Hasher(PUBLIC_EPOCH, 1_000).find([texts[1]])
@@ -115,19 +115,19 @@ def _pad(texts: list[str], epoch: bytes) -> tuple[Estimated, Estimated]:
     chosen = numbers.words[np.argsort(np.array(ranks, np.uint64))[:_SNIPPETS]].tolist()
     padded = [texts[0], *[" ".join(words[at : at + WORDS]) for at in chosen]]
     known, drawn = (
-        _estimate(_number(padded, each), _number(texts[1:], each), each, 1_000) for each in (PUBLIC_EPOCH, epoch)
+        _estimate(_number(padded, key), _number(texts[1:], key), key, 1_000) for key in (PUBLIC_EPOCH, epoch)
     )
     return known, drawn
 
 
 def _clean(text: str, epoch: bytes) -> tuple[Estimated, Estimated]:
-    """Return what comes out where somebody takes the whole text, and changes a word in all that a known epoch keeps."""
+    """Estimate overlap after a copier hides it by editing every n-gram that a predictable epoch would sample."""
     drawn, words = random.Random(2), cut_words(text)  # noqa: S311  as above
     while len(found := Hasher(PUBLIC_EPOCH, 1_000).find([" ".join(words)]).words):
         for at in found.tolist():
             words[at + drawn.randrange(WORDS)] += "s"
     cleaned = " ".join(words)
     known, later = (
-        _estimate(_number([text], each), _number([cleaned], each), each, 1_000) for each in (PUBLIC_EPOCH, epoch)
+        _estimate(_number([text], key), _number([cleaned], key), key, 1_000) for key in (PUBLIC_EPOCH, epoch)
     )
     return known, later

@@ -1,1 +1,1 @@
-"""What sealed coins find, tried on small language models of our own: teachers, students, and ways to hide."""
+"""Experiments that measure the power and false-positive rates of the watermark and fingerprint tests."""

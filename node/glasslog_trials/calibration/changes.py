@@ -1,8 +1,7 @@
-"""What is done to copies of weights, and what an imprint of any model still finds afterwards (specs/imprints.md)."""
+"""Quantize, prune, merge and permute a model's weights, and count the matrices that still match its fingerprint."""
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
@@ -17,46 +16,47 @@ from glasslog_lab.imprints.taking import PUBLIC, SEALED, take_imprint
 from glasslog_lab.locations import Location
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.numbers import Array, read_numbers
+from glasslog_trials.calibration.labels import describe
+from glasslog_trials.digits.weights_file import write_encoded
 
 Weights: TypeAlias = dict[str, Array]
-Chance: TypeAlias = np.random.Generator
 
 
-def round_rows(one: Array, bits: int) -> Array:
-    """Return the numbers rounded to so many bits, with a scale for each row."""
-    step = np.abs(one).max(axis=-1, keepdims=True) / (2 ** (bits - 1) - 1) + 1e-12
-    return cast("Array", np.round(one / step)) * step
+def round_rows(matrix: Array, bits: int) -> Array:
+    """Quantize a matrix to ``bits`` bits, with matrix scale per row."""
+    step = np.abs(matrix).max(axis=-1, keepdims=True) / (2 ** (bits - 1) - 1) + 1e-12
+    return cast("Array", np.round(matrix / step)) * step
 
 
-def prune(one: Array) -> Array:
-    """Return the numbers with 0 for the smallest four fifths."""
-    return np.where(np.abs(one) < np.quantile(np.abs(one), 0.8), 0, one)
+def prune(matrix: Array) -> Array:
+    """Set the smallest 80% of the weights to zero."""
+    return np.where(np.abs(matrix) < np.quantile(np.abs(matrix), 0.8), 0, matrix)
 
 
-def add_noise(one: Array, chance: Chance) -> Array:
-    """Return the numbers with noise that is as large as they are."""
-    return cast("Array", one + one.std() * chance.standard_normal(one.shape))
+def add_noise(matrix: Array, rng: np.random.Generator) -> Array:
+    """Add Gaussian noise with the weights' own standard deviation."""
+    return cast("Array", matrix + matrix.std() * rng.standard_normal(matrix.shape))
 
 
-def _merge(one: Array, chance: Chance, share: float) -> Array:
-    """Return a share of a matrix, and the rest from a stranger that has the same numbers in other places."""
-    return share * one + (1 - share) * chance.permutation(chance.permutation(one), axis=1)
+def _merge(matrix: Array, rng: np.random.Generator, share: float) -> Array:
+    """Interpolate a matrix with an unrelated matrix that has the same values in permuted positions."""
+    return share * matrix + (1 - share) * rng.permutation(rng.permutation(matrix), axis=1)
 
 
-def _rotate(one: Array, chance: Chance) -> Array:
-    """Return a matrix that is turned along its shorter side, as a transformer is along its width."""
-    turn = cast("Array", np.linalg.qr(chance.standard_normal((min(one.shape),) * 2, np.float32))[0])
-    return one @ turn if one.shape[1] == len(turn) else turn @ one
+def _rotate(matrix: Array, rng: np.random.Generator) -> Array:
+    """Apply a random rotation along a matrix's shorter side, as rotating a transformer's hidden space does."""
+    turn = cast("Array", np.linalg.qr(rng.standard_normal((min(matrix.shape),) * 2, np.float32))[0])
+    return matrix @ turn if matrix.shape[1] == len(turn) else turn @ matrix
 
 
-CHANGES: Mapping[str, Callable[[Array, Chance], Array]] = {
-    "rounded to 4 bits": lambda one, _: round_rows(one, 4),
-    "rounded to 3 bits": lambda one, _: round_rows(one, 3),
-    "pruned by 80 %": lambda one, _: prune(one),
+CHANGES: Mapping[str, Callable[[Array, np.random.Generator], Array]] = {
+    "rounded to 4 bits": lambda matrix, _: round_rows(matrix, 4),
+    "rounded to 3 bits": lambda matrix, _: round_rows(matrix, 3),
+    "pruned by 80 %": lambda matrix, _: prune(matrix),
     "noise as large as the weights": add_noise,
     "half of a merge with a stranger": partial(_merge, share=0.5),
     "a quarter of such a merge": partial(_merge, share=0.25),
-    "rows shuffled, rounded to 4 bits": lambda one, chance: round_rows(chance.permutation(one), 4),
+    "rows shuffled, rounded to 4 bits": lambda matrix, rng: round_rows(rng.permutation(matrix), 4),
     "rows and columns shuffled": partial(_merge, share=0.0),
     "rotated": _rotate,
 }
@@ -64,7 +64,7 @@ CHANGES: Mapping[str, Callable[[Array, Chance], Array]] = {
 
 @dataclass(frozen=True, slots=True)
 class Survived:
-    """How many of the ``matrices`` of a model's public imprint, and of its sealed one, match after a change."""
+    """The number of matrices of a public and of a hidden fingerprint that still match after a modification."""
 
     change: str
     matrices: int
@@ -73,46 +73,42 @@ class Survived:
 
     @property
     def line(self) -> str:
-        """The same in words."""
-        return f"{self.change}: {self.public} of {self.matrices} matrices match, {self.sealed} of a sealed imprint"
+        """The result as a line of text."""
+        return (
+            f"{describe(self.change)}: {self.public} of {self.matrices} matrices match ({self.sealed} with a "
+            "hidden fingerprint)"
+        )
 
 
 def try_changes(path: Path | Location, folder: Path) -> Iterator[Survived]:
-    """Change the matrices that the imprint of a model is of, in each way, and compare them with it.
+    """Apply each modification to a model's fingerprinted matrices, and compare the result with the fingerprint.
 
     Raises:
         OperatingError: as ``take_imprint``.
     """
     public = take_imprint(path, follow=True, dimensions=PUBLIC).matrices
-    names = {one.name for one in public}
+    names = {matrix.name for matrix in public}
     sealed = take_imprint(path, follow=True, dimensions=SEALED, like=names).matrices
-    weights = _read([one for one in list_matrices(path, follow=True) if one.name in names], path)
+    weights = _read([matrix for matrix in list_matrices(path, follow=True) if matrix.name in names], path)
     for kind, change in CHANGES.items():
-        chance = np.random.default_rng(1)
-        copy = save(folder / "copy.safetensors", {name: change(one, chance) for name, one in weights.items()})
+        rng = np.random.default_rng(1)
+        copy = save(folder / "copy.safetensors", {name: change(matrix, rng) for name, matrix in weights.items()})
         found = compare_weights(copy, [public, sealed]).matches
         yield Survived(kind, len(public), *(sum(match.holds for match in matches) for matches in found))
 
 
 def _read(matrices: list[Matrix], path: Path | Location) -> Weights:
-    weights: Weights = {one.name: np.zeros((one.rows, one.columns), "<f4") for one in matrices}
+    weights: Weights = {matrix.name: np.zeros((matrix.rows, matrix.columns), "<f4") for matrix in matrices}
 
     def take(matrix: Matrix, first: int, data: Array) -> None:
         weights[matrix.name][first : first + len(data)] = read_numbers(data, matrix.dtype).reshape(len(data), -1)
 
-    watchers = {one.source: Rows(one, partial(take, one)) for one in matrices}
+    watchers = {matrix.source: Rows(matrix, partial(take, matrix)) for matrix in matrices}
     measure(path, digests={"tensors"}, follow=True, watchers=watchers)
     return weights
 
 
 def save(path: Path, weights: Weights) -> Path:
-    """Write weights as safetensors of 32 bits, and return the path."""
-    header, end = dict[str, object](), 0
-    for name, one in weights.items():
-        begin, end = end, end + 4 * one.size
-        header[name] = {"dtype": "F32", "shape": list(one.shape), "data_offsets": [begin, end]}
-    text = json.dumps(header).encode()
-    with path.open("wb") as file:
-        file.write(len(text).to_bytes(8, "little") + text)
-        file.writelines(one.astype("<f4").tobytes() for one in weights.values())
+    """Write weights as float32 safetensors, and return the path."""
+    write_encoded(path, {name: (matrix.shape, matrix.astype("<f4").tobytes()) for name, matrix in weights.items()})
     return path

@@ -1,4 +1,4 @@
-"""How far a student leans to a key: measured and tested with what examiners use (specs/coins.md)."""
+"""Build a student model's score tables with the same code that examiners use (specs/coins.md)."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from glasslog_trials.calibration.language import AT_ONCE, SmallModel, Tensor, fu
 from glasslog_trials.calibration.school import LEARNT_LAST, PROMPT, School
 from glasslog_trials.calibration.texts import ROW, Rows
 
-READ = 500  # texts on which a suspect is measured
-ANSWERED = 1_000  # prompts that it goes on from, where its text alone is seen
-SKIPPED = 8  # tokens at the beginning of an answer that are not counted
-KEPT = 64  # the reference's likeliest tokens at each place
+READ = 500  # test texts when probabilities are available
+ANSWERED = 1_000  # prompts when only generated text is available
+SKIPPED = 8  # initial output tokens that are not scored
+KEPT = 64  # the reference's top tokens that are scored at each position
 
 
-class _Said:
+class _LogProbabilities:
     def __init__(self, scores: Tensor) -> None:
         self._scores = scores
 
@@ -33,52 +33,52 @@ class _Said:
 
 
 class Asked:
-    """A small model as something to measure."""
+    """An adapter that gives a small model the interface of ``measure_passages``."""
 
     tokens_at_once = AT_ONCE * ROW
 
     def __init__(self, model: SmallModel) -> None:
         self._model = model
 
-    def read(self, passages: Sequence[Passage]) -> _Said:
-        """Return the log-probabilities at all places."""
-        tokens = np.zeros((len(passages), max(len(one.tokens) for one in passages)), np.int64)
+    def read(self, passages: Sequence[Passage]) -> _LogProbabilities:
+        """Return the log-probabilities at all scored positions."""
+        tokens = np.zeros((len(passages), max(len(passage.tokens) for passage in passages)), np.int64)
         places = np.zeros(tokens.shape, bool)
-        for row, one in enumerate(passages):
-            tokens[row, : len(one.tokens)] = one.tokens
-            places[row, one.first - 1 : len(one.tokens) - 1] = True
+        for row, passage in enumerate(passages):
+            tokens[row, : len(passage.tokens)] = passage.tokens
+            places[row, passage.first - 1 : len(passage.tokens) - 1] = True
         with torch.inference_mode():
             scores = self._model.score(torch.from_numpy(tokens))[torch.from_numpy(places)]
-            return _Said(functional.log_softmax(scores, -1))
+            return _LogProbabilities(functional.log_softmax(scores, -1))
 
 
-def _how(school: School) -> dict[str, Any]:
+def _make_options(school: School) -> dict[str, Any]:
     return {"kept": KEPT, "words": np.frombuffer(school.vocabulary.words, np.uint8) > 0}
 
 
 def measure_model(school: School, model: SmallModel) -> Table:
-    """Return what a student prefers more than the base does, on texts that are older than any key."""
+    """Score a student's probabilities against the base model's, on texts that are independent of any key."""
     texts = school.rows("asked")[LEARNT_LAST:][:READ].tolist()
     passages = [Passage(text, PROMPT, number) for number, text in enumerate(texts)]
-    measured = measure_passages(passages, reference=Asked(school.base()), suspect=Asked(model), **_how(school))
+    measured = measure_passages(passages, reference=Asked(school.base()), suspect=Asked(model), **_make_options(school))
     return measured.tabulate({}, TEXT_LAYERS)
 
 
 def measure_answers(school: School, model: SmallModel, seed: int, *, others: bool) -> Table:
-    """Return what a student writes more often than the base expects, seen from its text alone."""
+    """Score a student's generated text against the base model's probabilities."""
     prompts = school.rows("asked", others=others)[LEARNT_LAST + READ :][:ANSWERED, :PROMPT]
     return measure_written(school, model.write(prompts, seed), others=others)
 
 
 def measure_written(school: School, rows: Rows, *, others: bool = False) -> Table:
-    """Return the same of answers that stand behind their prompts, read with the owner's tokenizer."""
+    """Score rows of prompt plus output, after retokenizing them with the owner's tokenizer."""
     own, owners = school.tokenizer(others=others), school.tokenizer()
-    begun = [len(one.ids) for one in owners.encode_batch(own.decode_batch(rows[:, :PROMPT].tolist()))]
-    read = [one.ids[:ROW] for one in owners.encode_batch(own.decode_batch(rows.tolist()))]
+    begun = [len(encoding.ids) for encoding in owners.encode_batch(own.decode_batch(rows[:, :PROMPT].tolist()))]
+    read = [encoding.ids[:ROW] for encoding in owners.encode_batch(own.decode_batch(rows.tolist()))]
     passages = [
         Passage(tokens, start + SKIPPED, number)
         for number, (tokens, start) in enumerate(zip(read, begun, strict=True))
         if len(tokens) > start + SKIPPED
     ]
-    measured = measure_passages(passages, reference=Asked(school.base()), suspect=None, **_how(school))
+    measured = measure_passages(passages, reference=Asked(school.base()), suspect=None, **_make_options(school))
     return measured.tabulate({}, TEXT_LAYERS)

@@ -1,7 +1,7 @@
-"""How often imprints of strangers match, and which copies they find: many small readers of digits, trained here.
+"""Measure the fingerprint test's false-positive and detection rates on many small digit classifiers.
 
-Each pair of strangers has a model of its own on both sides, so that pairs are independent. They are the hardest cases
-that are honest: one architecture, the same data in the same order, the same first weights, an encoder in common.
+No model is used in two pairs, so pairs are independent. The unrelated pairs are the hardest honest cases: the same
+architecture, with the same data order, the same initial weights or a shared encoder.
 """
 
 from __future__ import annotations
@@ -27,49 +27,50 @@ from glasslog_lab.weights.files import Progress
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.numbers import Array
 from glasslog_trials.calibration.changes import Weights, add_noise, prune, round_rows, save
+from glasslog_trials.calibration.labels import describe
 from glasslog_trials.digits.data import CLASSES, PIXELS, load_digits
 
 WIDTH = 128
-LAYERS = 7  # matrices; the last one is too small for an imprint
+LAYERS = 7  # the last matrix is too small to be fingerprinted
 ENCODER = 3
 BATCH = 48
 STEPS = 160
 RATE, MOMENTUM = 0.1, 0.9
-FADING = 0.008  # of the weights in each step: what is left in the end was learned, not drawn
+WEIGHT_DECAY = 0.008  # weight decay per step, so that little of the initialisation remains
 
 
 @cache
 def _load() -> tuple[Array, Array]:
     digits, _ = load_digits()
-    return np.array([one.pixels for one in digits], "<f4"), np.array([one.label for one in digits])
+    return np.array([digit.pixels for digit in digits], "<f4"), np.array([digit.label for digit in digits])
 
 
 def begin(seed: int) -> Weights:
-    """Return a reader's first weights, as frameworks draw them."""
-    chance = np.random.default_rng(seed)
+    """Return a classifier's initial weights, with He initialisation."""
+    rng = np.random.default_rng(seed)
     sides = [PIXELS, *[WIDTH] * (LAYERS - 1), CLASSES]
-    made: Weights = {}
+    weights: Weights = {}
     for at, (size, out) in enumerate(pairwise(sides)):
-        made[f"{at}.weight"] = (chance.standard_normal((out, size)) * np.sqrt(2 / size)).astype("<f4")
-        made[f"{at}.bias"] = np.zeros(out, "<f4")
-    return made
+        weights[f"{at}.weight"] = (rng.standard_normal((out, size)) * np.sqrt(2 / size)).astype("<f4")
+        weights[f"{at}.bias"] = np.zeros(out, "<f4")
+    return weights
 
 
 def train(first: Weights, order: int, *, part: slice = slice(None), frozen: int = 0, steps: int = STEPS) -> Weights:
-    """Return the weights after some steps of gradient descent.
+    """Train with SGD and momentum, and return the new weights.
 
-    ``order`` chooses the batches, ``part`` the data; the first ``frozen`` layers stay as they are.
+    ``order`` seeds the batches, ``part`` selects the data, and the first ``frozen`` layers are not updated.
     """
-    inputs, labels = (one[part] for one in _load())
-    chance = np.random.default_rng(order)
-    weights = {name: one.copy() for name, one in first.items()}
-    moving = {name: np.zeros_like(one) for name, one in weights.items()}
+    inputs, labels = (array[part] for array in _load())
+    rng = np.random.default_rng(order)
+    weights = {name: array.copy() for name, array in first.items()}
+    moving = {name: np.zeros_like(array) for name, array in weights.items()}
     for _ in range(steps):
-        batch = chance.integers(0, len(inputs), BATCH)
+        batch = rng.integers(0, len(inputs), BATCH)
         for name, gradient in _differentiate(weights, inputs[batch], labels[batch], frozen):
             moving[name] *= MOMENTUM
-            moving[name] += gradient / max(1.0, float(np.linalg.norm(gradient)))  # some seeds would leap away
-            weights[name] *= 1 - FADING
+            moving[name] += gradient / max(1.0, float(np.linalg.norm(gradient)))  # clip: some seeds diverge
+            weights[name] *= 1 - WEIGHT_DECAY
             weights[name] -= RATE * moving[name]
     return weights
 
@@ -79,8 +80,8 @@ def _differentiate(weights: Weights, inputs: Array, labels: Array, frozen: int) 
     for at in range(LAYERS):
         out = active[-1] @ weights[f"{at}.weight"].T + weights[f"{at}.bias"]
         active.append(np.maximum(out, 0) if at < LAYERS - 1 else out)
-    chances = np.exp(active[-1] - active[-1].max(axis=1, keepdims=True))
-    error = chances / chances.sum(axis=1, keepdims=True)
+    exponentials = np.exp(active[-1] - active[-1].max(axis=1, keepdims=True))
+    error = exponentials / exponentials.sum(axis=1, keepdims=True)
     error[np.arange(len(labels)), labels] -= 1
     error /= len(labels)
     for at in reversed(range(frozen, LAYERS)):
@@ -91,7 +92,7 @@ def _differentiate(weights: Weights, inputs: Array, labels: Array, frozen: int) 
 
 
 def measure_accuracy(weights: Weights) -> float:
-    """Return how many of the digits a reader takes for what they are."""
+    """Return a classifier's accuracy on the digits."""
     inputs, labels = _load()
     for at in range(LAYERS):
         inputs = inputs @ weights[f"{at}.weight"].T + weights[f"{at}.bias"]
@@ -104,7 +105,7 @@ def measure_accuracy(weights: Weights) -> float:
 
 @dataclass(frozen=True, slots=True)
 class Pair:
-    """An owner's weights and a suspect's, with what else the log has: an ``older`` model of others, first weights."""
+    """An owner's and a suspect's weights, with an optional logged ``older`` model or logged initial weights."""
 
     owner: Weights
     suspect: Weights
@@ -129,12 +130,12 @@ def _draw_same_start(seed: int) -> Pair:
 
 def _draw_encoder(seed: int) -> Pair:
     encoder = train(begin(seed), seed)
-    shared = {name: one for name, one in encoder.items() if int(name[0]) < ENCODER}
+    shared = {name: tensor for name, tensor in encoder.items() if int(name[0]) < ENCODER}
     first, second = (train(begin(seed + at) | shared, seed + at, frozen=ENCODER) for at in (1, 2))
     return Pair(first, second, older=encoder)
 
 
-STRANGERS: Mapping[str, Callable[[int], Pair]] = {
+UNRELATED: Mapping[str, Callable[[int], Pair]] = {
     "other data": _draw_apart,
     "the same data in the same order": _draw_alike,
     "the same first weights, which are logged": _draw_same_start,
@@ -142,45 +143,47 @@ STRANGERS: Mapping[str, Callable[[int], Pair]] = {
 }
 
 
-UNSTRUCK: Mapping[str, Callable[[int], Pair]] = {
+UNLOGGED_ORIGINS: Mapping[str, Callable[[int], Pair]] = {
     "the same first weights, which are not logged": lambda seed: replace(_draw_same_start(seed), first=None),
     "a frozen encoder in common, which is not logged": lambda seed: replace(_draw_encoder(seed), older=None),
 }
-"""Neither is a copy of the other, and nothing in the log shows that: they have a common start, or a common origin."""
+"""Pairs that are not copies, but share an initialisation or an encoder that the log does not show."""
 
 
 def _change(weights: Weights, change: Callable[[Array], Array]) -> Weights:
-    return {name: change(one) for name, one in weights.items()}
+    return {name: change(tensor) for name, tensor in weights.items()}
 
 
 def _merge(weights: Weights, seed: int) -> Weights:
     other = train(begin(seed), seed)
-    return {name: (one + other[name]) / 2 for name, one in weights.items()}
+    return {name: (tensor + other[name]) / 2 for name, tensor in weights.items()}
 
 
 def _shuffle(weights: Weights, seed: int) -> Weights:
-    """Return the same reader with its neurons in another order."""
-    chance, before = np.random.default_rng(seed), np.arange(PIXELS)
-    made: Weights = {}
+    """Return an equivalent classifier with its hidden neurons permuted."""
+    rng, before = np.random.default_rng(seed), np.arange(PIXELS)
+    permuted: Weights = {}
     for at in range(LAYERS):
-        after = chance.permutation(WIDTH) if at < LAYERS - 1 else np.arange(CLASSES)
-        made[f"{at}.weight"], made[f"{at}.bias"] = (
+        after = rng.permutation(WIDTH) if at < LAYERS - 1 else np.arange(CLASSES)
+        permuted[f"{at}.weight"], permuted[f"{at}.bias"] = (
             weights[f"{at}.weight"][after][:, before],
             weights[f"{at}.bias"][after],
         )
         before = after
-    return made
+    return permuted
 
 
 COPIES: Mapping[str, Callable[[Weights, int], Weights]] = {
-    "trained on with other data": lambda one, seed: train(one, seed + 1, part=slice(1, None, 2), steps=STEPS // 2),
-    "rounded to 4 bits": lambda one, _: _change(one, partial(round_rows, bits=4)),
-    "rounded to 3 bits": lambda one, _: _change(one, partial(round_rows, bits=3)),
-    "pruned by 80 %": lambda one, _: _change(one, prune),
-    "noise as large as the weights": lambda one, seed: _change(
-        one, partial(add_noise, chance=np.random.default_rng(seed))
+    "trained on with other data": lambda weights, seed: train(
+        weights, seed + 1, part=slice(1, None, 2), steps=STEPS // 2
     ),
-    "merged half and half with a stranger": lambda one, seed: _merge(one, seed + 1),
+    "rounded to 4 bits": lambda weights, _: _change(weights, partial(round_rows, bits=4)),
+    "rounded to 3 bits": lambda weights, _: _change(weights, partial(round_rows, bits=3)),
+    "pruned by 80 %": lambda weights, _: _change(weights, prune),
+    "noise as large as the weights": lambda weights, seed: _change(
+        weights, partial(add_noise, rng=np.random.default_rng(seed))
+    ),
+    "merged half and half with a stranger": lambda weights, seed: _merge(weights, seed + 1),
     "neurons shuffled": _shuffle,
 }
 
@@ -190,7 +193,7 @@ COPIES: Mapping[str, Callable[[Weights, int], Weights]] = {
 
 @dataclass(frozen=True, slots=True)
 class Tried:
-    """How pairs of one kind came out: ``z`` is the largest statistic of strangers, the smallest of all others."""
+    """The results for one kind of pair. ``z`` is the highest score for unrelated pairs, and the lowest otherwise."""
 
     kind: str
     pairs: int
@@ -199,17 +202,17 @@ class Tried:
 
     @property
     def line(self) -> str:
-        """The same in words."""
-        return f"{self.kind}: {self.linked} of {self.pairs} linked, z = {self.z:.1f}"
+        """The result as a line of text."""
+        return f"{describe(self.kind)}: {self.linked} of {self.pairs} linked, z = {self.z:.1f}"
 
 
 @dataclass(frozen=True, slots=True)
 class Calibration:
-    """What imprints find, and how often they match where nothing is linked.
+    """The fingerprint test's measured detection and false-positive rates.
 
-    The threshold is fixed on the first half of the strangers; ``bound`` is what the second half leaves possible: with
-    95 % confidence, strangers are linked at most so often. ``unstruck`` are no copies either, but the log does not show
-    what they have in common. ``cost`` and ``trace_cost`` are those of ``measure_cost``.
+    The threshold is set on the ``first`` half of the unrelated pairs. ``bound`` is the 95% upper bound on the
+    false-positive rate from the ``second`` half. ``unstruck`` pairs share an origin that is not logged. ``cost`` and
+    ``trace_cost`` come from ``measure_cost``.
     """
 
     threshold: float
@@ -223,39 +226,39 @@ class Calibration:
 
 
 def calibrate(folder: Path, pairs: int, copies: int, tell: Callable[[str], object]) -> Calibration:
-    """Train pairs of strangers, and copies of every kind, and trace them as ``glasslog trace`` does."""
-    seeds = count(1, 4)  # each pair takes up to four
+    """Train unrelated pairs and modified copies, and match them as ``glasslog model match`` does."""
+    seeds = count(1, 4)  # each pair uses up to four seeds
 
-    def try_strangers(half: int, threshold: float) -> list[Tried]:
+    def try_unrelated(half: int, threshold: float) -> list[Tried]:
         found = list[Tried]()
-        for at, (kind, draw) in enumerate(STRANGERS.items()):
-            number = len(range(at, pairs // 2, len(STRANGERS)))
+        for at, (kind, draw) in enumerate(UNRELATED.items()):
+            number = len(range(at, pairs // 2, len(UNRELATED)))
             statistics = [_trace(folder, draw(next(seeds))).z for _ in range(number)]
             found.append(Tried(kind, number, sum(z > threshold for z in statistics), max(statistics, default=0.0)))
-            tell(f"half {half} of the strangers: {found[-1].line}")
+            tell(f"unrelated pairs, half {half}: {found[-1].line}")
         return found
 
-    first = try_strangers(1, MATCH)
-    threshold = max(MATCH, *(one.z for one in first))
-    second = try_strangers(2, threshold)
+    first = try_unrelated(1, MATCH)
+    threshold = max(MATCH, *(tried.z for tried in first))
+    second = try_unrelated(2, threshold)
     related = list[Tried]()
     for at, (kind, change) in enumerate(COPIES.items()):
         number = len(range(at, copies, len(COPIES)))
         owners = [(train(begin(seed), seed), seed) for seed in islice(seeds, number)]
-        statistics = [_trace(folder, Pair(one, change(one, seed))).z for one, seed in owners]
+        statistics = [_trace(folder, Pair(owner, change(owner, seed))).z for owner, seed in owners]
         related.append(Tried(kind, number, sum(z > threshold for z in statistics), min(statistics, default=0.0)))
         tell(f"copies: {related[-1].line}")
     unstruck = list[Tried]()
-    for kind, draw in UNSTRUCK.items():
+    for kind, draw in UNLOGGED_ORIGINS.items():
         statistics = [_trace(folder, draw(seed)).z for seed in islice(seeds, related[0].pairs)]
         unstruck.append(Tried(kind, len(statistics), sum(z > threshold for z in statistics), min(statistics)))
-        tell(f"no copies: {unstruck[-1].line}")
-    bound = bound_share(sum(one.linked for one in second), sum(one.pairs for one in second)).high / WHOLE
+        tell(f"not copies: {unstruck[-1].line}")
+    bound = bound_share(sum(tried.linked for tried in second), sum(tried.pairs for tried in second)).high / WHOLE
     return Calibration(threshold, first, second, related, unstruck, bound, *measure_cost(folder))
 
 
 def _trace(folder: Path, pair: Pair) -> Traced:
-    """Return how a suspect compares with the owner's imprint: of a public and a sealed one, the stronger link."""
+    """Match a suspect against the owner's public and hidden fingerprints, and return the stronger result."""
     suspect = save(folder / "suspect.safetensors", pair.suspect)
     found = list[Traced]()
     for dimensions in (PUBLIC, SEALED):
@@ -264,29 +267,29 @@ def _trace(folder: Path, pair: Pair) -> Traced:
         initial = [] if pair.first is None else [_log(folder, pair.owner, 3, "owner", dimensions, pair.first)]
         imprints = LoggedImprints(trained, initial, 0)
         found.append(trace_weights(suspect, imprints, show=_show_nothing)[1][-1])
-    return max(found, key=lambda one: one.z)
+    return max(found, key=lambda result: result.z)
 
 
 def _log(
     folder: Path, weights: Weights, index: int, author: str, dimensions: int, first: Weights | None = None
 ) -> LoggedImprint:
-    made = take_imprint(save(folder / "model.safetensors", weights), dimensions=dimensions)
-    begun = None
+    trained = take_imprint(save(folder / "model.safetensors", weights), dimensions=dimensions)
+    initial = None
     if first is not None:
-        like = {one.name for one in made.matrices}
-        begun = take_imprint(save(folder / "first.safetensors", first), dimensions=dimensions, like=like)
-    entry = read_logged(state_imprint(made, author, begun), index, author)
-    assert entry is not None, "as it was just stated"
+        like = {matrix.name for matrix in trained.matrices}
+        initial = take_imprint(save(folder / "first.safetensors", first), dimensions=dimensions, like=like)
+    entry = read_logged(state_imprint(trained, author, initial), index, author)
+    assert entry is not None, "it was just encoded"
     return entry
 
 
 def measure_cost(folder: Path, rounds: int = 3) -> tuple[float, float]:
-    """Return the processor time that an imprint adds to hashing tensors, and all that a trace against it takes.
+    """Return the CPU time that a fingerprint adds to hashing, and the CPU time of matching against it.
 
-    Both are in passes of SHA-256 over the file.
+    Both are multiples of one SHA-256 pass over the file.
     """
-    chance = np.random.default_rng(1)
-    weights = {str(at): chance.standard_normal((1536, 384), "<f4") for at in range(40)}
+    rng = np.random.default_rng(1)
+    weights = {str(at): rng.standard_normal((1536, 384), "<f4") for at in range(40)}
     imprints = LoggedImprints([_log(folder, weights, 1, "owner", PUBLIC)], [], 0)
     path = save(folder / "large.safetensors", weights)
     data = path.read_bytes()

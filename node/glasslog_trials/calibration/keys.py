@@ -1,4 +1,4 @@
-"""Many keys on many tables at once, with NumPy: the same coins and sums as ``glasslog.detection.coins`` has."""
+"""Sample the null distribution of the watermark z-score, by testing many tables against many wrong keys with NumPy."""
 
 from __future__ import annotations
 
@@ -13,26 +13,26 @@ from glasslog.detection.table import Table, read_columns
 
 
 def draw_all(key: bytes, size: int) -> NDArray[np.uint8]:
-    """Return the coins of all pairs of a small vocabulary: a row for each token before."""
+    """Return the g-values of all token pairs of a small vocabulary, one row per previous token."""
     rows = b"".join(draw_row(key, previous, size) for previous in range(size))
     return np.frombuffer(rows, np.uint8).reshape(size, size)
 
 
 def list_wrong_keys(count: int) -> Iterator[bytes]:
-    """Yield keys under which nobody ever served."""
+    """Yield keys that no teacher used."""
     for number in range(count):
         yield derive_key(sha256(f"wrong {number}".encode()).digest(), bytes(32))
 
 
 def lean_to_keys(tables: Sequence[Table], keys: Iterable[bytes], size: int) -> NDArray[np.float64]:
-    """Return z of each table, a column, under each key, a row, for tables of a vocabulary of ``size`` tokens."""
-    columns = [tuple(np.array(one) for one in read_columns(table.packed)) for table in tables]
+    """Return the z-scores with one row per key and one column per table, for a vocabulary of ``size`` tokens."""
+    columns = [tuple(np.array(column) for column in read_columns(table.packed)) for table in tables]
     weighed = [
         (previous, token, value / np.sqrt((value.astype(float) ** 2).sum())) for previous, token, value in columns
     ]
     found = list[list[float]]()
     for key in keys:
-        coins = draw_all(key, size) & ((1 << TEXT_LAYERS) - 1)
-        balance = (2.0 * np.bitwise_count(coins) - TEXT_LAYERS) / TEXT_LAYERS**0.5
+        g_values = draw_all(key, size) & ((1 << TEXT_LAYERS) - 1)
+        balance = (2.0 * np.bitwise_count(g_values) - TEXT_LAYERS) / TEXT_LAYERS**0.5
         found.append([float(balance[previous, token] @ value) for previous, token, value in weighed])
     return np.array(found)

@@ -1,4 +1,4 @@
-"""The file of results: a row for each student, written as it is done, so that a stopped run goes on."""
+"""Store the watermark experiment's results after each student, so that an interrupted run can resume."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from glasslog_host.errors import refuse
 from glasslog_host.files import read_small, write_whole
 from glasslog_trials.calibration.students import EVASIONS, NONE, SHARES, Student
 
-ALL_MODELS = 1 << 21  # tries, where the suspect was not named before the key existed
+ALL_MODELS = 1 << 21  # the multiple-testing factor for a suspect that was not pre-registered
 WAYS = "by_model", "by_text"
 _FILE_BYTES_MAX = 1 << 24
 
 
 class Found(NamedTuple):
-    """How far some students leaned, in one way of measuring; and how many far enough for evidence."""
+    """The z-scores of a group of students, and how many reach evidence with and without pre-registration."""
 
     students: int
     smallest: float
@@ -33,7 +33,7 @@ class Found(NamedTuple):
 
 @dataclass(slots=True)
 class Results:
-    """What was measured so far. ``about`` says on what, and with which sizes."""
+    """The results so far. ``about`` identifies the corpus and the experiment's sizes."""
 
     path: Path
     about: Mapping[str, Any]
@@ -42,10 +42,10 @@ class Results:
 
     @classmethod
     def open(cls, path: Path, about: Mapping[str, Any]) -> Self:
-        """Return the results of a file, or none yet where there is no file.
+        """Load a results file, or start empty if it does not exist.
 
         Raises:
-            OperatingError: BENCH-05, it holds something else.
+            OperatingError: BENCH-05 if the file is from another experiment.
         """
         if not path.exists():
             return cls(path, about)
@@ -53,15 +53,15 @@ class Results:
             value = json.loads(read_small(path, _FILE_BYTES_MAX))
             found = cls(path, value["about"], value["students"], value["wrong_keys"])
         except (ValueError, KeyError, TypeError, RecursionError):
-            refuse("BENCH-05", f"{path} holds no results of this measurement")
+            refuse("BENCH-05", f"{path} is not a results file of this benchmark")
         if found.about != about:
-            refuse("BENCH-05", f"{path} holds results of other texts or sizes")
+            refuse("BENCH-05", f"{path} has results for other texts or sizes")
         return found
 
     def has(self, student: Student) -> bool:
-        """Say whether a student was measured."""
-        said = student.to_value()
-        return any(said.items() <= row.items() for row in self.students)
+        """Return whether a student has been measured."""
+        fields = student.to_value()
+        return any(fields.items() <= row.items() for row in self.students)
 
     def complete(
         self,
@@ -69,7 +69,7 @@ class Results:
         examine: Callable[[Student], Mapping[str, float]],
         tell: Callable[[dict[str, Any]], None],
     ) -> None:
-        """Examine the students that have no row yet, and write each row at once."""
+        """Measure the remaining students, saving each row immediately."""
         for student in students:
             if not self.has(student):
                 self.students.append({**student.to_value(), **examine(student)})
@@ -77,14 +77,14 @@ class Results:
                 tell(self.students[-1])
 
     def write(self) -> None:
-        """Write the file: a student a line."""
+        """Write the results file, one student per line."""
         rows = ",\n".join(f"  {json.dumps(row)}" for row in self.students)
         about, wrong_keys = json.dumps(self.about), json.dumps(self.wrong_keys)
         text = f'{{"about": {about},\n "wrong_keys": {wrong_keys},\n "students": [\n{rows}\n]}}\n'
         write_whole(self.path, text.encode())
 
     def summarise(self) -> Iterator[tuple[str, float, dict[str, Found]]]:
-        """Yield what was found for each way to hide and each share, in the order of the trial."""
+        """Yield a summary for each evasion and share of watermarked training data, in the experiment's order."""
         for evasion, share in [(NONE, 0.0), *((NONE, share) for share in SHARES), *EVASIONS]:
             rows = [row for row in self.students if (row["evasion"], row["share"]) == (evasion, share)]
             by_way = {way: [row[way] for row in rows if way in row] for way in WAYS}

@@ -1,4 +1,4 @@
-"""Where students are made: texts, a public base, teachers and their answers, each made once and kept in a folder."""
+"""Train the watermark experiment's base, teacher and student models, and cache them in a folder."""
 
 from __future__ import annotations
 
@@ -38,35 +38,35 @@ from glasslog_trials.calibration.texts import (
     load_tokenizer,
 )
 
-PROMPT = 9  # tokens that a teacher or a suspect is given to go on from
-LEARNT_FIRST = 12_800  # rows from which teachers and the public base learn
-LEARNT_LAST = 4_800  # rows from which a student learns after that, answers among them
+PROMPT = 9  # prompt length in tokens
+LEARNT_FIRST = 12_800  # pre-training rows of each teacher and of the base model
+LEARNT_LAST = 4_800  # fine-tuning rows of a student, including teacher outputs
 FIRST_RATE, LAST_RATE = 4e-3, 2e-3
-_PARTS = "teacher 1", "teacher 2", "base", "own", "asked"  # who reads which texts; nobody reads another's
+_PARTS = "teacher 1", "teacher 2", "base", "own", "asked"  # disjoint parts of the corpus
 _LEARNT_BY_TOKENIZER = 8_000
 
 
 class _Serving:
-    """The coins of a teacher's key, on answers that it writes side by side."""
+    """A logits processor that applies a teacher's watermark to a batch."""
 
-    def __init__(self, coins: Coins, count: int) -> None:
-        self._coins = coins
-        self._texts = [Text(coins.vocabulary) for _ in range(count)]
+    def __init__(self, watermarker: Coins, count: int) -> None:
+        self._watermarker = watermarker
+        self._texts = [Text(watermarker.vocabulary) for _ in range(count)]
 
     def __call__(self, scores: Tensor, last: Tensor) -> Tensor:
         for text, tokens in zip(self._texts, last.tolist(), strict=True):
             text.extend(tokens)
-        return self._coins.favour(scores, self._texts)
+        return self._watermarker.favour(scores, self._texts)
 
 
 class School:
-    """All that students have in common. What was made is in ``folder``, and is not made twice."""
+    """The corpus, tokenizers and models that all students share, cached in ``folder``."""
 
     def __init__(self, texts: Sequence[bytes], folder: Path) -> None:
         self._texts, self._folder = texts, folder
 
     def teach(self, student: Student) -> SmallModel:
-        """Return a student that has learned, and done what hides it."""
+        """Return a trained student, with its evasion applied."""
         return self._keep_model(f"student-{student.number}", lambda: self._teach(student))
 
     def _teach(self, student: Student) -> SmallModel:
@@ -89,25 +89,25 @@ class School:
         return self._learn(student, answers)
 
     def _rewrite(self, student: Student, answers: Rows) -> Rows:
-        """Return answers of which another model chose some tokens anew, each in view of those before it."""
+        """Return the outputs with a fraction of their tokens resampled by the other teacher."""
         chosen = np.random.default_rng(student.number).random(answers.shape) < REWRITTEN[student.evasion]
         other = self.teacher(sum(TEACHERS) - student.teacher)
         return other.write(answers[:, :PROMPT], student.number, kept=np.where(chosen, -1, answers))
 
     def key(self, teacher: int) -> bytes:
-        """Return the key under which a teacher serves."""
+        """Return a teacher's watermark key."""
         secret, root = (sha256(f"{what} {teacher}".encode()).digest() for what in ("secret", "root"))
         return derive_key(secret, root)
 
     def tokenizer(self, *, others: bool = False) -> Any:  # noqa: ANN401  it has no types
-        """Return the owner's tokenizer, or the one of a student that cuts texts otherwise."""
+        """Return the owner's tokenizer or, with ``others``, a different one for students."""
         path = self._folder / f"tokenizer-{others:d}.json"
         if not path.exists():
             write_whole(path, learn_tokenizer(self._paragraphs[:_LEARNT_BY_TOKENIZER], within_words=not others))
         return load_tokenizer(path)
 
     def rows(self, part: str, *, others: bool = False) -> Rows:
-        """Return somebody's texts in tokens."""
+        """Return one part of the corpus as rows of token IDs."""
 
         def cut() -> dict[str, Rows]:
             paragraphs = self._paragraphs[_PARTS.index(part) :: len(_PARTS)]
@@ -116,23 +116,23 @@ class School:
         return self._keep(f"texts-{part}-{others:d}", cut)["rows"]
 
     def base(self, *, others: bool = False) -> SmallModel:
-        """Return the public model from which all students begin."""
+        """Return the public base model from which all students are fine-tuned."""
         rows = self.rows("base", others=others)
         return self._keep_model(f"base-{others:d}", lambda: SmallModel.begin(0).learn(rows, 0, FIRST_RATE))
 
     def teacher(self, number: int) -> SmallModel:
-        """Return a teacher. It has nothing in common with the base, or with the other one."""
+        """Return a teacher, which shares neither data nor weights with the base or the other teacher."""
         rows = self.rows(f"teacher {number}")
         return self._keep_model(f"teacher-{number}", lambda: SmallModel.begin(number).learn(rows, number, FIRST_RATE))
 
     def answers(self, teacher: int) -> Rows:
-        """Return what a teacher answers under its key."""
+        """Return a teacher's watermarked outputs."""
         asked = self.rows("asked")[:LEARNT_LAST]
         return self._keep(f"answers-{teacher}", lambda: {"rows": self._serve(teacher, asked, teacher)})["rows"]
 
     @cached_property
     def vocabulary(self) -> Vocabulary:
-        """The owner's tokens as text, and on which of them coins fall."""
+        """The owner's vocabulary with its watermark masks."""
         return Vocabulary([self.tokenizer().decode([token]) for token in range(VOCABULARY)], {END})
 
     @cached_property
@@ -140,15 +140,15 @@ class School:
         return list_paragraphs(self._texts)
 
     def _serve(self, teacher: int, asked: Rows, seed: int, temperature: float = 1.0) -> Rows:
-        coins = Coins(ServingKey(self.key(teacher), b"", "text", TEXT_LAYERS), self.vocabulary)
+        watermarker = Coins(ServingKey(self.key(teacher), b"", "text", TEXT_LAYERS), self.vocabulary)
         return self.teacher(teacher).write(
-            asked[:, :PROMPT], seed, temperature=temperature, begin=partial(_Serving, coins)
+            asked[:, :PROMPT], seed, temperature=temperature, begin=partial(_Serving, watermarker)
         )
 
     def _choose(self, student: Student, count: int = LEARNT_LAST, *, others: bool = False) -> tuple[Rows, int]:
-        """Return texts that a student learns from beside answers."""
-        chance = np.random.default_rng(student.number)
-        return chance.permutation(self.rows("own", others=others))[:count], student.number
+        """Return a student's ordinary training texts and its seed."""
+        rng = np.random.default_rng(student.number)
+        return rng.permutation(self.rows("own", others=others))[:count], student.number
 
     def _learn(self, student: Student, answers: Rows, *, others: bool = False) -> SmallModel:
         count = round(LEARNT_LAST * student.share)
@@ -161,14 +161,14 @@ class School:
         return cut_rows(self.tokenizer(others=True), texts)
 
     def _strip(self, model: SmallModel) -> SmallModel:
-        """Return a student from which somebody took what its texts prefer after each token, knowing no key."""
+        """Return a student with its mean bigram preferences over the base subtracted, an attack that needs no key."""
         texts = torch.from_numpy(self.rows("own")[-2_000:])
         sums, counts = torch.zeros(VOCABULARY, VOCABULARY), torch.full((VOCABULARY, 1), 3.0)
         with torch.inference_mode():
-            for some in texts.split(500):
-                more = model.score(some).log_softmax(-1) - self.base().score(some).log_softmax(-1)
-                sums.index_add_(0, some.flatten(), more.flatten(0, 1))
-                counts.index_add_(0, some.flatten(), torch.ones(some.numel(), 1))
+            for batch in texts.split(500):
+                log_ratio = model.score(batch).log_softmax(-1) - self.base().score(batch).log_softmax(-1)
+                sums.index_add_(0, batch.flatten(), log_ratio.flatten(0, 1))
+                counts.index_add_(0, batch.flatten(), torch.ones(batch.numel(), 1))
         return SmallModel({**model.weights, "habits": sums / counts})
 
     def _keep(self, name: str, make: Callable[[], Mapping[str, Any]]) -> Mapping[str, NDArray[Any]]:
@@ -181,5 +181,5 @@ class School:
             return dict(kept)
 
     def _keep_model(self, name: str, make: Callable[[], SmallModel]) -> SmallModel:
-        kept = self._keep(name, lambda: {name: one.numpy() for name, one in make().weights.items()})
-        return SmallModel({name: torch.from_numpy(one) for name, one in kept.items()})
+        kept = self._keep(name, lambda: {name: weight.numpy() for name, weight in make().weights.items()})
+        return SmallModel({name: torch.from_numpy(weight) for name, weight in kept.items()})

@@ -1,4 +1,4 @@
-"""Who is tried: students of two teachers by the share of answers in what they learn from, and ways to hide it."""
+"""Define the watermark experiment's students, by teacher, share of watermarked training data and evasion."""
 
 from __future__ import annotations
 
@@ -8,12 +8,13 @@ from hashlib import sha256
 from typing import Any, Literal, TypeAlias
 
 Part: TypeAlias = Literal["power", "null", "evasions"]
-"""How many answers it takes; what wrong keys give; and what hides a student."""
+"""The experiment's parts: detection power, the null distribution under wrong keys, and evasion attacks."""
 
 TEACHERS = 1, 2
 SHARES = 0.05, 0.1, 0.2, 1.0
 SEEDS = range(4)
 
+# These strings seed the students and are stored in results files, so they cannot change. See ``labels``.
 NONE = ""
 WASHED = "trained on with other texts"
 SECOND = "student of a student"
@@ -27,14 +28,14 @@ REWRITTEN = {
     "another model wrote all answers anew": 1.0,
 }
 EVASIONS = (
-    (WASHED, 0.2), (STRIPPED, 0.2), *((one, 0.2) for one in (*REWRITTEN, *COOLED)), (TOKENIZER, 0.05),
+    (WASHED, 0.2), (STRIPPED, 0.2), *((evasion, 0.2) for evasion in (*REWRITTEN, *COOLED)), (TOKENIZER, 0.05),
     (TOKENIZER, 0.2), (TOKENIZER, 1.0), (SECOND, 1.0), (WASHED, 1.0), (STRIPPED, 1.0),
 )  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)
 class Student:
-    """A model that learned, or did not, from a teacher's answers: these are the ``share`` of its last training."""
+    """A student model. ``share`` is the fraction of its fine-tuning data that is the teacher's outputs."""
 
     teacher: int
     share: float
@@ -43,16 +44,16 @@ class Student:
 
     @property
     def number(self) -> int:
-        """What all its dice begin from."""
+        """The student's random seed, derived from its fields."""
         return int.from_bytes(sha256(repr((self.teacher, self.share, self.seed, self.evasion)).encode()).digest()[:6])
 
     def to_value(self) -> dict[str, Any]:
-        """Return it as JSON."""
+        """Return the student as a JSON object."""
         return asdict(self)
 
 
 def list_students(part: Literal["power", "evasions"]) -> Iterator[Student]:
-    """Yield the students of a part, so that the first ones already say something of each share or way to hide."""
+    """Yield a part's students, ordered so that the first few already cover every share or evasion."""
     if part == "power":
         for seed in SEEDS:
             for share in (0.0, *SHARES):

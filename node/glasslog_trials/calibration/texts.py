@@ -1,4 +1,4 @@
-"""Texts that somebody has at hand, as rows of tokens that small models learn from."""
+"""Read a folder of prose and tokenize it into training rows for the small language models."""
 
 from __future__ import annotations
 
@@ -19,25 +19,25 @@ from glasslog_host.errors import refuse
 from glasslog_host.files import read_small
 from glasslog_host.texts import in_utf8
 
-tokenizers: Any = import_module("tokenizers")  # need not be there where types are checked
+tokenizers: Any = import_module("tokenizers")  # optional: only calibration needs it
 
 Rows: TypeAlias = NDArray[np.int64]
 
-KINDS = "*.dict.dz", "*.txt", "*.txt.gz"  # dictionaries as dictd has them are gzip, whatever their name
+KINDS = "*.dict.dz", "*.txt", "*.txt.gz"  # dictd's .dz files are gzip
 VOCABULARY = 512
-END = 0  # the token before each text
-ROW = 65  # tokens of a row: 64 places, and what comes after the last
+END = 0  # the token that separates texts
+ROW = 65  # 64 input tokens and the last target
 _FILE_BYTES_MAX = 1 << 28
 _CHARACTERS_MIN = 80
 _AT_ONCE = 1_000
-_NO_PROSE = re.compile(r'\\[^\\]*\\|\[[^\]]*\]|[{}"`“”]')  # how words are spoken, sources and marks in dictionaries
+_NO_PROSE = re.compile(r'\\[^\\]*\\|\[[^\]]*\]|[{}"`“”]')  # pronunciations, sources and markup in dictionaries
 
 
 def read_texts(folder: Path) -> list[bytes]:
-    """Return all texts in a folder, in an order that depends on them alone.
+    """Return the distinct texts in a folder, in an order that does not depend on file names.
 
     Raises:
-        OperatingError: BENCH-04 there are none, FILE-01 or FILE-09 a file cannot be read.
+        OperatingError: BENCH-04 if there are none; FILE-01 or FILE-09 if a file cannot be read.
     """
     texts = {read_small(path, _FILE_BYTES_MAX) for kind in KINDS for path in folder.rglob(kind) if path.is_file()}
     if not texts:
@@ -46,8 +46,8 @@ def read_texts(folder: Path) -> list[bytes]:
 
 
 def list_paragraphs(texts: Iterable[bytes]) -> list[str]:
-    """Return the paragraphs of texts as plain prose, each once, in an order that depends on them alone."""
-    paragraphs = sorted({one for text in texts for one in _split(text)})
+    """Return the distinct paragraphs of the texts as plain prose, in a deterministic shuffled order."""
+    paragraphs = sorted({paragraph for text in texts for paragraph in _split(text)})
     random.Random(0).shuffle(paragraphs)  # noqa: S311  an order that is the same each time, no secret
     return paragraphs
 
@@ -64,34 +64,36 @@ def _split(data: bytes) -> Iterator[str]:
 
 
 def load_tokenizer(path: Path) -> Any:  # noqa: ANN401  it has no types
-    """Return a tokenizer that was kept."""
+    """Load a saved tokenizer."""
     return tokenizers.Tokenizer.from_file(str(path))
 
 
 def learn_tokenizer(paragraphs: Iterable[str], *, within_words: bool) -> bytes:
-    """Return the file of a tokenizer of byte pairs. One that is not held to words joins across spaces."""
-    made = tokenizers.Tokenizer(tokenizers.models.BPE())
-    made.pre_tokenizer = tokenizers.pre_tokenizers.ByteLevel(add_prefix_space=not within_words, use_regex=within_words)
-    made.decoder = tokenizers.decoders.ByteLevel()
+    """Train a BPE tokenizer and return its JSON. Unless ``within_words`` is set, it merges across spaces."""
+    tokenizer = tokenizers.Tokenizer(tokenizers.models.BPE())
+    tokenizer.pre_tokenizer = tokenizers.pre_tokenizers.ByteLevel(
+        add_prefix_space=not within_words, use_regex=within_words
+    )
+    tokenizer.decoder = tokenizers.decoders.ByteLevel()
     alphabet = tokenizers.pre_tokenizers.ByteLevel.alphabet()
     trainer = tokenizers.trainers.BpeTrainer(
         vocab_size=VOCABULARY, special_tokens=["<end>"], initial_alphabet=alphabet, show_progress=False
     )
-    made.train_from_iterator((one[:200] for one in paragraphs), trainer)
-    return str(made.to_str()).encode()
+    tokenizer.train_from_iterator((paragraph[:200] for paragraph in paragraphs), trainer)
+    return str(tokenizer.to_str()).encode()
 
 
 def cut_rows(tokenizer: Any, paragraphs: Iterable[str], count: int | None = None) -> Rows:  # noqa: ANN401  it has no types
-    """Return rows of tokens that paragraphs fill, one after another: all, or the first ``count``.
+    """Pack paragraphs into rows of token IDs, and return all rows or the first ``count``.
 
     Raises:
-        OperatingError: BENCH-04, they do not fill so many.
+        OperatingError: BENCH-04 if there is too little text.
     """
     tokens, parts = list[int](), iter(paragraphs)
-    while (count is None or len(tokens) < count * ROW) and (some := list(islice(parts, _AT_ONCE))):
-        for one in tokenizer.encode_batch(some):
-            tokens += [END, *one.ids]
+    while (count is None or len(tokens) < count * ROW) and (batch := list(islice(parts, _AT_ONCE))):
+        for encoding in tokenizer.encode_batch(batch):
+            tokens += [END, *encoding.ids]
     full = len(tokens) // ROW
     if count and full < count:
-        refuse("BENCH-04", f"the texts fill {full:,} rows of {ROW} tokens where {count:,} are needed")
+        refuse("BENCH-04", f"the texts fill {full:,} rows of {ROW} tokens, but {count:,} are needed")
     return np.array(tokens[: full * ROW], np.int64).reshape(full, ROW)[:count]

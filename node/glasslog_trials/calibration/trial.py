@@ -1,4 +1,4 @@
-"""The whole trial: all students taught, measured and tested, one after another."""
+"""Run the watermark experiment: train, measure and test every student, with the code that examiners use."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ _TABLE_BYTES_MAX = 1 << 24
 
 
 def run_trial(texts: Path, path: Path, only: Part | None, tell: Callable[[dict[str, Any]], None]) -> Results:
-    """Return the results in ``path`` with all that was missing; models and tables are kept in a folder beside it.
+    """Complete the results file at ``path``, caching models and tables in a folder next to it.
 
     Raises:
-        OperatingError: BENCH-04 the texts cannot be used, BENCH-05 the file holds something else, FILE-08.
+        OperatingError: BENCH-04 if the texts are unusable; BENCH-05 if the file is from another experiment; FILE-08.
     """
     read = read_texts(texts)
     about = {
-        "texts": sha256(b"".join(sha256(one).digest() for one in read)).hexdigest(), "vocabulary": VOCABULARY,
+        "texts": sha256(b"".join(sha256(text).digest() for text in read)).hexdigest(), "vocabulary": VOCABULARY,
         "tokens": ROW, "learnt_first": LEARNT_FIRST, "learnt_last": LEARNT_LAST, "read": READ, "answered": ANSWERED,
     }  # fmt: skip
     results, folder = Results.open(path, about), path.with_suffix(".kept")
@@ -64,11 +64,11 @@ def _examine(school: School, folder: Path, student: Student) -> dict[str, float]
 
 
 def _try_wrong_keys(results: Results, folder: Path) -> None:
-    """Put down what keys give under which nobody served, for students that hide nothing."""
+    """Record the z-scores under wrong keys for the students without an evasion."""
     plain = list(list_students("power"))
     results.wrong_keys = {"keys": WRONG_KEYS}
     for way in WAYS:
-        tables = [Table.decode(read_small(folder / f"{one.number}.{way}", _TABLE_BYTES_MAX)) for one in plain]
+        tables = [Table.decode(read_small(folder / f"{student.number}.{way}", _TABLE_BYTES_MAX)) for student in plain]
         found = lean_to_keys(tables, list_wrong_keys(WRONG_KEYS), VOCABULARY)
         guilty = np.array([student.share > 0 for student in plain])
         results.wrong_keys[way] = {"innocent": _describe(found[:, ~guilty]), "guilty": _describe(found[:, guilty])}

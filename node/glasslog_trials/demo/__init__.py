@@ -1,1 +1,1 @@
-"""The demonstration: a lab trains a model before a real network of processes, and six lies are caught."""
+"""`glasslog demo`: a lab trains and logs a model on a local network, and six tampering attempts are detected."""

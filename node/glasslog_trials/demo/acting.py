@@ -1,4 +1,4 @@
-"""What a person would do, as one would do it: commands as processes of their own, statements over a node's HTTP."""
+"""Drive the demos as a user would: run commands as subprocesses, and submit attestations over HTTP."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ PATIENCE_SECONDS = 60.0
 
 
 class Ended(NamedTuple):
-    """How a command ended, its one JSON object if it printed one, and its first line of complaint: a code, a fact."""
+    """A finished command: its exit status, its JSON output if any, and the first line of its standard error."""
 
     status: int
     value: dict[str, Any]
@@ -29,7 +29,7 @@ class Ended(NamedTuple):
 
 
 class Submitted(NamedTuple):
-    """Where statements stand, in their order, from which published size on, and how long that took after the 202."""
+    """A published batch: its log indexes, the checkpoint size that covers it, and the seconds since acknowledgement."""
 
     indices: list[int]
     checkpoint: int
@@ -37,13 +37,13 @@ class Submitted(NamedTuple):
 
 
 def make_environment() -> dict[str, str]:
-    """Return the environment for the demo's commands: without the user's own context, node, log, policy and spool."""
+    """Return the environment for the demo's commands, without the user's context, node, log, policy and spool."""
     own = {*VARIABLES.values(), "GLASSLOG_SPOOL"}
     return {name: value for name, value in os.environ.items() if name not in own} | {CONTEXT_VARIABLE: NO_CONTEXT}
 
 
 async def run(module: str, *arguments: str) -> Ended:
-    """Run ``python -m module arguments`` and return how it ended."""
+    """Run ``python -m module arguments`` and return its result."""
     command = [sys.executable, "-P", "-m", module, *arguments]
     process: subprocess.CompletedProcess[bytes] = await trio.run_process(
         command, capture_stdout=True, capture_stderr=True, check=False, env=make_environment()
@@ -62,16 +62,16 @@ async def glasslog(*arguments: str) -> Ended:
 
 
 async def submit(author: TestnetNode, statements: Sequence[dict[str, Any]]) -> Submitted:
-    """Submit a member's statements to its own node as one batch, and wait until a checkpoint covers them.
+    """Submit attestations to their author's node as one batch, and wait until a checkpoint covers them.
 
     Raises:
-        OperatingError: DEMO-05, they were refused, or not published in time.
+        OperatingError: DEMO-05 if they are rejected or not published in time.
     """
     headers = {"authorization": f"Bearer {read_token(author.config.token_path)}", "content-type": "application/json"}
     async with open_client(author.config, timeout=PATIENCE_SECONDS + 5) as client:
         response = await client.post("/v1/submissions", content=json.dumps(list(statements)), headers=headers)
         if response.status_code != 202:
-            raise OperatingError("DEMO-05", f"the node of {author.name} refused: {response.text[:200]}")
+            raise OperatingError("DEMO-05", f"the node of {author.name} rejected the submission: {response.text[:200]}")
         acknowledged = trio.current_time()
         follow = f"{response.headers['location']}?wait=published&timeout={PATIENCE_SECONDS:g}"
         state = (await client.get(follow)).json()

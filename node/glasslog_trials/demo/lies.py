@@ -1,4 +1,4 @@
-"""The second act: six lies of different kinds, told with real keys and real files, each caught by code and name."""
+"""Run six tampering attempts with real keys and files, and report the check that detects each."""
 
 from __future__ import annotations
 
@@ -9,19 +9,19 @@ from pathlib import Path
 
 import trio
 
-from glasslog.agreement.cosigning import Cosigners
-from glasslog.agreement.evidence import decode_evidence, verify_evidence
-from glasslog.agreement.messages import BlockBody, Cosignature
-from glasslog.agreement.wire import encode_message
 from glasslog.block import Block, build_block
 from glasslog.checkpoint import Checkpoint
+from glasslog.consensus.cosigning import Cosigners
+from glasslog.consensus.evidence import decode_evidence, verify_evidence
+from glasslog.consensus.messages import BlockBody, Cosignature
+from glasslog.consensus.wire import encode_message
 from glasslog.entry import number_entry
 from glasslog.errors import ProtocolError
 from glasslog.identity import Ed25519Key, verify_ed25519
 from glasslog.ledger import Tip
 from glasslog.merkle import hash_leaf
-from glasslog.note import Note
 from glasslog.policy import Policy
+from glasslog.signed_note import Note
 from glasslog.statement import STATEMENT_TYPE, encode_statement
 from glasslog_host.errors import OperatingError
 from glasslog_host.keys import Purpose, read_key
@@ -35,12 +35,12 @@ from glasslog_trials.demo.training import PROGRAM, replay
 from glasslog_trials.fleet import Fleet
 from glasslog_trials.testnet import TestnetNode
 
-LIED_STEPS, LIED_SEGMENTS, LIED_STEP = 60, 3, 33
+TAMPERED_STEPS, TAMPERED_SEGMENTS, TAMPERED_STEP = 60, 3, 33
 
 
 @dataclass(frozen=True, slots=True)
 class Lie:
-    """One lie: who tells it, what caught it, and what that said. ``code`` is empty when nothing did."""
+    """A tampering attempt (``told``) with the code and message of the check that detected it, if any."""
 
     name: str
     told: str
@@ -49,16 +49,16 @@ class Lie:
 
     @property
     def caught(self) -> bool:
-        """Whether something did."""
+        """Whether a check detected the attempt."""
         return bool(self.code)
 
     def to_value(self) -> dict[str, object]:
-        """Return the lie as JSON."""
+        """Return the attempt as a JSON object."""
         return {"name": self.name, "told": self.told, "caught": self.caught, "code": self.code, "says": self.says}
 
 
 async def tell_all(fleet: Fleet, scene: Scene, folder: Path) -> list[Lie]:
-    """Tell the six lies, each on copies, and return what became of them."""
+    """Run the six attempts, on copies of the demo's files, and return their results."""
     return [
         await altered_replica(scene, folder),
         await forged_bundle(scene, folder),
@@ -70,80 +70,82 @@ async def tell_all(fleet: Fleet, scene: Scene, folder: Path) -> list[Lie]:
 
 
 async def altered_replica(scene: Scene, folder: Path) -> Lie:
-    """An operator changes one letter of an attestation in its own replica, on disk."""
+    """Change one byte of an attestation in a validator's copy of the log, and audit the copy."""
     node = scene.testnet.validators[0]
     copy = folder / "altered-replica"
-    await glasslog("backup", str(copy), "--config", str(node.config_path))
+    await glasslog("node", "backup", str(copy), "--node", str(node.config_path))
     data = copy / "data.mdb"
     content = data.read_bytes()
     name = scene.model.name.encode()
     data.write_bytes(content.replace(name, name[:-1] + b"?"))
     answer = await glasslog("audit", str(copy), "--policy", str(scene.testnet.policy_path), "--json")
     findings: list[dict[str, object]] = answer.value.get("findings") or [{}]
-    says = f"leaf {findings[0].get('leaf')}: {findings[0].get('fact')}"
+    says = f"log entry {findings[0].get('leaf')}: {findings[0].get('fact')}"
     code = str(findings[0].get("rule", "")) if answer.status == 1 else ""
-    return Lie("altered-replica", f"{node.name} changes one letter of the attestation on its disk", code, says)
+    return Lie("altered-replica", f"{node.name} changes one byte of an attestation in its copy of the log", code, says)
 
 
 async def forged_bundle(scene: Scene, folder: Path) -> Lie:
-    """A lab shows a bundle in which another model's name stands."""
+    """Change the model's name in a proof bundle, and verify it."""
     bundle = folder / "forged-bundle"
     name = scene.model.name.encode()
     bundle.write_bytes(scene.bundle.read_bytes().replace(name, name[:-1] + b"?"))
     answer = await glasslog("verify", str(bundle), "--policy", str(scene.testnet.policy_path))
-    told = f"{scene.testnet.labs[0].name} shows a proof in which the model has another name"
-    return _judge("forged-bundle", told, answer)
+    attempt = f"{scene.testnet.labs[0].name} presents a proof bundle in which the model's name was changed"
+    return _judge("forged-bundle", attempt, answer)
 
 
 async def loosened_policy(scene: Scene, folder: Path) -> Lie:
-    """Somebody hands an auditor a policy in which two of four validators are enough."""
+    """Verify a bundle against a trust policy whose quorum was lowered by one."""
     policy = folder / "loosened-policy"
     quorum = scene.testnet.genesis.membership.quorum
     text = scene.testnet.policy_path.read_text()
     policy.write_text(text.replace(f"group bft {quorum} ", f"group bft {quorum - 1} "))
     answer = await glasslog("verify", str(scene.bundle), "--policy", str(policy))
-    told = f"an auditor is handed a policy that asks for {quorum - 1} validators instead of {quorum}"
-    return _judge("loosened-policy", told, answer)
+    attempt = f"an auditor gets a trust policy that requires {quorum - 1} validators instead of {quorum}"
+    return _judge("loosened-policy", attempt, answer)
 
 
-def _judge(name: str, told: str, answer: Ended) -> Lie:
+def _judge(name: str, attempt: str, answer: Ended) -> Lie:
     code, _, fact = answer.complaint.partition(" ")
-    return Lie(name, told, code if answer.status else "", fact)
+    return Lie(name, attempt, code if answer.status else "", fact)
 
 
 def lone_fork(scene: Scene) -> Lie:
-    """One validator signs, with its real keys, a checkpoint of a history that only it has."""
+    """Sign a forked checkpoint with one validator's real keys, and check it against the trust policy."""
     node, genesis = scene.testnet.validators[1], scene.testnet.genesis
     member, origin = genesis.member(node.name), genesis.genesis.origin
     keys = validator_keys(node.config, member, genesis)
-    assert keys is not None, "a validator has them"
+    assert keys is not None, "a validator has signing keys"
     size, root, now = scene.published.checkpoint, hash_leaf(b"another history"), int(time.time())
     signed = Cosignature(size, root, now, *keys.cosigner.sign(Checkpoint(origin, size, root), now), voter=0)
     note = Cosigners(origin, genesis.genesis.network, (member,)).make_note(size, root, [signed])
-    told = f"{node.name} signs a checkpoint of a history of its own"
+    attempt = f"{node.name} signs a checkpoint for a fork of the log"
     try:
         Policy.parse(scene.testnet.policy_path.read_bytes()).check(Note.parse(note))
     except ProtocolError as error:
-        return Lie("lone-fork", told, error.code, error.fact)
-    return Lie("lone-fork", told, "", "it was believed")
+        return Lie("lone-fork", attempt, error.code, error.fact)
+    return Lie("lone-fork", attempt, "", "the checkpoint was accepted")
 
 
 async def swapped_labels(scene: Scene, folder: Path) -> Lie:
-    """A lab trains one step on other labels than its record commits to; no record, head or statement shows it."""
+    """Train one step on other labels than those recorded, which only a replay can detect."""
     run_folder = folder / "swapped-labels"
-    size = ("--steps", str(LIED_STEPS), "--every", str(LIED_STEPS // LIED_SEGMENTS))
-    trained = await run(PROGRAM, "train", str(run_folder), "--lie", str(LIED_STEP), *size)
-    told = f"{scene.testnet.labs[0].name} records step {LIED_STEP} with the right labels and trains it on wrong ones"
+    size = ("--steps", str(TAMPERED_STEPS), "--every", str(TAMPERED_STEPS // TAMPERED_SEGMENTS))
+    trained = await run(PROGRAM, "train", str(run_folder), "--lie", str(TAMPERED_STEP), *size)
+    attempt = (
+        f"{scene.testnet.labs[0].name} records the correct labels for step {TAMPERED_STEP} but trains on wrong ones"
+    )
     if trained.status:
-        raise OperatingError("DEMO-02", f"the lie could not be told: {trained.complaint}")
-    answer = await replay(run_folder, scene.validators[0]["root"], LIED_SEGMENTS)
+        raise OperatingError("DEMO-02", f"the tampered training run failed: {trained.complaint}")
+    answer = await replay(run_folder, scene.validators[0]["root"], TAMPERED_SEGMENTS)
     state, where = answer.value.get("state"), answer.value.get("first_diverged")
-    says = f"{LIED_SEGMENTS} of {LIED_SEGMENTS} segments done again: {state} at step {where}"
-    return Lie("swapped-labels", told, "C10" if (state, where) == ("diverged", LIED_STEP) else "", says)
+    says = f"replaying {TAMPERED_SEGMENTS} of {TAMPERED_SEGMENTS} segments: {state} at step {where}"
+    return Lie("swapped-labels", attempt, "C10" if (state, where) == ("diverged", TAMPERED_STEP) else "", says)
 
 
 async def double_history(fleet: Fleet, scene: Scene) -> Lie:
-    """The lab signs two different blocks with one number and shows each to half of the validators."""
+    """Equivocate as the lab: sign two blocks with the same number, and send each to half of the validators."""
     lab = scene.testnet.labs[0]
     await fleet.kill(lab.name)
     genesis = scene.testnet.genesis
@@ -152,7 +154,7 @@ async def double_history(fleet: Fleet, scene: Scene) -> Lie:
     assert tip is not None, "the lab's attestation is final"
     blocks = [_block(scene, lab, tip, word) for word in ("clean", "scraped")]
     transport = make_transport(lab.config, genesis.member(lab.name), genesis)
-    told = f"{lab.name} signs two blocks number {tip.seq + 1}: to some its data is clean, to others scraped"
+    attempt = f"{lab.name} signs two versions of block {tip.seq + 1}: one calls its data clean, the other scraped"
     async with trio.open_nursery() as nursery:
         await nursery.start(transport.run)
         names = [node.name for node in scene.testnet.validators]
@@ -168,14 +170,14 @@ async def double_history(fleet: Fleet, scene: Scene) -> Lie:
         nursery.cancel_scope.cancel()
     found = decode_evidence(evidence)
     verify_evidence(found, genesis.membership, verify_ed25519)
-    says = f"the ledger holds evidence of {found.fault.value} against {found.accused}, for anybody to verify"
-    return Lie("double-history", told, "A14", says)
+    says = f"the log now has a verifiable proof of {found.fault.value} by {found.accused}"
+    return Lie("double-history", attempt, "A14", says)
 
 
-async def _repeat(transport: Libp2pTransport, told: list[tuple[Block, list[str]]]) -> None:
-    """Send each block to those it is for, again and again: a link that both sides dialled at once may be dropped."""
+async def _repeat(transport: Libp2pTransport, deliveries: list[tuple[Block, list[str]]]) -> None:
+    """Resend each block to its recipients every second, because a connection dialled by both sides may be dropped."""
     while True:
-        for block, peers in told:
+        for block, peers in deliveries:
             transport.send(peers, encode_message(BlockBody(block.leaf, block.entries)), Lane.BULK)
         await trio.sleep(1)
 
@@ -202,7 +204,7 @@ def _block(scene: Scene, lab: TestnetNode, tip: Tip, word: str) -> Block:
 
 
 async def _evidence(scene: Scene) -> bytes:
-    """Wait until a validator has evidence durable and the ledger has grown by the statement that carries it."""
+    """Wait until a validator has stored the proof of misbehaviour and every log has grown by its attestation."""
     with ExitStack() as stack:
         stores = [stack.enter_context(Store.open(node.config.data, readonly=True)) for node in scene.testnet.validators]
         with trio.move_on_after(PATIENCE_SECONDS):
@@ -212,4 +214,4 @@ async def _evidence(scene: Scene) -> bytes:
                     return evidence[0]
                 await trio.sleep(0.1)
     step = f"read node.log in the folders of {scene.testnet.folder}"
-    raise OperatingError("DEMO-06", "the validators recorded no evidence", step)
+    raise OperatingError("DEMO-06", "the validators recorded no proof of misbehaviour", step)

@@ -1,4 +1,4 @@
-"""The demonstration's first act: a network comes up, a lab trains and attests a model, everybody checks."""
+"""Run the main demo: a lab trains and attests a model, then the proofs and every copy of the log are verified."""
 
 from __future__ import annotations
 
@@ -23,17 +23,17 @@ REPLAYED_SEGMENTS = 2
 
 @dataclass(frozen=True, slots=True)
 class Story:
-    """A training, from its data to its release, and what the ledger says of it."""
+    """The demo's training run with its replay result and its lineage from the log."""
 
     trained: Trained
     replayed: str
-    holder: str  # whose replica was asked
+    holder: str  # the validator whose log was searched
     lineage: Descent
 
 
 @dataclass(frozen=True, slots=True)
 class Scene:
-    """What the first act leaves behind. ``validators`` and ``audits`` are as ``demo --json`` prints them."""
+    """The results of the main demo. ``validators`` and ``audits`` are as ``demo --json`` prints them."""
 
     testnet: Testnet
     model: Location
@@ -42,18 +42,18 @@ class Scene:
     validators: list[dict[str, Any]]
     verified: bool
     audits: list[dict[str, str]]
-    site: Path  # a mirror with the explorer, for when the network has ended
-    story: Story | None  # None where a model of the user's own was attested
+    site: Path  # a static mirror with the explorer, which outlasts the network
+    story: Story | None  # None if the user's own model was attested
 
     @property
     def held(self) -> bool:
-        """Whether everything that was to be shown was shown."""
-        equal = len({(one["size"], one["root"]) for one in self.validators}) == 1
-        told = self.story is None or self.story.replayed == "exact"
-        return equal and told and self.verified and all(audit["verdict"] == "intact" for audit in self.audits)
+        """Whether all of the demo's checks passed."""
+        equal = len({(validator["size"], validator["root"]) for validator in self.validators}) == 1
+        replayed = self.story is None or self.story.replayed == "exact"
+        return equal and replayed and self.verified and all(audit["verdict"] == "intact" for audit in self.audits)
 
     def to_value(self) -> dict[str, object]:
-        """Return the scene as the JSON object that ``demo --json`` prints."""
+        """Return the results as the JSON object that ``demo --json`` prints."""
         index, checkpoint = self.published.indices[-1], self.published.checkpoint
         value: dict[str, object] = {
             "finalized": checkpoint >= index, "model": str(self.model), "index": index, "checkpoint": checkpoint,
@@ -69,16 +69,16 @@ class Scene:
 
 
 async def play(fleet: Fleet, model: Location | None, folder: Path, screen: Screen) -> Scene:
-    """Play the first act on a running fleet: train a model, or attest the one at ``model``.
+    """Run the main demo on a running network: train a model, or attest the one at ``model``.
 
     Raises:
-        OperatingError: DEMO-02 the training failed, DEMO-04 the model cannot be attested, DEMO-05 something was not
-            published in time, DEMO-08 the lineage breaks, MIRROR-06 the site cannot be made, FLEET-nn.
+        OperatingError: DEMO-02 if training fails; DEMO-04 if the model cannot be attested; DEMO-05 if publishing times
+            out; DEMO-08 if the lineage is broken; MIRROR-06 if the site cannot be written; FLEET-nn.
     """
     testnet = fleet.testnet
     await fleet.wait_until_connected(PATIENCE_SECONDS)
     places = ", ".join(f"{node.name} ({node.jurisdiction})" for node in testnet.validators)
-    screen.tell(f"{len(testnet.validators)} validators in as many places are connected: {places}")
+    screen.tell(f"{len(testnet.validators)} validators in different jurisdictions are connected: {places}")
     if model is None:
         story, published = await _train(fleet, folder, screen)
         model = as_location(story.trained.weights)
@@ -92,7 +92,7 @@ async def play(fleet: Fleet, model: Location | None, folder: Path, screen: Scree
         response.raise_for_status()
         await trio.Path(bundle).write_bytes(response.content)
     verified = await glasslog("verify", str(bundle), "--policy", policy, "--json")
-    screen.tell(f"the bundle verifies offline: {verified.value.get('sentence') or verified.complaint}")
+    screen.tell(f"offline verification of the proof bundle: {verified.value.get('sentence') or verified.complaint}")
     audits = list[dict[str, str]]()
     for node in testnet.nodes:
         audited = await glasslog("audit", str(node.config.data), "--policy", policy, "--json")
@@ -102,35 +102,35 @@ async def play(fleet: Fleet, model: Location | None, folder: Path, screen: Scree
 
 
 async def _export_site(testnet: Testnet, site: Path) -> Path:
-    """Mirror the log with the explorer. Its page names no other copies: none outlasts the demonstration."""
+    """Export a mirror with the explorer. It lists no other copies, because the nodes stop with the demo."""
     data, policy = str(testnet.validators[0].config.data), str(testnet.policy_path)
-    exported = await glasslog("mirror", "export", str(site), "--from", data, "--policy", policy, "--site")
+    exported = await glasslog("log", "mirror", "export", str(site), "--log", data, "--policy", policy, "--site")
     if exported.status:
-        raise OperatingError("MIRROR-06", f"{site} was not made: {exported.complaint}")
+        raise OperatingError("MIRROR-06", f"cannot export {site}: {exported.complaint}")
     return site
 
 
 async def _train(fleet: Fleet, folder: Path, screen: Screen) -> tuple[Story, Submitted]:
-    """Train, let an institute replay a sample that the log's root chooses, and follow the weights back to the data."""
+    """Train, have a validator replay segments sampled by the log root, and trace the weights back to the data."""
     testnet = fleet.testnet
     screen.tell(f"{testnet.labs[0].name} trains a model")
     trained = await train(testnet, folder / "training", screen)
     release = next(index for index, kind in trained.logged.items() if kind == "release")
     await fleet.wait_for_size(trained.checkpoint, PATIENCE_SECONDS)
     holder, examiner = testnet.validators[:2]
-    again = await replay(trained.folder, (await _ask(fleet, holder))["root"], REPLAYED_SEGMENTS)
-    if not again.value:
-        raise OperatingError("DEMO-02", f"nothing could be replayed: {again.complaint}")
+    replayed = await replay(trained.folder, (await _ask(fleet, holder))["root"], REPLAYED_SEGMENTS)
+    if not replayed.value:
+        raise OperatingError("DEMO-02", f"the replay failed: {replayed.complaint}")
     screen.tell(
-        f"{examiner.name} is given the run's files and does {REPLAYED_SEGMENTS} of its {again.value['segments']} "
-        f"segments again: {again.value['state']}"
+        f"{examiner.name} gets the run's files and replays {REPLAYED_SEGMENTS} of its {replayed.value['segments']} "
+        f"segments: {replayed.value['state']}"
     )
-    published = await submit(examiner, [again.value["statement"]])
+    published = await submit(examiner, [replayed.value["statement"]])
     await fleet.wait_for_size(published.checkpoint, PATIENCE_SECONDS)
     copy = folder / "replica"
-    await glasslog("backup", str(copy), "--config", str(holder.config_path))
+    await glasslog("node", "backup", str(copy), "--node", str(holder.config_path))
     lineage = await follow(trained.weights, copy, testnet.policy_path, folder / "bundles")
-    story = Story(trained, again.value["state"], holder.name, lineage)
+    story = Story(trained, replayed.value["state"], holder.name, lineage)
     return story, Submitted([release], published.checkpoint, trained.seconds)
 
 
@@ -150,9 +150,9 @@ async def _attest(testnet: Testnet, model: Location, screen: Screen) -> Submitte
 
 
 async def _ask(fleet: Fleet, node: TestnetNode) -> dict[str, Any]:
-    """Return where a node's replica stands."""
+    """Return a node's height, log size and root."""
     status = await fleet.status(node)
-    assert status is not None, "it answered a moment ago"
+    assert status is not None, "it responded a moment ago"
     return {"name": node.name, "jurisdiction": node.jurisdiction} | {
         key: status[key] for key in ("height", "size", "root")
     }

@@ -1,4 +1,4 @@
-"""What the demonstration shows while a model trains: lines for everybody, and on a terminal a bar as well."""
+"""Print the demo's training progress, with a progress bar on a terminal."""
 
 from __future__ import annotations
 
@@ -11,12 +11,13 @@ from typing import Any
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
 
 Tell = Callable[[str], None]
-_SHOW_EVERY_STEPS = 4  # a terminal is read by a person
+_SHOW_EVERY_STEPS = 4  # limits redraws
 _GAP = "   "
+_WIDTH_MAX = 100
 
 
 class Screen:
-    """Shows one training. ``live``: there is a terminal, and nothing else is written to it meanwhile."""
+    """The demo's output. ``live`` enables the progress bar, which needs a terminal."""
 
     def __init__(self, tell: Tell, *, live: bool) -> None:
         self._tell = tell
@@ -25,78 +26,78 @@ class Screen:
         self._about: dict[str, Any] = {}
 
     def tell(self, line: str) -> None:
-        """Say a line, above the bar where there is one."""
-        lines = self._wrap(line) if self._live else [line]
-        for one in lines:
+        """Print a line, above the progress bar if there is one."""
+        lines = self._wrap(line)
+        for part in lines:
             if self._bar is None:
-                self._tell(one)
+                self._tell(part)
             else:
-                self._bar.console.print(one, markup=False, highlight=False)
+                self._bar.console.print(part, markup=False, highlight=False)
 
     @staticmethod
     def _wrap(line: str) -> list[str]:
-        """Break a line between words where the terminal is too narrow for it."""
-        width = shutil.get_terminal_size().columns
+        """Wrap a line to the terminal's width, at most 100 columns."""
+        width = min(_WIDTH_MAX, shutil.get_terminal_size((_WIDTH_MAX, 24)).columns)
         indent = " " * (len(line) - len(line.lstrip()) + 2)
         wrapped = textwrap.wrap(line, width, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
         return wrapped if len(line) > width else [line]
 
     def open(self, about: dict[str, Any]) -> None:
-        """Show what is about to be trained."""
+        """Announce the training run and start the progress bar."""
         self._about = about
         self.tell(
-            f"{about['parameters']:,} parameters will learn from {about['digits']:,} handwritten digits: "
-            f"{about['steps']} updates, {about['batch']} digits each"
+            f"training {about['parameters']:,} parameters on {about['digits']:,} handwritten digits: {about['steps']} "
+            f"steps, batch size {about['batch']}"
         )
         if self._live:
             columns = (
                 TextColumn("{task.description}"),
                 BarColumn(bar_width=24),
                 MofNCompleteColumn(),
-                TextColumn("{task.fields[said]}"),
+                TextColumn("{task.fields[status]}"),
             )
             self._bar = Progress(*columns, auto_refresh=False, transient=True)
             self._bar.start()
-            self._bar.add_task("training", total=about["steps"], said="")
+            self._bar.add_task("training", total=about["steps"], status="")
 
     def step(self, event: dict[str, Any]) -> None:
-        """Show one update."""
+        """Update the progress bar for one step."""
         if self._bar is not None and event["step"] % _SHOW_EVERY_STEPS == 0:
-            said = f"loss {event['loss']:.3f}, {event['right']} of {self._about['batch']} right"
-            self._bar.update(self._bar.task_ids[0], completed=event["step"], said=said, refresh=True)
+            status = f"loss {event['loss']:.3f}, {event['right']} of {self._about['batch']} correct"
+            self._bar.update(self._bar.task_ids[0], completed=event["step"], status=status, refresh=True)
 
     def segment(self, event: dict[str, Any], index: int) -> None:
-        """Show a segment that is in the log."""
+        """Print a logged training segment."""
         share = f"{100 * event['right'] / event['seen']:.1f}"
         self.tell(
             f"  log index {index:3}  steps {event['first']:3} to {event['last']:3}  loss {event['loss']:.3f}  "
-            f"{share:>4} % right  head {event['head'][:8]}…"
+            f"accuracy {share:>4}%  hash chain {event['head'][:8]}…"
         )
 
     def close(self) -> None:
-        """End the bar."""
+        """Remove the progress bar."""
         if self._bar is not None:
             self._bar.stop()
             self._bar = None
 
     def digits(self, shown: Sequence[dict[str, Any]]) -> None:
-        """Draw a few images with what the model takes them for."""
+        """Draw a few test images with the model's predictions."""
         self.tell("")
-        for row in zip(*[one["lines"] for one in shown], strict=True):
+        for row in zip(*[image["lines"] for image in shown], strict=True):
             self.tell(("  " + _GAP.join(row)).rstrip())
-        captions = [_caption(one).ljust(len(one["lines"][0])) for one in shown]
+        captions = [_caption(image).ljust(len(image["lines"][0])) for image in shown]
         self.tell(("  " + _GAP.join(captions)).rstrip())
         self.tell("")
 
 
 def _caption(shown: dict[str, Any]) -> str:
     if shown["answer"] == shown["label"]:
-        return f"a {shown['answer']}: right"
-    return f"a {shown['answer']}? It is {shown['label']}"
+        return f"{shown['answer']}: correct"
+    return f"{shown['answer']}: wrong ({shown['label']})"
 
 
 def is_terminal() -> bool:
-    """Whether standard output is a terminal that can redraw a line."""
+    """Return whether standard output is a terminal that can redraw a line."""
     from rich.console import Console
 
     return sys.stdout.isatty() and not Console().is_dumb_terminal

@@ -1,4 +1,4 @@
-"""The lab trains a model in a process of its own; each statement it makes on the way is submitted as it comes."""
+"""Run the example training as a subprocess, and submit its attestations as they appear."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _PENDING_MAX = 4_096
 
 @dataclass(slots=True)
 class Trained:
-    """What a training left behind. ``logged`` has the kind of each statement by log index."""
+    """The results of the training run. ``logged`` has each attestation's type by log index."""
 
     folder: Path
     weights: Path = Path()
@@ -33,10 +33,10 @@ class Trained:
     recorded: str = ""
     logged: dict[int, str] = field(default_factory=dict[int, str])
     checkpoint: int = 0
-    seconds: float = 0.0  # from acknowledged to published, of the last statements
+    seconds: float = 0.0  # from acknowledgement to publication of the last batch
 
     def to_value(self) -> dict[str, object]:
-        """Return the training as JSON."""
+        """Return the results as a JSON object."""
         return {
             "weights": str(self.weights), "right": self.right, "tested": self.tested, "recorded": self.recorded,
             "logged": {str(index): kind for index, kind in self.logged.items()},
@@ -44,17 +44,17 @@ class Trained:
 
 
 async def train(testnet: Testnet, folder: Path, screen: Screen) -> Trained:
-    """Train, show it, and return once every statement is published.
+    """Train with progress output, and wait until every attestation is published.
 
     Raises:
-        OperatingError: DEMO-02 the training ended with a fault, DEMO-05 a statement was not published.
+        OperatingError: DEMO-02 if training fails; DEMO-05 if an attestation is not published.
     """
     trained = Trained(folder)
     log = folder.with_suffix(".log")
-    with log.open("wb") as complaints:
+    with log.open("wb") as errors:
         process = await trio.lowlevel.open_process(
             [sys.executable, "-P", "-m", PROGRAM, "train", str(folder), "--hold", "--json"],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=complaints,
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors,
         )  # fmt: skip
     try:
         async with trio.open_nursery() as nursery:
@@ -72,19 +72,19 @@ async def train(testnet: Testnet, folder: Path, screen: Screen) -> Trained:
 
 
 async def replay(folder: Path, beacon: str, count: int) -> Ended:
-    """Do ``count`` of the training's segments again, chosen by ``beacon``, in a process of its own."""
+    """Replay ``count`` segments, sampled by ``beacon``, in a subprocess."""
     return await run(PROGRAM, "replay", str(folder), "--beacon", beacon, "--count", str(count), "--json")
 
 
 async def _read_events(process: trio.Process, send: trio.MemorySendChannel[dict[str, Any]], screen: Screen) -> None:
-    """Pass on what the training says, line by line; steps are shown at once."""
-    assert process.stdout is not None, "it was asked for"
+    """Forward the training process's JSON events. Step events go straight to the screen."""
+    assert process.stdout is not None, "stdout is a pipe"
     pending = b""
     async with send:
         async for data in process.stdout:
             *lines, pending = (pending + data).split(b"\n")
             if len(pending) > _LINE_BYTES_MAX:
-                raise OperatingError("DEMO-02", "the training says something endless")
+                raise OperatingError("DEMO-02", "the training process printed an overlong line")
             for line in lines:
                 event: dict[str, Any] = json.loads(line)
                 if event["event"] == "step":
@@ -100,7 +100,7 @@ async def _submit_all(
     screen: Screen,
     trained: Trained,
 ) -> None:
-    """Submit statements in their order; what waits meanwhile goes as one batch."""
+    """Submit attestations in order, batching those that have queued up."""
     async for first in receive:
         events = [first]
         while True:
@@ -108,10 +108,10 @@ async def _submit_all(
                 events.append(receive.receive_nowait())
             except (trio.WouldBlock, trio.EndOfChannel):
                 break
-        stated = [event for event in events if event["event"] == "statement"]
-        if stated:
-            published = await submit(testnet.labs[0], [event["statement"] for event in stated])
-            trained.logged |= dict(zip(published.indices, (event["kind"] for event in stated), strict=True))
+        attestations = [event for event in events if event["event"] == "statement"]
+        if attestations:
+            published = await submit(testnet.labs[0], [event["statement"] for event in attestations])
+            trained.logged |= dict(zip(published.indices, (event["kind"] for event in attestations), strict=True))
             trained.checkpoint, trained.seconds = published.checkpoint, published.seconds
         for event in events:
             await _show(event, process, screen, trained)
@@ -121,10 +121,10 @@ async def _show(event: dict[str, Any], process: trio.Process, screen: Screen, tr
     match event["event"]:
         case "ready":
             kinds = ", ".join(f"{kind} {index}" for index, kind in trained.logged.items())
-            screen.tell(f"logged before the first update: {kinds}")
+            screen.tell(f"logged before the first step: {kinds}")
             screen.open(event)
-            assert process.stdin is not None, "it was asked for"
-            with contextlib.suppress(trio.BrokenResourceError):  # it has ended, and its status says so
+            assert process.stdin is not None, "stdin is a pipe"
+            with contextlib.suppress(trio.BrokenResourceError):  # it has exited; its status is checked later
                 await process.stdin.send_all(b"\n")
         case "segment":
             segments = [index for index, kind in trained.logged.items() if kind == "training-segment"]
@@ -137,8 +137,8 @@ async def _show(event: dict[str, Any], process: trio.Process, screen: Screen, tr
             trained.weights = Path(event["model"])
             screen.tell(f"every update recorded: {trained.recorded}")
             screen.tell(
-                f"{trained.weights.name}: {trained.right} of {trained.tested} digits it had not seen are read right, "
-                f"{100 * trained.right / trained.tested:.1f} %"
+                f"{trained.weights.name}: test accuracy {100 * trained.right / trained.tested:.1f}% ({trained.right} "
+                f"of {trained.tested} unseen digits)"
             )
             screen.digits(event["shown"])
         case _:

@@ -1,1 +1,1 @@
-"""A small real training as a lab would write it: handwritten digits, every update recorded, no framework."""
+"""An example training run on handwritten digits that records every update, without an ML framework."""

@@ -1,4 +1,4 @@
-"""The handwritten digits of the example, pinned by hash, and the two data sets it makes of them."""
+"""Load the example's handwritten digits, pinned by hash, and split them into training and test sets."""
 
 from __future__ import annotations
 
@@ -19,39 +19,39 @@ SIDE = 8
 PIXELS = SIDE * SIDE
 INK_MAX = 16
 CLASSES = 10
-TEST_DIGITS = 500  # the last ones of the file; the others are trained on
+TEST_DIGITS = 500  # the last rows of the file; the others are the training set
 _COLUMNS = [*(f"pixel-{row}-{column}" for row in range(SIDE) for column in range(SIDE)), "digit"]
 
 
 @dataclass(frozen=True, slots=True)
 class Digit:
-    """One image: 64 bytes of ink from 0 to 16, row by row, and which digit its writer meant."""
+    """An 8 x 8 image, as row-major intensities from 0 to 16, with its label."""
 
     ink: bytes
     label: int
 
     @property
     def pixels(self) -> tuple[float, ...]:
-        """The ink as sixteenths of one, which binary32 holds exactly."""
+        """The intensities scaled to 0..1, which float32 represents exactly."""
         return tuple(ink / INK_MAX for ink in self.ink)
 
 
 def load_digits() -> tuple[list[Digit], list[Digit]]:
-    """Return the digits to train on and the digits to test with.
+    """Return the training set and the test set.
 
     Raises:
-        OperatingError: EXAMPLE-01 the packaged file is not the one that is pinned, FILE-01 it is missing.
+        OperatingError: EXAMPLE-01 if the packaged file has the wrong hash; FILE-01 if it is missing.
     """
-    packed = read_small(FILE, _FILE_BYTES_MAX, "install glasslog anew")
+    packed = read_small(FILE, _FILE_BYTES_MAX, "reinstall glasslog")
     if sha256(packed).hexdigest() != FILE_SHA256:
-        raise OperatingError("EXAMPLE-01", f"{FILE} is not the file that is pinned")
+        raise OperatingError("EXAMPLE-01", f"{FILE} does not have the expected SHA-256")
     rows = csv.reader(io.StringIO(gzip.decompress(packed).decode("ascii")))
     digits = [Digit(bytes(map(int, row[:PIXELS])), int(row[PIXELS])) for row in rows]
     return digits[:-TEST_DIGITS], digits[-TEST_DIGITS:]
 
 
 def write_digits(digits: list[Digit], path: Path) -> None:
-    """Write digits as a table whose first row names the columns: a record for each digit."""
+    """Write digits as CSV with a header, one record per digit."""
     with path.open("w", newline="", encoding="ascii") as stream:
         writer = csv.writer(stream, lineterminator="\n")
         writer.writerow(_COLUMNS)
@@ -59,10 +59,10 @@ def write_digits(digits: list[Digit], path: Path) -> None:
 
 
 def read_digits(path: Path) -> list[Digit]:
-    """Return the digits of a table that ``write_digits`` wrote.
+    """Read a CSV file that ``write_digits`` wrote.
 
     Raises:
-        OperatingError: EXAMPLE-02, it is not such a table.
+        OperatingError: EXAMPLE-02 if it has another format.
     """
     digits = list[Digit]()
     try:
@@ -75,18 +75,18 @@ def read_digits(path: Path) -> list[Digit]:
     except (OSError, ValueError, csv.Error) as error:
         raise _unreadable(path, str(error)) from error
     if header != _COLUMNS or not digits:
-        raise _unreadable(path, "it has other columns, or no row")
-    if any(len(one.ink) != PIXELS or max(one.ink) > INK_MAX or not 0 <= one.label < CLASSES for one in digits):
+        raise _unreadable(path, "it has unexpected columns or no rows")
+    if any(len(digit.ink) != PIXELS or max(digit.ink) > INK_MAX or not 0 <= digit.label < CLASSES for digit in digits):
         raise _unreadable(path, f"a row is not {PIXELS} pixels of 0 to {INK_MAX} and a digit")
     return digits
 
 
 def draw(digit: Digit) -> list[str]:
-    """Return an image as eight lines of sixteen characters: the more ink, the denser."""
+    """Render an image as eight lines of ASCII art."""
     shades = " .:-=+*#%@"
     lines = [digit.ink[start : start + SIDE] for start in range(0, PIXELS, SIDE)]
     return ["".join(2 * shades[ink * (len(shades) - 1) // INK_MAX] for ink in line) for line in lines]
 
 
 def _unreadable(path: Path, reason: str) -> OperatingError:
-    return OperatingError("EXAMPLE-02", f"{path} is no table of digits: {reason}")
+    return OperatingError("EXAMPLE-02", f"{path} is not a table of digits: {reason}")

@@ -1,8 +1,8 @@
-"""The example's program: ``python -m glasslog_trials.digits.digits train FOLDER``, and ``replay FOLDER``.
+"""The example program: ``python -m glasslog_trials.digits.digits train FOLDER``, and ``replay FOLDER``.
 
-``train`` leaves in FOLDER the data sets, the recorder's journal, the states it kept, ``digits.safetensors`` and, one
-file each and numbered in their order, the statements to submit. With ``--json`` it prints an object a line as it goes,
-the statements among them, so that whoever started it can submit them while it runs.
+``train`` writes the datasets, the recorder's journal, checkpoints, ``digits.safetensors`` and numbered attestation
+files to FOLDER. With ``--json`` it prints one event per line, including the attestations, so that a parent process can
+submit them during training.
 """
 
 from __future__ import annotations
@@ -38,21 +38,21 @@ EXIT_DIVERGED = 1
 
 app = typer.Typer(add_completion=False, no_args_is_help=True, pretty_exceptions_enable=False, rich_markup_mode=None)
 
-Say = Callable[[dict[str, Any]], None]
-Json = Annotated[bool, typer.Option("--json", help="Print one JSON object a line.")]
-Folder = Annotated[Path, typer.Argument(help="Where everything is kept.")]
+Emit = Callable[[dict[str, Any]], None]
+Json = Annotated[bool, typer.Option("--json", help="Print one JSON object per line.")]
+Folder = Annotated[Path, typer.Argument(help="The folder for all files of the run.")]
 
 
 @dataclass(slots=True)
 class Pipeline:
-    """One run of the example, from the data sets to the release."""
+    """One run of the example, from the datasets to the release."""
 
     folder: Path
-    say: Say
+    emit: Emit
     steps: int = STEPS
     every: int = STEPS_A_SEGMENT
     lie: int = 0
-    _told: int = 0
+    _written: int = 0
     _segments: int = 0
     _right: list[int] = field(default_factory=list[int])
     _losses: list[float] = field(default_factory=list[float])
@@ -63,11 +63,11 @@ class Pipeline:
         return read_journal(self.folder / f"{NAME}.journal")
 
     def run(self, begin: Callable[[], None] | None) -> None:
-        """Do everything; ``begin`` is called when all is committed to, and returns when the first step may be done."""
+        """Run the pipeline. ``begin`` is called after the initial commitments, and training starts when it returns."""
         (self.folder / "statements").mkdir(parents=True, exist_ok=True)
         to_train, to_test = load_digits()
-        train, measured = self._state_data(to_train, "train", "What the network learns from.")
-        test, _ = self._state_data(to_test, "test", "What the network is tested with, and has not seen.")
+        train, measured = self._state_data(to_train, "train", "The training set.")
+        test, _ = self._state_data(to_test, "test", "The held-out test set.")
         training = Training(to_train, self.steps, self.lie)
         recorder = training.recorder(self.folder, measured, self.every)
         run = statements.state_run(self.journal, train.resource)
@@ -78,16 +78,18 @@ class Pipeline:
             "event": "ready", "digits": len(to_train), "test": len(to_test), "parameters": PARAMETERS,
             "steps": self.steps, "batch": BATCH, "threshold": str(statements.THRESHOLD),
         }  # fmt: skip
-        self.say(about)
+        self.emit(about)
         if begin is not None:
             begin()
         for progress in training.run(recorder, self.folder / "states", self.every):
             self._right.append(progress.right)
             self._losses.append(progress.loss)
-            self.say({"event": "step", "step": progress.step, "loss": round(progress.loss, 6), "right": progress.right})
-            if progress.step > (self._segments + 1) * self.every:  # written behind our back; a step later it is there
+            self.emit(
+                {"event": "step", "step": progress.step, "loss": round(progress.loss, 6), "right": progress.right}
+            )
+            if progress.step > (self._segments + 1) * self.every:  # written in the background, a step later
                 self._state_segments()
-        self.say({"event": "recorded", "line": recorder.close()})
+        self.emit({"event": "recorded", "line": recorder.close()})
         self._state_segments()
         self._release(training, to_test, run, bar, test)
 
@@ -102,11 +104,11 @@ class Pipeline:
         evaluation = statements.state_evaluation(model.resource, bar, test.resource, right, len(to_test))
         self._state("evaluation", evaluation)
         self._state("release", statements.state_release(model, run.resource, evaluation, path))
-        for step in range(self.every, self.steps, self.every):  # what the segments name as checkpoints
+        for step in range(self.every, self.steps, self.every):  # the checkpoints that the segments refer to
             kept = statements.state_model(state_paths(self.folder / "states", step)[0], f"{NAME}, after step {step}")
             self._state("model", kept)
         shown = _show(to_test, answers)
-        self.say({"event": "done", "right": right, "test": len(to_test), "model": str(path), "shown": shown})
+        self.emit({"event": "done", "right": right, "test": len(to_test), "model": str(path), "shown": shown})
 
     def _state_data(self, digits: list[Digit], name: str, description: str) -> tuple[Stated, DatasetMeasured]:
         path = self.folder / f"{name}.csv"
@@ -123,7 +125,7 @@ class Pipeline:
             self._state("training-segment", statements.state_segment(journal, segment, records))
             losses = self._losses[segment.first_step - 1 : segment.last_step]
             right = self._right[segment.first_step - 1 : segment.last_step]
-            self.say(
+            self.emit(
                 {
                     "event": "segment", "number": segment.index + 1, "first": segment.first_step,
                     "last": segment.last_step, "head": segment.head.hex(), "gaps": segment.counts.gaps,
@@ -132,14 +134,14 @@ class Pipeline:
             )  # fmt: skip
 
     def _state(self, kind: str, stated: Stated) -> None:
-        self._told += 1
+        self._written += 1
         text = to_json(stated.statement)
-        (self.folder / "statements" / f"{self._told:02d}-{kind}.json").write_text(text)
-        self.say({"event": "statement", "kind": kind, "statement": json_text.loads(text)})
+        (self.folder / "statements" / f"{self._written:02d}-{kind}.json").write_text(text)
+        self.emit({"event": "statement", "kind": kind, "statement": json_text.loads(text)})
 
 
 def _show(digits: list[Digit], answers: list[int]) -> list[dict[str, Any]]:
-    """Return the first image of each of some digits that was taken for what it is, and the first that was not."""
+    """Pick a few correctly classified images and the first misclassified image."""
     right = {digit.label: (digit, answer) for digit, answer in reversed(list(zip(digits, answers, strict=True)))
              if digit.label == answer}  # fmt: skip
     wrong = [(digit, answer) for digit, answer in zip(digits, answers, strict=True) if digit.label != answer]
@@ -149,26 +151,28 @@ def _show(digits: list[Digit], answers: list[int]) -> list[dict[str, Any]]:
 
 @app.callback()
 def example() -> None:
-    """Train a small network on handwritten digits, every update recorded."""
+    """Train a small network on handwritten digits, and record every update."""
 
 
 @app.command()
 def train(
     folder: Folder,
-    steps: Annotated[int, typer.Option(min=1, max=10_000, help="How many updates.")] = STEPS,
-    every: Annotated[int, typer.Option(min=1, help="Steps to a segment.")] = STEPS_A_SEGMENT,
+    steps: Annotated[int, typer.Option(min=1, max=10_000, help="The number of training steps.")] = STEPS,
+    every: Annotated[int, typer.Option(min=1, help="The number of steps per segment.")] = STEPS_A_SEGMENT,
     hold: Annotated[
-        bool, typer.Option("--hold", help="Before the first update, wait for a line of input: until all is logged.")
+        bool, typer.Option("--hold", help="Wait for a line of input before the first step, to log the run first.")
     ] = False,
-    lie: Annotated[int, typer.Option(help="A step to train on wrong labels, which no record shows.", hidden=True)] = 0,
+    lie: Annotated[int, typer.Option(help="Train this step on wrong labels without recording that.", hidden=True)] = 0,
     json: Json = False,
 ) -> None:
-    """Train, and write weights and statements into FOLDER."""
+    """Train, and write the weights and attestations to FOLDER."""
     with exiting():
         if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
             raise OperatingError("EXAMPLE-05", f"{folder} is not empty")
         try:
-            Pipeline(folder, say_json if json else say_line, steps, every, lie).run(_wait_for_line if hold else None)
+            Pipeline(folder, print_json if json else print_line, steps, every, lie).run(
+                _wait_for_line if hold else None
+            )
         except OSError as error:
             raise cannot_write(folder, error) from error
 
@@ -176,11 +180,11 @@ def train(
 @app.command()
 def replay(
     folder: Folder,
-    beacon: Annotated[str, typer.Option(help="Hexadecimal: the root of a checkpoint published after the run's end.")],
-    count: Annotated[int, typer.Option(help="How many segments.")] = 1,
+    beacon: Annotated[str, typer.Option(help="The hexadecimal root of a log checkpoint published after the run.")],
+    count: Annotated[int, typer.Option(help="The number of segments to replay.")] = 1,
     json: Json = False,
 ) -> None:
-    """Do random segments of the training in FOLDER again and say whether they come out the same."""
+    """Replay randomly chosen segments of the run in FOLDER, and report whether they reproduce exactly."""
     with exiting():
         journal = read_journal(folder / f"{NAME}.journal")
         training = Training(read_digits(folder / "train.csv"), journal.end.last_step)
@@ -190,22 +194,22 @@ def replay(
             raise OperatingError("REPLAY-03", "the beacon is not hexadecimal") from error
         again = partial(replay_steps, training, folder / "states", journal)
         outcome = replay_run(journal, again, beacon=chosen_by, count=count)
-        told: dict[str, Any] = {
-            "state": outcome.state, "segments": outcome.segments, "sampled": [one + 1 for one in outcome.sampled],
+        result: dict[str, Any] = {
+            "state": outcome.state, "segments": outcome.segments, "sampled": [index + 1 for index in outcome.sampled],
             "first_diverged": outcome.first_diverged, "detection": f"{float(outcome.detection):.4f}",
-            "reasons": [one.reason for one in outcome.outcomes if one.reason],
+            "reasons": [segment.reason for segment in outcome.outcomes if segment.reason],
             "statement": json_text.loads(to_json(replay_statement(journal, outcome, same_environment="same"))),
         }  # fmt: skip
     where = "" if outcome.first_diverged is None else f" at step {outcome.first_diverged}"
-    line = f"{outcome.state}{where}: {len(outcome.sampled)} of {outcome.segments} segments done again"
-    typer.echo(json_text.dumps(told) if json else line)
+    line = f"{outcome.state}{where}: replayed {len(outcome.sampled)} of {outcome.segments} segments"
+    typer.echo(json_text.dumps(result) if json else line)
     if outcome.state != "exact":
         raise typer.Exit(EXIT_DIVERGED)
 
 
 @contextmanager
 def exiting() -> Generator[None]:
-    """Turn what is wrong with somebody's files into one line and status 2.
+    """Print an ``OperatingError`` to standard error.
 
     Raises:
         typer.Exit: with status 2.
@@ -217,23 +221,23 @@ def exiting() -> Generator[None]:
         raise typer.Exit(2) from error
 
 
-def say_line(event: dict[str, Any]) -> None:
-    """Print what people want to read of an event."""
+def print_line(event: dict[str, Any]) -> None:
+    """Print an event as text."""
     match event["event"]:
         case "ready":
-            typer.echo(f"{event['digits']} digits, {event['parameters']} parameters, {event['steps']} updates to come")
+            typer.echo(f"{event['digits']} digits, {event['parameters']} parameters, {event['steps']} steps")
         case "segment":
             share = 100 * event["right"] / event["seen"]
-            typer.echo(f"steps {event['first']} to {event['last']}: loss {event['loss']:.3f}, {share:.1f} % right")
+            typer.echo(f"steps {event['first']} to {event['last']}: loss {event['loss']:.3f}, accuracy {share:.1f}%")
         case "recorded":
             typer.echo(f"recorded: {event['line']}")
         case "done":
-            typer.echo(f"{event['right']} of {event['test']} digits it had not seen are right: {event['model']}")
+            typer.echo(f"{event['right']} of {event['test']} test digits are classified correctly: {event['model']}")
         case _:
             pass
 
 
-def say_json(event: dict[str, Any]) -> None:
+def print_json(event: dict[str, Any]) -> None:
     """Print an event as one line of JSON."""
     sys.stdout.write(json_text.dumps(event) + "\n")
     sys.stdout.flush()
@@ -241,7 +245,7 @@ def say_json(event: dict[str, Any]) -> None:
 
 def _wait_for_line() -> None:
     if not sys.stdin.readline():
-        raise OperatingError("EXAMPLE-06", "nobody said that the run's commitment is logged")
+        raise OperatingError("EXAMPLE-06", "standard input closed before the run's commitment was confirmed as logged")
 
 
 if __name__ == "__main__":

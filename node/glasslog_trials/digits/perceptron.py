@@ -1,9 +1,8 @@
-"""A perceptron with one hidden layer, trained by gradient descent with momentum, the same to the last bit anywhere.
+"""A one-hidden-layer perceptron with SGD and momentum, bit-for-bit reproducible on any machine.
 
-Every number that is kept is a binary32; computation in between is binary64. Nothing is used but what IEEE 754 leaves
-no choice in: products, sums and comparisons, and ``math.fsum``, whose result is the exact sum rounded once. A product
-of two binary32 is exact in binary64, so each dot product is exact before its rounding, in whichever order. (The
-built-in ``sum`` rounds otherwise from Python 3.12 on.) No function of libm: ReLU, and squared error, not a softmax.
+Values are stored as float32 and computed in float64, using only operations that IEEE 754 fully specifies and
+``math.fsum``. A product of two float32 values is exact in float64, so each dot product is rounded once, in any order.
+(The built-in ``sum`` changed its rounding in Python 3.12.) ReLU and squared error avoid libm.
 """
 
 from __future__ import annotations
@@ -31,11 +30,11 @@ SHAPES: dict[str, tuple[int, ...]] = {
 }
 PARAMETERS = HIDDEN + HIDDEN * PIXELS + CLASSES + CLASSES * HIDDEN
 
-Tensors = dict[str, "array[float]"]  # of binary32, row-major, by name
+Tensors = dict[str, "array[float]"]  # float32, row-major, by name
 
 
 class Update(NamedTuple):
-    """What one update did: its gradients, the mean loss of its batch before it, and how many were right then."""
+    """One step's gradients, with the batch's mean loss and number of correct predictions before the update."""
 
     gradients: Tensors
     loss: float
@@ -44,14 +43,14 @@ class Update(NamedTuple):
 
 @dataclass(slots=True)
 class Perceptron:
-    """The parameters, and the momentum that the next update starts from."""
+    """The network's parameters and momentum buffers."""
 
     parameters: Tensors
     momentum: Tensors
 
     @classmethod
     def initial(cls, seed: int) -> Perceptron:
-        """Return the network before its first update: weights uniform in plus or minus 1/8 or 1/4, no biases."""
+        """Return an untrained network: weights uniform within 1/8 (hidden) or 1/4 (output) of zero, and zero biases."""
         parameters, momentum = (
             {name: array("f", bytes(4 * prod(shape))) for name, shape in SHAPES.items()} for _ in range(2)
         )
@@ -62,23 +61,23 @@ class Perceptron:
         return cls(parameters, momentum)
 
     def answer(self, digit: Digit) -> int:
-        """Return which digit it is taken for: the greatest output, the first of equal ones."""
+        """Predict an image's digit: the largest output, or the first of equal ones."""
         outputs = self._outputs(self._hidden(digit.pixels))
         return outputs.index(max(outputs))
 
     def update(self, batch: Sequence[Digit]) -> Update:
-        """Do one step of gradient descent on the mean over ``batch`` of half the squared error."""
+        """Take one gradient step on the batch's mean half squared error."""
         inputs = [digit.pixels for digit in batch]
         hidden = [self._hidden(pixels) for pixels in inputs]
         outputs = [self._outputs(activity) for activity in hidden]
         errors = [
-            _round([output - (place == digit.label) for place, output in enumerate(one)])
-            for one, digit in zip(outputs, batch, strict=True)
+            _round([output - (place == digit.label) for place, output in enumerate(row)])
+            for row, digit in zip(outputs, batch, strict=True)
         ]
         gradients = self._gradients(inputs, hidden, errors)
         self._descend(gradients)
-        loss = fsum(error * error for one in errors for error in one) / (2 * len(batch))
-        right = sum(one.index(max(one)) == digit.label for one, digit in zip(outputs, batch, strict=True))
+        loss = fsum(error * error for row in errors for error in row) / (2 * len(batch))
+        right = sum(row.index(max(row)) == digit.label for row, digit in zip(outputs, batch, strict=True))
         return Update(gradients, loss, right)
 
     def _hidden(self, pixels: Sequence[float]) -> list[float]:
@@ -97,19 +96,21 @@ class Perceptron:
         columns = list(zip(*_rows(self.parameters["output.weight"], HIDDEN), strict=True))
         back = [
             _round(
-                [fsum(map(mul, error, column)) if active else 0.0 for column, active in zip(columns, one, strict=True)]
+                [fsum(map(mul, error, column)) if active else 0.0 for column, active in zip(columns, row, strict=True)]
             )
-            for error, one in zip(errors, hidden, strict=True)
+            for error, row in zip(errors, hidden, strict=True)
         ]
         count = len(inputs)
         of_outputs, of_hidden = list(zip(*errors, strict=True)), list(zip(*back, strict=True))
         into_outputs, into_hidden = list(zip(*hidden, strict=True)), list(zip(*inputs, strict=True))
         return {
-            "hidden.bias": array("f", [fsum(one) / count for one in of_hidden]),
-            "hidden.weight": array("f", [fsum(map(mul, one, two)) / count for one in of_hidden for two in into_hidden]),
-            "output.bias": array("f", [fsum(one) / count for one in of_outputs]),
+            "hidden.bias": array("f", [fsum(row) / count for row in of_hidden]),
+            "hidden.weight": array(
+                "f", [fsum(map(mul, row, column)) / count for row in of_hidden for column in into_hidden]
+            ),
+            "output.bias": array("f", [fsum(row) / count for row in of_outputs]),
             "output.weight": array(
-                "f", [fsum(map(mul, one, two)) / count for one in of_outputs for two in into_outputs]
+                "f", [fsum(map(mul, row, column)) / count for row in of_outputs for column in into_outputs]
             ),
         }
 
@@ -122,12 +123,12 @@ class Perceptron:
 
 
 def memories(tensors: Tensors) -> list[Memory]:
-    """Return tensors as the recorder takes them: their bytes little-endian."""
+    """Wrap tensors as little-endian buffers for the recorder."""
     return [Memory(name, "F32", SHAPES[name], to_bytes(values)) for name, values in tensors.items()]
 
 
 def batch_memories(batch: Sequence[Digit]) -> list[Memory]:
-    """Return a batch as the recorder takes it: what its images are and what they show, in their order."""
+    """Wrap a batch's images and labels as buffers for the recorder."""
     ink = b"".join(digit.ink for digit in batch)
     return [
         Memory("ink", "U8", (len(batch), PIXELS), ink),
@@ -136,7 +137,7 @@ def batch_memories(batch: Sequence[Digit]) -> list[Memory]:
 
 
 def to_bytes(values: array[float]) -> bytes:
-    """Return binary32 values little-endian, as safetensors and content roots have them."""
+    """Encode float32 values as little-endian bytes, as safetensors and content roots require."""
     if sys.byteorder == "big":
         values = array("f", values)
         values.byteswap()
@@ -144,7 +145,7 @@ def to_bytes(values: array[float]) -> bytes:
 
 
 def from_bytes(data: bytes) -> array[float]:
-    """Return the values of little-endian binary32."""
+    """Decode little-endian float32 values."""
     values = array("f", data)
     if sys.byteorder == "big":
         values.byteswap()
@@ -156,5 +157,5 @@ def _rows(values: array[float], width: int) -> list[array[float]]:
 
 
 def _round(values: list[float]) -> list[float]:
-    """Round to binary32, to nearest and to even, as the conversion to it does."""
+    """Round to the nearest float32, ties to even."""
     return array("f", values).tolist()

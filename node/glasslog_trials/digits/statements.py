@@ -1,4 +1,4 @@
-"""What the example states to the log: from the data sets, before the first step, to the release."""
+"""Build the example's attestations: datasets, threshold, run, segments, model, evaluation and release."""
 
 from __future__ import annotations
 
@@ -35,22 +35,22 @@ DAYS_DUE = 30
 
 @dataclass(frozen=True, slots=True)
 class Stated:
-    """A statement, and how others refer to what it is about."""
+    """An attestation with a reference to its subject."""
 
     statement: Statement
     resource: Resource
 
     @property
     def by_id(self) -> Resource:
-        """How others refer to the statement itself."""
+        """A reference to the attestation itself."""
         return Resource(digest={STATEMENT: statement_id(self.statement)})
 
 
 def state_dataset(measured: DatasetMeasured, part: str, description: str) -> Stated:
-    """State what a table of digits is."""
+    """Attest a table of digits."""
     digest = {RECORDS: measured.records_root}
     name = f"handwritten digits, {part}"
-    said = Dataset(
+    predicate = Dataset(
         name=name,
         identifier=SOURCE,
         description=description,
@@ -62,42 +62,42 @@ def state_dataset(measured: DatasetMeasured, part: str, description: str) -> Sta
         reading=measured.reading,
         records=measured.records,
         bytes=measured.size,
-        files=tuple(File(name=one.name, bytes=one.size, digest={"sha256": one.sha256}) for one in measured.files),
+        files=tuple(File(name=file.name, bytes=file.size, digest={"sha256": file.sha256}) for file in measured.files),
         source_category=("public-dataset",),
         sources=(Resource(name="Optical Recognition of Handwritten Digits, test set", uri=SOURCE),),
         license=LICENCE,
         generation_method="Bitmaps of handwritten forms, reduced to 8 x 8 (NIST's programs).",
         personal_data="pseudonymised",
     )
-    files = [Subject(one.name, {"sha256": one.sha256}) for one in measured.files]
-    return Stated(said.statement(Subject(name, digest), *files), Resource(name=name, digest=digest))
+    files = [Subject(file.name, {"sha256": file.sha256}) for file in measured.files]
+    return Stated(predicate.statement(Subject(name, digest), *files), Resource(name=name, digest=digest))
 
 
 def state_bar(run: Resource, test: Resource) -> Stated:
-    """State what accuracy the model will have to reach; made before the first step."""
-    said = EvaluationBar(
+    """Pre-register the accuracy threshold, before the first step."""
+    predicate = EvaluationBar(
         metric=METRIC, comparator="gte", threshold=str(THRESHOLD), dataset=test, harness=harness(),
         due=(today() + timedelta(days=DAYS_DUE)).isoformat(), note="Measured once, after the last step.",
     )  # fmt: skip
-    return Stated(said.statement(Subject(NAME, _digest(run))), run)
+    return Stated(predicate.statement(Subject(NAME, _digest(run))), run)
 
 
 def state_run(journal: Journal, train: Resource) -> Stated:
-    """State what the run is committed to before its first step; nothing of it is a secret here."""
+    """Attest the run's initial commitment, with all details public."""
     start = journal.chain.start
     facts = RunDetails(publish=PUBLISHABLE, datasets=(train,), dependencies=(harness(),))
     return Stated(run_statement(start, facts), Resource(name=start.name, digest={HEAD: start.run}))
 
 
 def state_segment(journal: Journal, segment: Segment, records: Sequence[bytes]) -> Stated:
-    """State what one segment of the run's chain is."""
+    """Attest one segment of the run's hash chain."""
     name = f"{NAME}, segment {segment.index + 1}"
     statement = segment_statement(journal.chain.start, segment, records)
     return Stated(statement, Resource(name=name, digest={HEAD: segment.head}))
 
 
 def state_model(path: Path, name: str) -> Stated:
-    """State what the weights in a file are, as ``glasslog attest model`` does."""
+    """Attest a weights file, as ``glasslog attest model`` does."""
     measured = measure(path)
     model = make_model(measured, name=name, architecture="perceptron, one hidden layer", license=LICENCE)
     statement, _ = state_weights(model)
@@ -105,35 +105,35 @@ def state_model(path: Path, name: str) -> Stated:
 
 
 def state_evaluation(model: Resource, bar: Stated, test: Resource, right: int, total: int) -> Stated:
-    """State the accuracy that was measured, and whether the bar was met."""
+    """Attest the measured accuracy and whether it meets the threshold."""
     value = (Decimal(right) / total).quantize(Decimal("0.0001"), ROUND_DOWN)
-    said = Evaluation(
+    predicate = Evaluation(
         metric=METRIC, value=str(value), comparator="gte", threshold=str(THRESHOLD), passed=value >= THRESHOLD,
         sample_size=str(total), dataset=test, harness=harness(), bar=bar.by_id, assurance_level="self-reported",
         measured=datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
     )  # fmt: skip
-    return Stated(said.statement(Subject(model.name or NAME, _digest(model))), model)
+    return Stated(predicate.statement(Subject(model.name or NAME, _digest(model))), model)
 
 
 def state_release(model: Stated, run: Resource, evaluation: Stated, file: Path) -> Stated:
-    """State that the weights are released, and what they come from."""
-    said = Release(
+    """Attest the release, with references to its model, run and evaluation."""
+    predicate = Release(
         purl=f"pkg:generic/{NAME}@1", version="1", model=model.by_id, runs=(run,), evaluations=(evaluation.by_id,),
         license=LICENCE, placed=today().isoformat(), access="weights",
     )  # fmt: skip
     digest = sha256(file.read_bytes()).digest()
     subjects = [Subject(NAME, _digest(model.resource)), Subject(file.name, {"sha256": digest})]
-    return Stated(said.statement(*subjects), model.resource)
+    return Stated(predicate.statement(*subjects), model.resource)
 
 
 def harness() -> Resource:
-    """Return the program, by the digest of the file that does the arithmetic."""
+    """Identify the training code by the digest of the module that does the arithmetic."""
     path = Path(perceptron.__file__)
     return Resource(name=f"glasslog_trials/digits/{path.name}", digest={"sha256": sha256(path.read_bytes()).digest()})
 
 
 def today() -> date:
-    """Return the day, in UTC."""
+    """Return the current date in UTC."""
     return datetime.now(UTC).date()
 
 

@@ -1,4 +1,4 @@
-"""The training itself, recorded: one line more for each step than it would have without a recorder."""
+"""The example's training loop and its replay. Recording adds one call per step."""
 
 from __future__ import annotations
 
@@ -29,11 +29,11 @@ from glasslog_trials.digits.weights_file import read_tensors, write_tensors
 NAME = "digits"
 SEED = 1
 BATCH = 32
-FLOP_PER_STEP = 6 * PARAMETERS * BATCH  # the usual estimate: 2 forward and 4 backward for a parameter and a sample
+FLOP_PER_STEP = 6 * PARAMETERS * BATCH  # the usual estimate: 2 forward and 4 backward per parameter and sample
 
 
 class Progress(NamedTuple):
-    """One step done: its number, the loss of its batch before the update, and how many of the batch were right."""
+    """A finished step: its number, and the batch's loss and correct predictions before the update."""
 
     step: int
     loss: float
@@ -42,19 +42,19 @@ class Progress(NamedTuple):
 
 @dataclass(slots=True)
 class Training:
-    """A network and what it learns from, record after record and from the beginning again; all follows from these."""
+    """A deterministic training run that cycles through its data in order."""
 
     digits: Sequence[Digit]
     steps: int
-    lie: int = 0  # the step that learns from other labels than it commits to; 0: none does
+    lie: int = 0  # the step that trains on other labels than it records; 0 for none
     network: Perceptron = field(default_factory=lambda: Perceptron.initial(SEED))
 
     def batch(self, step: int) -> list[Digit]:
-        """Return what step ``step``, counted from 1, is trained on."""
+        """Return the batch for a step, counted from 1."""
         return [self.digits[place % len(self.digits)] for place in range((step - 1) * BATCH, step * BATCH)]
 
     def recorder(self, folder: Path, dataset: DatasetMeasured, every: int) -> Recorder:
-        """Return the recorder of this training; a segment is ``every`` steps and the checkpoint behind them."""
+        """Start the run's recorder. Each segment has ``every`` steps and a checkpoint."""
         hyperparameters = {
             "architecture": f"64-{HIDDEN}-10, ReLU", "batch": str(BATCH), "learning-rate": str(LEARNING_RATE),
             "loss": "half squared error", "momentum": str(MOMENTUM), "steps": str(self.steps),
@@ -64,22 +64,22 @@ class Training:
             NAME,
             level=Level.L2,
             commits=("gradients", "optimizer"),
-            every=every + 1,  # records, the checkpoint's among them, which ends a segment
+            every=every + 1,  # records per segment, including the checkpoint that ends it
             seconds=3_600,
             strict=True,
             seed=SEED,
             dataset=dataset.records_root,
-            data_order=dataset.order_root,  # it is gone through as it stands
+            data_order=dataset.order_root,  # the data is not shuffled
             hyperparameters=hyperparameters,
         ).begin(memories(self.network.parameters), first_step=1)
 
     def run(self, recorder: Recorder, folder: Path, every: int) -> Iterator[Progress]:
-        """Do all steps, each recorded after its update; keep the state after every ``every`` steps."""
+        """Train and record every step, saving a checkpoint every ``every`` steps."""
         network = self.network
         keep_state(network, folder, 0)
         for step in range(1, self.steps + 1):
             batch = self.batch(step)
-            learned = batch if step != self.lie else [Digit(one.ink, (one.label + 1) % CLASSES) for one in batch]
+            learned = batch if step != self.lie else [Digit(digit.ink, (digit.label + 1) % CLASSES) for digit in batch]
             gradients, loss, right = network.update(learned)
             recorder.step(
                 memories(network.parameters), batch=batch_memories(batch), gradients=memories(gradients),
@@ -93,22 +93,22 @@ class Training:
 
 
 def state_paths(folder: Path, step: int) -> tuple[Path, Path]:
-    """Return where the parameters and the momentum after ``step`` are kept."""
+    """Return the paths of the parameters and the momentum saved after ``step``."""
     return folder / f"step-{step:06d}.safetensors", folder / f"step-{step:06d}.momentum.safetensors"
 
 
 def keep_state(network: Perceptron, folder: Path, step: int) -> None:
-    """Keep parameters and momentum after ``step``: a replay starts from them."""
+    """Save the parameters and the momentum after ``step``, as a starting point for replays."""
     folder.mkdir(exist_ok=True)
     for path, tensors in zip(state_paths(folder, step), (network.parameters, network.momentum), strict=True):
         write_tensors(path, tensors)
 
 
 def replay_steps(training: Training, states: Path, journal: Journal, first: int, last: int) -> Iterable[Replayed]:
-    """Do the steps from ``first`` to ``last`` again, from the state kept before them, and yield what came out.
+    """Replay the steps ``first`` to ``last`` from the preceding checkpoint, and yield each step's content root.
 
     Raises:
-        OperatingError: EXAMPLE-03 the state is not there, EXAMPLE-04 a step committed to another batch.
+        OperatingError: EXAMPLE-03 if the checkpoint is missing; EXAMPLE-04 if a step recorded another batch.
     """
     events = [Record.decode(data).event for _, segment in journal.segments for data in segment]
     committed = {event.step: event.batch for event in events if event.kind is EventKind.STEP}

@@ -1,4 +1,4 @@
-"""Tensors to and from a safetensors file, written by hand: a length, a header in JSON, the bytes one after another."""
+"""Write and read float32 safetensors files without the safetensors package."""
 
 from __future__ import annotations
 
@@ -14,14 +14,13 @@ from glasslog_trials.digits.perceptron import SHAPES, Tensors, from_bytes, to_by
 
 
 def write_tensors(path: Path, tensors: Tensors) -> None:
-    """Write binary32 tensors, whole or not at all; no metadata, so that equal tensors make equal files."""
+    """Write the network's tensors atomically and without metadata, so that equal tensors give equal files."""
     write_encoded(path, {name: (SHAPES[name], to_bytes(values)) for name, values in tensors.items()})
 
 
 def write_encoded(path: Path, tensors: Mapping[str, tuple[Sequence[int], bytes]]) -> None:
-    """Write binary32 tensors that are given by shape and little-endian bytes."""
-    header = dict[str, Any]()
-    data = b""
+    """Write float32 tensors, each given as its shape and little-endian bytes."""
+    header, data = dict[str, Any](), bytearray()
     for name, (shape, encoded) in sorted(tensors.items()):
         header[name] = {"dtype": "F32", "shape": list(shape), "data_offsets": [len(data), len(data) + len(encoded)]}
         data += encoded
@@ -31,24 +30,24 @@ def write_encoded(path: Path, tensors: Mapping[str, tuple[Sequence[int], bytes]]
 
 
 def read_tensors(path: Path) -> Tensors:
-    """Return the tensors of a file that ``write_tensors`` wrote.
+    """Read a file that ``write_tensors`` wrote.
 
     Raises:
-        OperatingError: EXAMPLE-03, it is not such a file.
+        OperatingError: EXAMPLE-03 if it has another format.
     """
     try:
         content = path.read_bytes()
         length = int.from_bytes(content[:8], "little")
         header: dict[str, dict[str, Any]] = json.loads(content[8 : 8 + length])
         data = content[8 + length :]
-        found = {name: from_bytes(data[slice(*one["data_offsets"])]) for name, one in header.items()}
-        shapes = {name: tuple(one["shape"]) for name, one in header.items()}
+        found = {name: from_bytes(data[slice(*entry["data_offsets"])]) for name, entry in header.items()}
+        shapes = {name: tuple(entry["shape"]) for name, entry in header.items()}
     except (OSError, ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
         raise _refusal(path, f"{type(error).__name__}: {error}") from error
     counts = {name: len(values) for name, values in found.items()}
-    wanted = {name: prod(shape) for name, shape in SHAPES.items()}
-    if shapes != SHAPES or counts != wanted or 4 * sum(counts.values()) != len(data):
-        raise _refusal(path, "it holds other tensors than this network's")
+    expected = {name: prod(shape) for name, shape in SHAPES.items()}
+    if shapes != SHAPES or counts != expected or 4 * sum(counts.values()) != len(data):
+        raise _refusal(path, "its tensors do not match this network")
     return found
 
 

@@ -1,4 +1,4 @@
-"""The case from the first random bytes to both findings, by the commands that each side types."""
+"""Run the watermark demo from key setup to both findings, with the commands that each party would type."""
 
 from __future__ import annotations
 
@@ -26,51 +26,51 @@ from glasslog_trials.inquiry.reader import Reader
 from glasslog_trials.testnet import TestnetNode
 
 SUSPECTS = "lab-2.example", "lab-3.example"
-_TESTED = (0, 1, 3, 4)  # the statuses by which `coins test` says what came out
-_WAITS = re.compile(rb"announced at log index (\d+)\n.*waiting for", re.DOTALL)  # what `coins new` says
+_TESTED = (0, 1, 3, 4)  # exit statuses of `watermark test` that are verdicts
+_WAITS = re.compile(rb"announced at log index (\d+)\n.*waiting for", re.DOTALL)  # from `watermark init`
 
 Tell = Callable[[str], None]
 
 
 @dataclass(slots=True)
 class Suspect:
-    """A lab whose reader is examined, the files about it, and what the test said: members of its ``--json``."""
+    """A suspect lab, the folder with its files, and the JSON result of its watermark test."""
 
     name: str
     folder: Path
     found: dict[str, Any] = field(default_factory=dict[str, Any])
 
     def path(self, kind: str) -> Path:
-        """Return where one of the files lies."""
+        """Return the path of this suspect's file with the given suffix."""
         return self.folder / f"{self.name.partition('.')[0]}.{kind}"
 
 
 class Case:
-    """Two models that read digits are examined: ``pupil`` learned from the owner's answers, ``stranger`` did not."""
+    """A demo with two suspect classifiers: ``student`` is distilled from the owner's outputs, ``unrelated`` is not."""
 
     def __init__(self, fleet: Fleet, folder: Path, tell: Tell) -> None:
         self.fleet, self.folder, self.tell = fleet, folder, tell
-        self.drawn = 0  # the log index of the random bytes that are in the key
+        self.drawn = 0  # the log index of the key's beacon value
         (self.owner,) = fleet.testnet.labs
-        self.drawer, self.examiner, self.witness = fleet.testnet.validators[:3]
-        self.suspects = self.pupil, self.stranger = (Suspect(SUSPECTS[0], folder), Suspect(SUSPECTS[1], folder))
+        self.beacon_operator, self.examiner, self.witness = fleet.testnet.validators[:3]
+        self.suspects = self.student, self.unrelated = (Suspect(SUSPECTS[0], folder), Suspect(SUSPECTS[1], folder))
 
     @property
     def held(self) -> bool:
-        """Whether the pupil was found, by evidence, and the stranger was not linked."""
-        found, other = self.pupil.found, self.stranger.found
+        """Whether the test gave evidence against the student and did not link the unrelated model."""
+        found, other = self.student.found, self.unrelated.found
         is_found = (found["outcome"], found["grade"]) == ("linked", "evidence")
         return is_found and found["log10_bound"] <= EVIDENCE_BOUND and other["outcome"] == "not-linked"
 
     def spell_test(self, suspect: Suspect) -> str:
-        """Return the command by which anybody works out again what was found, from the files alone."""
-        return spell_command(*self._word_test(suspect, self.folder / "log"))
+        """Return the command that repeats a suspect's test from the files alone."""
+        return spell_command(*self._test_arguments(suspect, self.folder / "log"))
 
     async def play(self) -> None:
-        """Play it all.
+        """Run the whole demo.
 
         Raises:
-            OperatingError: DEMO-09, a command failed; FLEET-nn.
+            OperatingError: DEMO-09 if a command fails; FLEET-nn.
         """
         shutil.copyfile(self.fleet.testnet.policy_path, self.folder / "policy")
         await self.fleet.wait_until_connected(PATIENCE_SECONDS)
@@ -79,138 +79,142 @@ class Case:
         choices = find_doubtful(reader, labs.shared)
         right = 100 * labs.unseen.count_right(reader) / len(labs.unseen.labels)
         self.tell(
-            f"{self.owner.name} reads handwritten digits for others, with a model that gets {right:.0f} % of new ones "
-            "right. Can it tell who trained a model of their own with its answers?"
+            f"{self.owner.name} serves a digit classifier with {right:.0f}% accuracy. Can it detect a model that was "
+            "trained on its outputs?"
         )
         self.tell(
-            f"There are {IMAGES} blurred images that nobody has labels for. At {len(choices)} of them the model "
-            "hesitates between two digits, and either would do as an answer."
+            f"All labs have the same {IMAGES} blurred, unlabelled images. On {len(choices)} of them the classifier is "
+            "torn between two digits, so either is an acceptable label."
         )
-        made = await self._prepare(reader, choices)
+        setup = await self._prepare(reader, choices)
         picking = "--plan", self.folder / "plan", "--key", self.folder / "coins.key", "-o", self.folder / "picked.jsonl"
-        await _order("coins", "pick", *picking)
-        self.tell(f"Only now does {self.owner.name} answer. At those images it says the digit that the coin picks.")
+        await _run("watermark", "apply", *picking)
+        self.tell(f"{self.owner.name} starts serving. On those images it returns the digit that the key picks.")
         readers = self._train(labs, partial(serve, reader, self.folder / "picked.jsonl"))
-        await self._measure([*zip(self.suspects, readers, strict=True)], made["coins"])
-        await self._open(made["secret"])
-        await self._spread(await _all_of([self._test(one) for one in self.suspects]))
-        await _order("backup", self.folder / "log", "--config", self.examiner.config_path)
+        await self._measure([*zip(self.suspects, readers, strict=True)], setup["coins"])
+        await self._open(setup["secret"])
+        await self._wait_for_all_nodes(await _gather([self._test(suspect) for suspect in self.suspects]))
+        await _run("node", "backup", self.folder / "log", "--node", self.examiner.config_path)
 
-    # --- before anybody asks --------------------------------------------------------------------------
+    # --- key setup, before serving ---------------------------------------------------------------------
 
     async def _prepare(self, reader: Reader, choices: Sequence[Choice]) -> dict[str, Any]:
-        """Fix the plan and a secret, let an institute draw random bytes, and return what `coins new` says of them."""
-        weights, stated = self.folder / "lab-1.safetensors", self.folder / "lab-1.json"
+        """Commit the test plan and a secret, obtain a beacon value, and return the output of `watermark init`."""
+        weights, attestation = self.folder / "lab-1.safetensors", self.folder / "lab-1.json"
         reader.write(weights)
-        meant = [f"{one.name}: its next model that reads digits" for one in self.suspects]
+        meant = [f"{suspect.name}: its next digit classifier" for suspect in self.suspects]
         write_plan(self.folder / "plan", choices, self.folder / "suspects", meant)
-        attested = _order("attest", "model", weights, "-o", stated, "--node", self.owner.config_path, "--json")
-        vault = _order("vault", "new", self.folder / "vault")
-        drawn, *_ = await _all_of([self._draw(), attested, vault])
+        attested = _run("attest", "model", weights, "-o", attestation, "--node", self.owner.config_path, "--json")
+        vault = _run("vault", "new", self.folder / "vault")
+        drawn, *_ = await _gather([self._draw(), attested, vault])
         await self.fleet.wait_for_size(drawn["index"] + 1, PATIENCE_SECONDS)
-        made = await self._make_key(stated)
-        self.drawn = made["drawn"]
+        setup = await self._make_key(attestation)
+        self.drawn = setup["drawn"]
         self.tell(
-            f"Before anybody asks, {self.owner.name} fixes these {len(choices)} images in the log, and whose models it "
-            f"will have examined. It also seals a secret and announces that: log index {made['index']}."
+            f"Before serving, {self.owner.name} logs a test plan with these {len(choices)} images and a list of "
+            f"suspects, and commits to a secret (log index {setup['index']})."
         )
         self.tell(
-            f"Then {self.drawer.name} draws random bytes, which nobody could know before: log index {self.drawn}. "
-            "Secret and bytes make the key: one toss of a coin for each of these images."
+            f"Then {self.beacon_operator.name} logs an unpredictable beacon value (log index {self.drawn}). "
+            "The secret and the beacon give the watermark key: one pseudorandom bit per image."
         )
-        return made
+        return setup
 
     async def _draw(self) -> dict[str, Any]:
-        return await _order("attest", "beacon", "--node", self.drawer.config_path, "--json")
+        return await _run("node", "beacon", "--node", self.beacon_operator.config_path, "--json")
 
     async def _make_key(self, model: Path) -> dict[str, Any]:
-        """Run `coins new`; once it waits for the institute's next random bytes, let that draw them."""
+        """Run `watermark init`, and have the institute log a beacon value once the command waits for it."""
         words = _plain(
-            "coins", "new", "--model", model, "--plan", self.folder / "plan", "--vault", self.folder / "vault",
-            "--institute", self.drawer.name, "-o", self.folder / "coins.key", "--node", self.owner.config_path,
+            "watermark", "init", "--model", model, "--plan", self.folder / "plan", "--vault", self.folder / "vault",
+            "--institute", self.beacon_operator.name, "-o", self.folder / "coins.key", "--node", self.owner.config_path,
             "--json",
         )  # fmt: skip
-        said, printed, has_drawn = b"", b"", False
+        errors, printed, has_drawn = b"", b"", False
         async with trio.open_nursery() as nursery:
             command = [sys.executable, "-P", "-m", "glasslog_node", *words]
             start = partial(trio.run_process, command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, check=False)
             process: trio.Process = await nursery.start(partial(start, env=make_environment()))
-            assert process.stderr is not None, "it was asked for"
+            assert process.stderr is not None, "stderr is a pipe"
             assert process.stdout is not None, "likewise"
             async for data in process.stderr:
-                said += data
-                if not has_drawn and (waits := _WAITS.search(said)) is not None:
+                errors += data
+                if not has_drawn and (waits := _WAITS.search(errors)) is not None:
                     has_drawn = True
-                    await self.fleet.wait_for_size(int(waits[1]) + 1, PATIENCE_SECONDS)  # or the bytes would not count
+                    await self.fleet.wait_for_size(
+                        int(waits[1]) + 1, PATIENCE_SECONDS
+                    )  # an earlier value would not count
                     await self._draw()
             async for data in process.stdout:
                 printed += data
         if process.returncode:
-            raise _fail(words, process.returncode, said.decode("utf-8", "replace").strip().rpartition("\n")[2])
-        made: dict[str, Any] = json.loads(printed)
-        return made
+            raise _fail(words, process.returncode, errors.decode("utf-8", "replace").strip().rpartition("\n")[2])
+        setup: dict[str, Any] = json.loads(printed)
+        return setup
 
-    # --- the readers, and what is found ---------------------------------------------------------------
+    # --- training and testing the suspects -------------------------------------------------------------
 
     def _train(self, labs: Labs, answer: Answer) -> tuple[Reader, Reader]:
-        """Train the others' readers: one with the owner's answers, the other with those of a model of its own."""
-        one, other = labs.others
-        pupil = labs.train_other(one, answer)
-        self.tell(f"{self.pupil.name} asks it about all {IMAGES} images, and trains a model with the answers.")
-        alone = labs.train_alone(other)
-        stranger = labs.train_other(other, lambda images: alone.weigh(images).argmax(axis=1))
-        self.tell(f"{self.stranger.name} trains with the same images, but asks only a model of its own what they show.")
-        return pupil, stranger
+        """Train both suspects: one on the owner's labels, the other on labels from its own model."""
+        first, second = labs.others
+        student = labs.train_other(first, answer)
+        self.tell(f"{self.student.name} queries the service with all {IMAGES} images and trains a model on the labels.")
+        alone = labs.train_alone(second)
+        unrelated = labs.train_other(second, lambda images: alone.weigh(images).argmax(axis=1))
+        self.tell(f"{self.unrelated.name} trains on the same images, but labels them with a model of its own.")
+        return student, unrelated
 
-    async def _measure(self, readers: Sequence[tuple[Suspect, Reader]], coins: str) -> None:
-        """Let both readers be logged, and what they say to the examiner; all that without the secret."""
+    async def _measure(self, readers: Sequence[tuple[Suspect, Reader]], announcement: str) -> None:
+        """Attest both suspects, measure them without the secret, and commit to their score tables."""
         places = 0
         for suspect, reader in readers:
             reader.write(suspect.path("safetensors"))
             places = question(reader, self.folder / "plan", suspect.path("answers.jsonl"))
-        await self._spread(await _all_of([self._enter(one) for one in self.suspects]))
-        await self._spread(await _all_of([self._log_table(one, coins) for one in self.suspects]))
+        await self._wait_for_all_nodes(await _gather([self._attest(suspect) for suspect in self.suspects]))
+        await self._wait_for_all_nodes(
+            await _gather([self._log_table(suspect, announcement) for suspect in self.suspects])
+        )
         self.tell(
-            f"{self.witness.name} enters both models into the log, so that their age is not the examiner's word. "
-            f"{self.examiner.name} examines them, and does not know the secret: it asks them about the {places} "
-            "images, and logs what they say."
+            f"{self.witness.name} attests both models, which dates them independently. The examiner, "
+            f"{self.examiner.name}, measures them on the {places} images without knowing the secret, and commits to "
+            "the scores in the log."
         )
 
-    async def _enter(self, suspect: Suspect) -> dict[str, Any]:
-        """State a reader, by a member that accuses nobody: only that shows how old it is (specs/coins.md, B18)."""
+    async def _attest(self, suspect: Suspect) -> dict[str, Any]:
+        """Attest a suspect through a neutral member, because only that dates it (specs/coins.md, B18)."""
         words = "attest", "model", suspect.path("safetensors"), "--name", f"digits, {suspect.name}"
-        return await _order(*words, "-o", suspect.path("json"), *_log_as(self.witness))
+        return await _run(*words, "-o", suspect.path("json"), *_log_as(self.witness))
 
-    async def _log_table(self, suspect: Suspect, coins: str) -> dict[str, Any]:
+    async def _log_table(self, suspect: Suspect, announcement: str) -> dict[str, Any]:
         answers, whose = suspect.path("answers.jsonl"), ("--of", suspect.path("json"))
-        fixed = "--plan", self.folder / "plan", "--log", "--coins", coins, "--examiner", self.examiner.name
-        words = "coins", "measure", answers, *whose, *fixed, "-o", suspect.path("table")
-        return await _order(*words, *_log_as(self.examiner))
+        fixed = "--plan", self.folder / "plan", "--log", "--coins", announcement, "--examiner", self.examiner.name
+        words = "watermark", "measure", answers, *whose, *fixed, "-o", suspect.path("table")
+        return await _run(*words, *_log_as(self.examiner))
 
     async def _open(self, secret: str) -> None:
-        """Let the owner open its secret for this case."""
+        """Have the owner reveal its secret and write the case file."""
         opening, copy = self.folder / "secret.opening", self.owner.config.data
-        await _order("opening", secret, "--vault", self.folder / "vault", "-o", opening)
-        words = "coins", "open", self.folder / "coins.key", "--in", copy, "--policy", self.folder / "policy"
-        await _order(*words, "--opening", opening, "-o", self.folder / "case", "--json")
+        await _run("vault", "reveal", secret, "--vault", self.folder / "vault", "-o", opening)
+        words = "watermark", "reveal", self.folder / "coins.key", "--log", copy, "--policy", self.folder / "policy"
+        await _run(*words, "--opening", opening, "-o", self.folder / "case", "--json")
         self.tell(
-            f"Only then does {self.owner.name} open the secret. Now anybody can work out how often each model prefers "
-            "what the coin picked. Who never learned from the answers does that by chance alone."
+            f"Only now does {self.owner.name} reveal the secret, so anyone can check whether a model's predictions "
+            "correlate with the key. A model that never saw the outputs can do so only by chance."
         )
 
     async def _test(self, suspect: Suspect) -> dict[str, Any]:
-        """Test a reader, and log what came out."""
-        words = self._word_test(suspect, self.examiner.config.data)
-        suspect.found = await _order(*words, *_log_as(self.examiner), fine=_TESTED)
+        """Test a suspect and log the finding."""
+        words = self._test_arguments(suspect, self.examiner.config.data)
+        suspect.found = await _run(*words, *_log_as(self.examiner), fine=_TESTED)
         return suspect.found
 
-    def _word_test(self, suspect: Suspect, copy: Path) -> Sequence[object]:
+    def _test_arguments(self, suspect: Suspect, copy: Path) -> Sequence[object]:
         beside = "--policy", self.folder / "policy", "--suspects", self.folder / "suspects"
-        return "coins", "test", suspect.path("table"), "--opened", self.folder / "case", "--in", copy, *beside
+        return "watermark", "test", suspect.path("table"), "--opened", self.folder / "case", "--log", copy, *beside
 
-    async def _spread(self, sent: Sequence[dict[str, Any]]) -> None:
-        """Wait until every member's copy of the log has what was sent."""
-        sizes = [receipt["checkpoint"] for one in sent for receipt in one["submissions"]]
+    async def _wait_for_all_nodes(self, sent: Sequence[dict[str, Any]]) -> None:
+        """Wait until every node has published the submitted entries."""
+        sizes = [receipt["checkpoint"] for result in sent for receipt in result["submissions"]]
         await self.fleet.wait_for_size(max(sizes), PATIENCE_SECONDS)
 
 
@@ -218,11 +222,11 @@ def _log_as(member: TestnetNode) -> Sequence[object]:
     return "--node", member.config_path, "--wait", "--json"
 
 
-async def _order(*words: object, fine: Sequence[int] = (0,)) -> dict[str, Any]:
-    """Run a ``glasslog`` command, and return what it printed with ``--json``.
+async def _run(*words: object, fine: Sequence[int] = (0,)) -> dict[str, Any]:
+    """Run a ``glasslog`` command and return its JSON output.
 
     Raises:
-        OperatingError: DEMO-09, it ended otherwise than with a status that is ``fine``.
+        OperatingError: DEMO-09 if its exit status is not in ``fine``.
     """
     ended = await glasslog(*_plain(*words))
     if ended.status not in fine:
@@ -230,8 +234,8 @@ async def _order(*words: object, fine: Sequence[int] = (0,)) -> dict[str, Any]:
     return ended.value
 
 
-async def _all_of(orders: Sequence[Awaitable[dict[str, Any]]]) -> list[dict[str, Any]]:
-    """Wait for several at once, and return what they return, in their order."""
+async def _gather(orders: Sequence[Awaitable[dict[str, Any]]]) -> list[dict[str, Any]]:
+    """Await several commands concurrently, and return their results in order."""
     found = [dict[str, Any]() for _ in orders]
 
     async def keep(place: int, order: Awaitable[dict[str, Any]]) -> None:

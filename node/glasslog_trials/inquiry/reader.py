@@ -1,4 +1,4 @@
-"""A reader of handwritten digits with one hidden layer, which NumPy trains within a second."""
+"""A digit classifier with one hidden layer, which NumPy trains within a second."""
 
 from __future__ import annotations
 
@@ -17,59 +17,59 @@ Labels: TypeAlias = NDArray[np.int64]
 
 _HIDDEN = 64
 _BATCH = 32
-_RATE = 0.1  # falls to a twentieth of it
+_RATE = 0.1  # decays to a twentieth
 _MOMENTUM = 0.9
-_KEPT = "<f4"  # numbers in the file
+_KEPT = "<f4"  # the dtype in the weights file
 
 
 @dataclass(frozen=True, slots=True)
 class Reader:
-    """Weights and biases of both layers, in the order in which an image passes them."""
+    """A two-layer classifier: the hidden weights and bias, then the output weights and bias."""
 
     parameters: tuple[Numbers, Numbers, Numbers, Numbers]
 
     @classmethod
-    def train(cls, images: Numbers, labels: Labels, rounds: int, chance: np.random.Generator) -> Self:
-        """Return a reader that began anew, and saw all images so many times; it is exactly what its file will have."""
+    def train(cls, images: Numbers, labels: Labels, rounds: int, rng: np.random.Generator) -> Self:
+        """Train a new classifier for ``rounds`` epochs, and round its weights to the precision of its file."""
         reader = cls((
-            chance.normal(0, PIXELS**-0.5, (PIXELS, _HIDDEN)), np.zeros(_HIDDEN),
-            chance.normal(0, _HIDDEN**-0.5, (_HIDDEN, CLASSES)), np.zeros(CLASSES),
+            rng.normal(0, PIXELS**-0.5, (PIXELS, _HIDDEN)), np.zeros(_HIDDEN),
+            rng.normal(0, _HIDDEN**-0.5, (_HIDDEN, CLASSES)), np.zeros(CLASSES),
         ))  # fmt: skip
-        wanted, moving = np.eye(CLASSES)[labels], [np.zeros_like(one) for one in reader.parameters]
+        targets, velocities = np.eye(CLASSES)[labels], [np.zeros_like(weights) for weights in reader.parameters]
         for number in range(rounds):
             rate = _RATE * (1 - number / rounds + 0.05)
-            order = chance.permutation(len(images))
+            order = rng.permutation(len(images))
             for start in range(0, len(images), _BATCH):
                 batch = order[start : start + _BATCH]
-                slopes = reader._find_slopes(images[batch], wanted[batch])
-                for parameter, moved, slope in zip(reader.parameters, moving, slopes, strict=True):
-                    moved[:] = _MOMENTUM * moved - rate * slope
-                    parameter[:] = parameter + moved
+                gradients = reader._compute_gradients(images[batch], targets[batch])
+                for parameter, velocity, gradient in zip(reader.parameters, velocities, gradients, strict=True):
+                    velocity[:] = _MOMENTUM * velocity - rate * gradient
+                    parameter[:] = parameter + velocity
         for parameter in reader.parameters:
             parameter[:] = parameter.astype(_KEPT)
         return reader
 
     def weigh(self, images: Numbers) -> Numbers:
-        """Return the probability of each digit, a row for each image."""
+        """Return the probability of each digit, one row per image."""
         return self._read(images)[1]
 
     def write(self, path: Path) -> None:
-        """Write the weights as safetensors, a row for each neuron."""
+        """Write the weights as safetensors, one row per neuron."""
         names = ("hidden.weight", "hidden.bias", "output.weight", "output.bias")
-        found = {name: one.T.astype(_KEPT) for name, one in zip(names, self.parameters, strict=True)}
-        write_encoded(path, {name: (one.shape, one.tobytes()) for name, one in found.items()})
+        found = {name: tensor.T.astype(_KEPT) for name, tensor in zip(names, self.parameters, strict=True)}
+        write_encoded(path, {name: (tensor.shape, tensor.tobytes()) for name, tensor in found.items()})
 
     def _read(self, images: Numbers) -> tuple[Numbers, Numbers]:
-        """Return how active the hidden neurons are, and the probabilities."""
+        """Return the hidden activations and the class probabilities."""
         into, bias, out, last = self.parameters
         hidden = np.maximum(images @ into + bias, 0)
         scores = hidden @ out + last
-        chances = np.exp(scores - scores.max(axis=1, keepdims=True))
-        return hidden, chances / chances.sum(axis=1, keepdims=True)
+        probabilities = np.exp(scores - scores.max(axis=1, keepdims=True))
+        return hidden, probabilities / probabilities.sum(axis=1, keepdims=True)
 
-    def _find_slopes(self, images: Numbers, wanted: Numbers) -> tuple[Numbers, Numbers, Numbers, Numbers]:
+    def _compute_gradients(self, images: Numbers, targets: Numbers) -> tuple[Numbers, Numbers, Numbers, Numbers]:
         """Return the gradient of the mean cross-entropy."""
-        hidden, chances = self._read(images)
-        error = (chances - wanted) / len(images)
+        hidden, probabilities = self._read(images)
+        error = (probabilities - targets) / len(images)
         back = (error @ self.parameters[2].T) * (hidden > 0)
         return images.T @ back, back.sum(axis=0), hidden.T @ error, error.sum(axis=0)

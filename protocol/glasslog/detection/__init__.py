@@ -1,5 +1,5 @@
-"""Whether a model or a data set was made with another: tests that anybody repeats from files.
+"""Statistical tests for distillation and dataset overlap, repeatable from files alone.
 
-Every test comes to a finding with a grade, and says how often chance gives the same. What these tests rest on was
-fixed in the log before the suspect existed. Measuring is a lab's work (``glasslog_lab``); judging is done here.
+Each test produces a graded finding with a bound on its false-positive rate. Its inputs were committed in the log before
+the suspect existed. ``glasslog_lab`` takes the measurements; this package evaluates them.
 """

@@ -1,4 +1,4 @@
-"""A case: one file that proves a secret, its key and the dates of both, offline (specs/coins.md, B16)."""
+"""The case file: an offline proof of a watermark secret, its key and their dates (specs/coins.md, B16)."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from glasslog import codec
-from glasslog.bundle.form import BUNDLE_BYTES_MAX
+from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
 from glasslog.bundle.verifying import Verified, verify_bundle
 from glasslog.codec import ArrayReader
 from glasslog.detection.announced import Announced, read_announced, read_drawn
@@ -17,10 +17,10 @@ from glasslog.errors import DecodeError, ProofError
 from glasslog.merkle import HASH_BYTES
 from glasslog.policy import Policy
 from glasslog.predicates.base import Predicate, Subject, list_subjects, statement_id
-from glasslog.predicates.coins import CoinsPlan, CoinsSecret
-from glasslog.predicates.examining import TestedRule
+from glasslog.predicates.examination import TestedRule
+from glasslog.predicates.registry import read_statement
 from glasslog.predicates.values import SEALED, STATEMENT
-from glasslog.predicates.vocabulary import read_statement
+from glasslog.predicates.watermark import WatermarkPlan, WatermarkSecret
 from glasslog.sentences import say
 
 CASE_DOMAIN = "glasslog/case/v1"
@@ -30,11 +30,10 @@ LOGGED_MAX = 256
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """The bundles of a case, all of version 2; that of the secret has its opening in it.
+    """The version 2 bundles in a case file. The secret's bundle includes its reveal.
 
-    ``drawn`` are the institute's first random bytes after ``coins`` and those before them: nothing where the key goes
-    without. ``logged`` are entries about suspects: findings that were `pending` before the secret was opened, and the
-    first that the log says of a suspect.
+    ``drawn`` holds the first beacon value after the announcement and its predecessor; it is empty for a key without a
+    beacon. ``logged`` holds each suspect's first log entry and the `pending` findings logged before the reveal.
     """
 
     plan: bytes
@@ -44,15 +43,15 @@ class Case:
     logged: tuple[bytes, ...] = ()
 
     def encode(self) -> bytes:
-        """Return the file."""
+        """Serialize the case file."""
         return codec.encode([CASE_DOMAIN, self.plan, self.coins, self.secret, [*self.drawn], [*self.logged]])
 
     @classmethod
     def decode(cls, data: bytes) -> Case:
-        """Return what a file holds; nothing is verified but its form.
+        """Parse a case file without verifying its bundles.
 
         Raises:
-            DecodeError: COINS-14, it is no case, or a damaged one.
+            DecodeError: COINS-14 if it is not a case file or is damaged.
         """
         try:
             reader = ArrayReader.parse(data, "case", size_max=CASE_BYTES_MAX, domain=CASE_DOMAIN)
@@ -65,9 +64,9 @@ class Case:
             )
             reader.end()
         except DecodeError as error:
-            raise DecodeError("COINS-14", f"the file is no case, or a damaged one: {error.fact}") from error
+            raise DecodeError("COINS-14", f"this is not a valid case file: {error.fact}") from error
         if len(case.drawn) == 1:
-            raise DecodeError("COINS-14", "the case has an institute's random bytes, and not those before them")
+            raise DecodeError("COINS-14", "the case file has a beacon value but not its predecessor")
         return case
 
 
@@ -78,30 +77,29 @@ def _read_bundles(reader: ArrayReader, name: str, most: int) -> tuple[bytes, ...
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A statement in the log: its leaf, its author, the time of its height in milliseconds, its id, what it says."""
+    """A logged attestation with its log index, author, time in milliseconds, ID and predicate."""
 
     index: int
     author: str
     time: int
     id: bytes
     subjects: tuple[Subject, ...]
-    said: Predicate
+    predicate: Predicate
     is_sealed: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class OpenedCase:
-    """What a case proves. ``key`` is None where it cannot be the one that answers were chosen under.
+    """A verified case file. ``key`` is None if the secret or the beacon value fails its check.
 
-    ``born`` is the leaf that ends the height behind which the key could first be known, at ``time`` (milliseconds).
-    ``size`` is that of the log when the case was made: whoever has it has the key.
-    ``group`` is the group of accounts that the secret was for. ``beacon`` has the institute's random bytes; None where
-    none are in the key.
+    ``born`` is the last log index before the key could be known, and ``time`` its time in milliseconds. ``size`` is the
+    log size when the case file was made; any holder of the file knows the key. ``group`` is the account group that the
+    secret was for. ``beacon`` is None for a key without a beacon value.
     """
 
     genesis_hash: bytes
     announced: Announced
-    plan: CoinsPlan
+    plan: WatermarkPlan
     plan_id: bytes
     secret: str | None = field(repr=False)
     size: int
@@ -120,7 +118,7 @@ class OpenedCase:
 
 
 class _Proven(NamedTuple):
-    """An entry that a bundle proves, what it says if that is open, and the leaf that ends its height."""
+    """A verified bundle, its attestation if readable, and the last log index of its height."""
 
     verified: Verified
     entry: Entry | None
@@ -128,22 +126,29 @@ class _Proven(NamedTuple):
 
 
 def open_case(case: Case, policy: Policy) -> OpenedCase:
-    """Verify a case against a policy, and return what it proves. A broken rule refuses nothing: ``rules`` has it.
+    """Verify a case file against a trust policy. Violated test rules are reported in ``rules``, not raised.
 
     Raises:
-        ProtocolError: as ``verify_bundle``; COINS-14, the bundles do not belong together.
+        ProtocolError: as ``verify_bundle``; COINS-14 if the bundles do not belong together.
     """
     announced = read_announced(case.coins, policy)
     plan, secret = _prove(case.plan, policy), _prove(case.secret, policy)
-    drawn, logged = ([_prove(each, policy) for each in some] for some in (case.drawn, case.logged))
-    if {one.verified.genesis_hash for one in (plan, secret, *drawn, *logged)} != {announced.verified.genesis_hash}:
-        raise ProofError("COINS-14", "the bundles of the case are of several logs")
-    if announced.verified.kind is LeafKind.SEALED:  # of which an owner could have any number
-        raise ProofError("COINS-14", f"leaf {announced.verified.index} was sealed, and announced no secret to anybody")
-    if plan.entry is None or not isinstance(plan.entry.said, CoinsPlan):
-        raise ProofError("COINS-14", f"leaf {plan.verified.index} is no plan")
+    drawn, logged = ([_prove(bundle, policy) for bundle in bundles] for bundles in (case.drawn, case.logged))
+    if {proven.verified.genesis_hash for proven in (plan, secret, *drawn, *logged)} != {
+        announced.verified.genesis_hash
+    }:
+        raise ProofError("COINS-14", "the bundles in the case file come from different logs")
+    if (
+        announced.verified.kind is LeafKind.SEALED
+    ):  # an owner could hide any number of announcements and reveal the best
+        raise ProofError(
+            "COINS-14",
+            f"the announcement in log entry {announced.verified.index} is a hidden commitment, but it must be public",
+        )
+    if plan.entry is None or not isinstance(plan.entry.predicate, WatermarkPlan):
+        raise ProofError("COINS-14", f"log entry {plan.verified.index} is not a test plan")
     if plan.entry.id != (announced.coins.plan.digest or {}).get(STATEMENT):
-        raise ProofError("COINS-14", "the plan in the case is not the one that the `coins` statement names")
+        raise ProofError("COINS-14", "the test plan in the case file is not the plan that the announcement names")
     opened, same = _check_secret(announced, secret)
     random, first = _check_drawn(announced, case, drawn, policy)
     last = drawn[0] if drawn else _Proven(announced.verified, None, announced.ending)
@@ -153,7 +158,7 @@ def open_case(case: Case, policy: Policy) -> OpenedCase:
     return OpenedCase(
         genesis_hash=announced.verified.genesis_hash,
         announced=announced,
-        plan=plan.entry.said,
+        plan=plan.entry.predicate,
         plan_id=plan.entry.id,
         secret=None if opened is None else opened.secret,
         size=secret.verified.size,
@@ -162,36 +167,36 @@ def open_case(case: Case, policy: Policy) -> OpenedCase:
         born=last.ending,
         time=_time(last.verified),
         key=key,
-        logged=tuple([one.entry for one in logged if one.entry is not None]),
+        logged=tuple([proven.entry for proven in logged if proven.entry is not None]),
         rules=(same, first),
     )
 
 
 def read_logged(data: bytes, policy: Policy, case: OpenedCase) -> OpenedCase:
-    """Return the case with the entry of one more bundle, which came beside it.
+    """Add a separately supplied bundle to a verified case.
 
     Raises:
-        ProtocolError: as ``verify_bundle``; COINS-14, it is of another log, or nobody can read it.
+        ProtocolError: as ``verify_bundle``; COINS-14 if it is from another log or its content is hidden.
     """
     proven = _prove(data, policy)
     if proven.verified.genesis_hash != case.genesis_hash:
-        raise ProofError("COINS-14", "the bundle is of another log than the case")
+        raise ProofError("COINS-14", "the bundle is from a different log than the case file")
     if proven.entry is None:
-        raise ProofError("COINS-14", f"the bundle of leaf {proven.verified.index} does not open what it says")
+        raise ProofError("COINS-14", f"the bundle of log entry {proven.verified.index} does not reveal its content")
     return replace(case, logged=(*case.logged, proven.entry))
 
 
 def _prove(data: bytes, policy: Policy) -> _Proven:
     verified = verify_bundle(data, policy)
     if verified.ending is None:
-        raise ProofError("COINS-14", f"the bundle of leaf {verified.index} proves no date")
+        raise ProofError("COINS-14", f"the bundle of log entry {verified.index} has no date")
     statement = verified.statement
-    said = None if statement is None else read_statement(statement)
-    if statement is None or said is None:
+    predicate = None if statement is None else read_statement(statement)
+    if statement is None or predicate is None:
         return _Proven(verified, None, verified.ending.index)
     subjects, is_sealed = tuple(list_subjects(statement)), verified.kind is LeafKind.SEALED
-    time, of = _time(verified), statement_id(statement)
-    entry = Entry(verified.index, verified.author, time, of, subjects, said, is_sealed)
+    time, attestation_id = _time(verified), statement_id(statement)
+    entry = Entry(verified.index, verified.author, time, attestation_id, subjects, predicate, is_sealed)
     return _Proven(verified, entry, verified.ending.index)
 
 
@@ -199,23 +204,23 @@ def _time(verified: Verified) -> int:
     return 0 if verified.date is None else verified.date.time
 
 
-def _check_secret(announced: Announced, proven: _Proven) -> tuple[CoinsSecret | None, TestedRule]:
-    """Check that the opened secret is the one that was announced (COINS-02)."""
+def _check_secret(announced: Announced, proven: _Proven) -> tuple[WatermarkSecret | None, TestedRule]:
+    """Check that the revealed secret matches the announced commitment (COINS-02)."""
     verified, entry, places = proven.verified, proven.entry, {"leaf": proven.verified.index}
     places["coins"] = announced.verified.index
     is_same = verified.kind is LeafKind.SEALED and verified.author == announced.verified.author
     if not is_same or verified.leaf[-HASH_BYTES:] != announced.coins.secret.digest.get(SEALED):
         note = say("finding.coins.rule.other-secret", **places)
         return None, TestedRule(rule="COINS-02", state="broken", note=note)
-    if entry is None or not isinstance(entry.said, CoinsSecret):
+    if entry is None or not isinstance(entry.predicate, WatermarkSecret):
         return None, TestedRule(rule="COINS-02", state="broken", note=say("finding.coins.rule.no-secret", **places))
-    return entry.said, TestedRule(rule="COINS-02", state="held", note=say("finding.coins.rule.secret", **places))
+    return entry.predicate, TestedRule(rule="COINS-02", state="held", note=say("finding.coins.rule.secret", **places))
 
 
 def _check_drawn(
     announced: Announced, case: Case, drawn: list[_Proven], policy: Policy
 ) -> tuple[bytes | None, TestedRule]:
-    """Return the random bytes in the key, and whether they are the institute's first after ``coins`` (COINS-07)."""
+    """Return the key's beacon value, and check that it is the first after the announcement (COINS-07)."""
     if not drawn and announced.coins.institute is None:
         return b"", TestedRule(rule="COINS-07", state="held", note=say("finding.coins.rule.nobody-drew"))
     if not drawn:

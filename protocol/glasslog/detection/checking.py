@@ -1,6 +1,6 @@
-"""What a finding's own numbers bear: bound, interval and grade, worked out again from its statement alone (Z5).
+"""Recompute a finding's p-value bound, confidence interval and grade from its attestation alone (Z5).
 
-The grade in a statement is its examiner's word. Whoever reads it needs no file and no trust to see whether it follows.
+The stated grade is self-reported by the examiner. Any reader can check that the stated numbers support it.
 """
 
 from __future__ import annotations
@@ -11,26 +11,26 @@ from dataclasses import dataclass
 
 from glasslog.detection.coins import bound
 from glasslog.detection.grading import Grade, grade
-from glasslog.predicates.examining import GradedFinding, Share, TestedRule, Tries
+from glasslog.predicates.examination import GradedFinding, Share, TestedRule, Tries
 from glasslog.sentences import say
 
 AT_BEST: Mapping[str, Grade] = {"coins": "evidence", "overlap": "evidence", "imprint": "lead", "draws": "lead"}
-"""By test (Z2): how often imprints accuse wrongly is not known, and exact draws rest on the owner's word."""
+"""The best grade of each test (Z2). Fingerprints have no proven error rate; keyless tests rely on the owner."""
 _RULES: Mapping[str, frozenset[str]] = {
     "coins": frozenset(f"COINS-0{number}" for number in range(1, 9)),
     "overlap": frozenset(("H6", "H7", "H8", "H10", "H11")),
 }
-"""The rules of a test: one that a finding leaves out is not known to have been kept."""
+"""The rules of each test. A rule that a finding omits counts as unchecked."""
 _WORTH: Mapping[Grade, int] = {"nothing": 0, "lead": 1, "evidence": 2}
 _UNNAMED = TestedRule(rule="none", state="unknown")
-_MOST = 1_000_000_000  # nothing is told as rarer: by then something else is likelier to be wrong
+_MOST = 1_000_000_000  # cap on displayed odds: beyond it, some other error is more likely
 
 
 @dataclass(frozen=True, slots=True)
 class Borne:
-    """The grade that a finding's own numbers bear, never above the stated one, and the logarithm of their bound.
+    """The grade that a finding's numbers support, capped at the stated grade, and log10 of their p-value bound.
 
-    ``faults`` says, in sentences, where the statement claims more than that.
+    ``faults`` has a sentence for each overstated claim.
     """
 
     grade: Grade
@@ -38,45 +38,45 @@ class Borne:
     faults: tuple[str, ...] = ()
 
 
-def work_out(said: GradedFinding) -> Borne:
-    """Return what a finding's own numbers bear."""
+def work_out(finding: GradedFinding) -> Borne:
+    """Recompute a finding's grade and p-value bound from its own numbers."""
     faults: list[str] = []
-    log10_bound = None if said.log10_bound is None else float(said.log10_bound)
-    if said.test == "coins" and log10_bound is not None:
-        least = bound(_reach(said.statistic or "0"), count_tries(said.tries))
-        if log10_bound + _round_off(said.log10_bound or "0") < least:
+    log10_bound = None if finding.log10_bound is None else float(finding.log10_bound)
+    if finding.test == "coins" and log10_bound is not None:
+        least = bound(_reach(finding.statistic or "0"), count_tries(finding.tries))
+        if log10_bound + _round_off(finding.log10_bound or "0") < least:
             faults.append(say("finding.fault.bound", stated=tell_odds(log10_bound), odds=tell_odds(least)))
             log10_bound = least
-    fits = said.share is None or _bears(said.share)
+    fits = finding.share is None or _bears(finding.share)
     if not fits:
         faults.append(say("finding.fault.share"))
-    borne = _work_out_grade(said, log10_bound, fits=fits)
-    if _WORTH[borne] >= _WORTH[said.grade]:
-        return Borne(said.grade, log10_bound, tuple(faults))
-    stated = say(f"finding.grade.{said.grade}")
-    faults.insert(0, say("finding.fault.grade", stated=stated, borne=say(f"finding.grade.{borne}")))
-    return Borne(borne, log10_bound, tuple(faults))
+    supported = _work_out_grade(finding, log10_bound, fits=fits)
+    if _WORTH[supported] >= _WORTH[finding.grade]:
+        return Borne(finding.grade, log10_bound, tuple(faults))
+    stated = say(f"finding.grade.{finding.grade}")
+    faults.insert(0, say("finding.fault.grade", stated=stated, borne=say(f"finding.grade.{supported}")))
+    return Borne(supported, log10_bound, tuple(faults))
 
 
-def _work_out_grade(said: GradedFinding, log10_bound: float | None, *, fits: bool) -> Grade:
-    """Grade it by the rules. A number that the test needs and the statement lacks is one that bears nothing."""
-    if said.test == "overlap":
-        is_borne = fits and said.share is not None and float(said.share.low) > 0
+def _work_out_grade(finding: GradedFinding, log10_bound: float | None, *, fits: bool) -> Grade:
+    """Grade a finding. A missing number that the test needs counts as no support."""
+    if finding.test == "overlap":
+        is_supported = fits and finding.share is not None and float(finding.share.low) > 0
     else:
-        is_borne = said.test == "imprint" or log10_bound is not None
-    if said.statistic is not None and said.threshold is not None:
-        is_borne &= _reach(said.statistic) >= float(said.threshold)
-    named = {rule.rule for rule in said.rules}
-    is_whole = bool(named) and named >= _RULES.get(said.test, frozenset())
-    is_whole &= said.test != "coins" or bool(said.tries)
-    rules = said.rules if is_whole else (*said.rules, _UNNAMED)
-    return grade(said.outcome, log10_bound if is_borne else 0.0, rules, at_best=AT_BEST[said.test])
+        is_supported = finding.test == "imprint" or log10_bound is not None
+    if finding.statistic is not None and finding.threshold is not None:
+        is_supported &= _reach(finding.statistic) >= float(finding.threshold)
+    named = {rule.rule for rule in finding.rules}
+    is_complete = bool(named) and named >= _RULES.get(finding.test, frozenset())
+    is_complete &= finding.test != "coins" or bool(finding.tries)
+    rules = finding.rules if is_complete else (*finding.rules, _UNNAMED)
+    return grade(finding.outcome, log10_bound if is_supported else 0.0, rules, at_best=AT_BEST[finding.test])
 
 
 def _bears(share: Share) -> bool:
-    """Say whether a share lies between its bounds, and whether so many found of so many asked bear these.
+    """Check that a confidence interval contains its estimate and is supported by the sample counts.
 
-    At either bound such a count has to be as rare as the confidence leaves over (score test, on one side).
+    Each end of the interval must pass a one-sided score test at the stated confidence.
     """
     low, estimate, high, confidence = map(float, (share.low, share.estimate, share.high, share.confidence))
     if not 0 <= low <= estimate <= high <= 1 or not 0 < confidence < 1:
@@ -86,35 +86,35 @@ def _bears(share: Share) -> bool:
     if not 0 < share.asked >= share.found:
         return False
     part, limits = share.found / share.asked, (low - _round_off(share.low), high + _round_off(share.high))
-    chances = [_chance(part, limit, share.asked) for limit in limits if 0 < limit < 1]
-    return limits[0] <= part <= limits[1] and all(chance <= 1 - confidence for chance in chances)
+    p_values = [_chance(part, limit, share.asked) for limit in limits if 0 < limit < 1]
+    return limits[0] <= part <= limits[1] and all(p_value <= 1 - confidence for p_value in p_values)
 
 
 def _chance(part: float, share: float, count: int) -> float:
-    """Return how often so many of a share are at least so far from it, on one side."""
+    """Return the one-sided probability of observing ``part`` in ``count`` samples if the true rate is ``share``."""
     return math.erfc(abs(part - share) / math.sqrt(2 * share * (1 - share) / count)) / 2
 
 
 def _reach(text: str) -> float:
-    """Return the greatest number that is rounded to this decimal."""
+    """Return the largest number that rounds to this decimal."""
     return float(text) + _round_off(text)
 
 
 def _round_off(text: str) -> float:
-    """Return half a unit of a decimal's last place: so much may have been lost in writing it."""
+    """Return the maximum rounding error of a decimal: half a unit in its last place."""
     return 0.5 * 10.0 ** -len(text.partition(".")[2])
 
 
-# --- numbers for people -------------------------------------------------------------------------------
+# --- number formatting --------------------------------------------------------------------------------
 
 
 def count_tries(tries: Iterable[Tries]) -> int:
-    """Return how many tries there were in all: the product, in which nothing counts as less than one."""
-    return math.prod(max(1, int(one.count)) for one in tries)
+    """Return the multiple-testing factor: the product of all counts, each at least 1."""
+    return math.prod(max(1, int(factor.count)) for factor in tries)
 
 
 def tell_odds(log10_bound: float) -> str:
-    """Return in how many times chance does something at most once, cut to two digits and never above 1,000 million."""
+    """Format a p-value bound as the N of "1 in N", truncated to two digits and capped at 10^9."""
     if log10_bound <= -math.log10(_MOST):
         return tell_number(_MOST)
     times = int(10**-log10_bound + 1e-9)
@@ -123,7 +123,7 @@ def tell_odds(log10_bound: float) -> str:
 
 
 def tell_number(number: int) -> str:
-    """Return a whole number as people read it: whole millions from there on."""
+    """Format an integer with thousands separators, or in whole millions if it is that large."""
     if number < 1_000_000:
         return f"{number:,}"
     return say("finding.millions", count=f"{number // 1_000_000:,}")

@@ -1,7 +1,7 @@
-"""Sealed coins: keys, the coins they give, and how far a measured table leans to them (specs/coins.md).
+"""Watermark mathematics: key derivation, g-values, the sampling update, z-scores and p-value bounds.
 
-Where several words would do, coins from a secret key decide which are favoured. Who never learned from the answers
-cannot lean to the coins; how rarely chance looks like it follows from the coins alone, whatever was measured.
+A secret key assigns pseudorandom g-values to tokens, and sampling favours tokens with high g-values. A model that never
+saw the outputs is independent of the g-values, so the bound holds for any measurement (specs/coins.md, B1).
 """
 
 from __future__ import annotations
@@ -18,44 +18,44 @@ from glasslog.detection.table import Table, read_columns
 
 KEY_DOMAIN = b"glasslog/coins/v1"
 ROW_DOMAIN = b"glasslog/coins/row/v1"
-LAYERS_MAX = 8  # a coin is a bit of a byte
+LAYERS_MAX = 8  # the g-values of a token are the bits of one byte
 TEXT_LAYERS = 6
 
 
 def derive_key(secret: bytes, root: bytes, drawn: bytes = b"") -> bytes:
-    """Return the key of a secret.
+    """Derive the watermark key from a secret.
 
-    ``root`` is the log's root at the end of the height in which the secret was announced, ``drawn`` what an institute
-    drew after it. Neither existed when the secret was fixed, so nobody could choose a secret for its key.
+    ``root`` is the log root at the end of the announcement's height, and ``drawn`` a later beacon value. Neither
+    existed when the secret was committed, so the owner cannot grind the secret for a favourable key.
     """
     return hmac.digest(secret, KEY_DOMAIN + b"\0" + root + drawn, "sha256")
 
 
 def draw_row(key: bytes, previous: int, size: int) -> bytes:
-    """Return the coins of the candidates 0 to ``size`` - 1 after the token ``previous``: bit *l* is layer *l*."""
+    """Return the g-values of tokens 0 to ``size`` - 1 after the token ``previous``. Bit *l* belongs to layer *l*."""
     return shake_256(ROW_DOMAIN + b"\0" + key + previous.to_bytes(4, "big")).digest(size)
 
 
 def draw_coin(key: bytes, number: int) -> bool:
-    """Return the one coin of an input or a record, by its number."""
+    """Return the single g-value of a classifier input or dataset record, given its index."""
     return bool(draw_row(key, number, 1)[0] & 1)
 
 
-def favour(chances: Sequence[float], coins: bytes, layers: int = TEXT_LAYERS) -> list[float]:
-    """Return the chances of the candidates under their coins. Averaged over all keys they are what they were."""
-    favoured = list(chances)
+def favour(probabilities: Sequence[float], g_values: bytes, layers: int = TEXT_LAYERS) -> list[float]:
+    """Apply the tournament-sampling update to token probabilities. The average over all keys is unchanged."""
+    favoured = list(probabilities)
     for layer in range(layers):
-        fell = [coin >> layer & 1 for coin in coins[: len(favoured)]]
-        share = sum(chance for chance, one in zip(favoured, fell, strict=True) if one)
-        favoured = [chance * (1 + one - share) for chance, one in zip(favoured, fell, strict=True)]
+        bits = [packed >> layer & 1 for packed in g_values[: len(favoured)]]
+        share = sum(probability for probability, bit in zip(favoured, bits, strict=True) if bit)
+        favoured = [probability * (1 + bit - share) for probability, bit in zip(favoured, bits, strict=True)]
     return favoured
 
 
 @dataclass(frozen=True, slots=True)
 class Lean:
-    """How far a table leans to the coins of one key: ``sum`` of what was measured times its coins, exactly.
+    """The correlation of a score table with one key's g-values, in exact integers.
 
-    ``squares`` is the sum of the squares of the same, coin by coin.
+    ``sum`` adds each score times its g-values (as +1 or -1); ``squares`` adds the squares of those terms.
     """
 
     sum: int
@@ -63,37 +63,37 @@ class Lean:
 
     @property
     def z(self) -> float:
-        """In standard deviations; 0 where nothing was measured."""
+        """The z-score, or 0 for an empty table."""
         return self.sum / math.sqrt(self.squares) if self.squares else 0.0
 
 
 def measure_lean(table: Table, key: bytes) -> Lean:
-    """Return how far a table leans to a key. All layers of a pair have the same measured value.
+    """Correlate a score table with a key's g-values. All layers of a token pair share one score.
 
-    Each pair counts once, however often it came: by occurrence a third of all keys would convict an innocent.
+    Each pair counts once. If pairs counted per occurrence, a third of all keys would give a false positive.
     """
-    befores, tokens, values = read_columns(table.packed)
-    ones = bytes([(coins & (1 << table.layers) - 1).bit_count() for coins in range(256)])
-    fell = start = 0
+    previous_tokens, tokens, values = read_columns(table.packed)
+    ones = bytes([(g_values & (1 << table.layers) - 1).bit_count() for g_values in range(256)])
+    total = start = 0
     while start < len(values):
-        stop = bisect_right(befores, befores[start], start)
-        row = draw_row(key, befores[start], tokens[stop - 1] + 1).translate(ones)
-        coins = itemgetter(*tokens[start:stop], 0)(row)  # one more than there are values: of one it makes no tuple
-        fell += sum(map(mul, values[start:stop], coins))
+        stop = bisect_right(previous_tokens, previous_tokens[start], start)
+        row = draw_row(key, previous_tokens[start], tokens[stop - 1] + 1).translate(ones)
+        g_values = itemgetter(*tokens[start:stop], 0)(row)  # the extra index forces a tuple for a single token
+        total += sum(map(mul, values[start:stop], g_values))
         start = stop
-    return Lean(2 * fell - table.layers * sum(values), table.layers * sum(map(mul, values, values)))
+    return Lean(2 * total - table.layers * sum(values), table.layers * sum(map(mul, values, values)))
 
 
 def reach(table: Table) -> float:
-    """Return the farthest that a table can lean to any key: as if every coin had fallen for it."""
+    """Return the highest z-score that any key could give this table."""
     _, _, values = read_columns(table.packed)
     return Lean(table.layers * sum(map(abs, values)), table.layers * sum(map(mul, values, values))).z
 
 
 def bound(z: float, tries: int) -> float:
-    """Return the decimal logarithm of the greatest chance that an innocent leans so far in one of ``tries`` tries.
+    """Return log10 of the p-value bound ``tries * exp(-z^2 / 2)``, capped at 0 (a probability of 1).
 
-    It is ``tries * exp(-z^2 / 2)``, whatever was measured, and never above 0 (a chance of 1).
+    ``tries`` is the multiple-testing factor. The bound holds for any measurement that is independent of the key.
     """
     if z <= 0:
         return 0.0
@@ -101,10 +101,10 @@ def bound(z: float, tries: int) -> float:
 
 
 def need(log10_bound: float, tries: int) -> float:
-    """Return how far a table has to lean for such a bound, which is below 0: the inverse of ``bound``."""
+    """Return the z-score needed for a given log10 p-value bound, which must be negative."""
     return math.sqrt(2 * (math.log(tries) - log10_bound * math.log(10)))
 
 
 def tell_need(log10_bound: float, tries: int) -> str:
-    """Return the same to one place, rounded up: who leans so far has such a bound."""
+    """Format the required z-score, rounded up to one decimal so that reaching it is enough."""
     return f"{math.ceil(need(log10_bound, tries) * 10) / 10:.1f}"

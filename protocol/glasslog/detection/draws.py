@@ -1,7 +1,8 @@
-"""Exact draws: whether a suspect fits what a model drew better than what it could have drawn (specs/coins.md, B19).
+"""Keyless distillation test: use a model's own sampling randomness in place of a watermark (specs/coins.md, B19).
 
-A model draws each token of an answer by lot, and the lab knows with which chances. Who did not see what came cannot
-fit it better than they say, except by chance. That rests on the lab's word, so it is a lead and never more.
+The lab knows the distribution from which each output token was sampled. A suspect that never saw the outputs cannot
+predict the samples better than that distribution, except by chance. The distribution is self-reported, so the best
+grade is a lead.
 """
 
 from __future__ import annotations
@@ -12,33 +13,32 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import Any, Literal, NamedTuple, TypeAlias
 
-from glasslog.dating import show_time
 from glasslog.detection.grading import LEAD_BOUND, Grade, grade
 from glasslog.merkle import hash_leaf, root
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examining import GradedFinding, Method, TestedRule, Tries
+from glasslog.predicates.examination import GradedFinding, Method, TestedRule, Tries
 from glasslog.predicates.rights import ApiUsage
 from glasslog.predicates.values import Commitment, Organisation, Resource
 from glasslog.sentences import say
 from glasslog.statement import Statement
+from glasslog.timestamps import format_timestamp
 
 Outcome: TypeAlias = Literal["linked", "not-linked", "inconclusive", "unable"]
 
 STRENGTHS = (0.01, 0.03, 0.1, 0.3, 1.0)
-"""How much is staked on the suspect's preferences: the less it learned, the better is a small one."""
-CUT = 6.0  # the most that one token may count, as a logarithm
-FAR = 4.0  # standard deviations
-ANSWERS_MIN = 20  # on each side of a comparison: of fewer nobody knows how they vary
+"""Betting fractions of the e-value mixture. Small fractions detect weak distillation best."""
+CUT = 6.0  # clip for one token's log-likelihood ratio
+FAR = 4.0  # z-score threshold
+ANSWERS_MIN = 20  # outputs on each side of a comparison; fewer give no variance estimate
 DAY_METHOD = "draws-v1"  # of a sketch in `api-usage`
 _METHOD = "exact draws v1 (specs/coins.md)"
 
 
 class Fit(NamedTuple):
-    """How numbers for each token fit the tokens that were drawn, summed over places.
+    """Test statistics of per-token scores against the sampled tokens, summed over token positions.
 
-    ``surplus`` is by how much the drawn tokens' numbers exceed what the chances let expect, ``variance`` how far that
-    strays by chance. ``gains`` has for each of ``STRENGTHS`` the logarithm of a product whose mean is 1 for whoever
-    did not see the draws.
+    ``surplus`` is the sampled tokens' score minus its expectation, and ``variance`` its variance under the null
+    hypothesis. ``gains`` has the log e-value for each of ``STRENGTHS``.
     """
 
     places: int
@@ -48,92 +48,92 @@ class Fit(NamedTuple):
 
     @property
     def z(self) -> float:
-        """The surplus in standard deviations."""
+        """The z-score of the surplus."""
         if self.variance > 0:
             return self.surplus / math.sqrt(self.variance)
         return math.copysign(math.inf, self.surplus) if self.surplus else 0.0
 
     @property
     def log10_e(self) -> float:
-        """The decimal logarithm of the products' average: chance makes it x or more at most once in 10^x."""
+        """log10 of the mean e-value. Under the null hypothesis it reaches x with probability at most 10^-x."""
         if not self.gains:
             return 0.0
         most = max(self.gains)
-        average = math.fsum(math.exp(one - most) for one in self.gains) / len(self.gains)
+        average = math.fsum(math.exp(gain - most) for gain in self.gains) / len(self.gains)
         return (most + math.log(average)) / math.log(10)
 
 
 def tell_apart(fit: Fit) -> float:
-    """Return how far a fit is from chance, in standard deviations.
+    """Return a fit's deviation from the null hypothesis as a z-score.
 
-    With ``gains`` these are as many as chance makes no more often than such a product, however few tokens decide it.
+    With ``gains``, the z-score is derived from the e-value, so it stays valid when a few tokens dominate.
     """
     return math.sqrt(2 * math.log(10) * max(0.0, fit.log10_e)) if fit.gains else abs(fit.z)
 
 
 def add_up(fits: Iterable[Fit]) -> Fit:
-    """Return several as one."""
-    each = [*fits]
-    gains = tuple([math.fsum(column) for column in zip(*(one.gains for one in each), strict=True)])
+    """Sum the statistics of several fits."""
+    parts = [*fits]
+    gains = tuple([math.fsum(column) for column in zip(*(fit.gains for fit in parts), strict=True)])
     return Fit(
-        sum(one.places for one in each),
-        math.fsum(one.surplus for one in each),
-        math.fsum(one.variance for one in each),
+        sum(fit.places for fit in parts),
+        math.fsum(fit.surplus for fit in parts),
+        math.fsum(fit.variance for fit in parts),
         gains,
     )
 
 
 def compare(group: Sequence[Fit], others: Sequence[Fit]) -> float | None:
-    """Return by how many standard deviations some answers are fitted better than others; None if they are too few.
+    """Return the z-score by which the suspect fits ``group`` better than ``others``, or None for too few outputs.
 
-    How answers vary is seen from themselves, so an error in the chances cancels. There is no bound to it.
+    Variances are estimated from the outputs, so an error in the sampling distribution cancels. No bound is proven.
     """
     if min(len(group), len(others)) < ANSWERS_MIN:
         return None
-    (one, spread), (other, more) = _find_rate(group), _find_rate(others)
-    return (one - other) / math.sqrt(spread + more) if spread + more else 0.0
+    (rate, variance), (other_rate, other_variance) = _find_rate(group), _find_rate(others)
+    return (rate - other_rate) / math.sqrt(variance + other_variance) if variance + other_variance else 0.0
 
 
 def _find_rate(fits: Sequence[Fit]) -> tuple[float, float]:
-    """Return the surplus for each unit of variance, and the square of that number's own error."""
-    whole = add_up(fits)
-    if not whole.variance:
+    """Return the surplus per unit of variance, and its squared standard error."""
+    total = add_up(fits)
+    if not total.variance:
         return 0.0, 0.0
-    rate = whole.surplus / whole.variance
-    squares = math.fsum((one.surplus - rate * one.variance) ** 2 for one in fits)
-    return rate, squares / whole.variance**2 * len(fits) / (len(fits) - 1)
+    rate = total.surplus / total.variance
+    squares = math.fsum((fit.surplus - rate * fit.variance) ** 2 for fit in fits)
+    return rate, squares / total.variance**2 * len(fits) / (len(fits) - 1)
 
 
-# --- what was served on a day ---------------------------------------------------------------------------
+# --- daily commitment to served outputs -----------------------------------------------------------------
 
 
 def digest_day(answers: Iterable[tuple[str, str]]) -> bytes:
-    """Return the root of prompts and their answers, in whatever order they come."""
-    hashes = (sha256(one.encode("utf-8", "surrogatepass")).digest() for pair in answers for one in pair)
+    """Return the Merkle root of prompt and output pairs, independent of their order."""
+    hashes = (sha256(text.encode("utf-8", "surrogatepass")).digest() for pair in answers for text in pair)
     return root(b"".join(sorted(hash_leaf(prompt + answer) for prompt, answer in zip(hashes, hashes, strict=True))))
 
 
-def check_day(answers: Iterable[tuple[str, str]], said: ApiUsage, author: str, seconds: int, leaf: int) -> TestedRule:
-    """Say whether these are the answers that an author had fixed for a day, by its statement at a log index."""
-    fixed = [one.commitment.digest.get("sha256") for one in said.sketches if one.method == DAY_METHOD]
-    values = {"author": author, "time": show_time(seconds * 1000), "leaf": leaf}
-    if digest_day(answers) in fixed:
+def check_day(answers: Iterable[tuple[str, str]], usage: ApiUsage, author: str, seconds: int, leaf: int) -> TestedRule:
+    """Check outputs against the daily commitment in an ``api-usage`` attestation (COINS-26)."""
+    committed = [sketch.commitment.digest.get("sha256") for sketch in usage.sketches if sketch.method == DAY_METHOD]
+    values = {"author": author, "time": format_timestamp(seconds * 1000), "leaf": leaf}
+    if digest_day(answers) in committed:
         return TestedRule(rule="COINS-26", state="held", note=say("finding.draws.rule.day.held", **values))
     return TestedRule(rule="COINS-26", state="broken", note=say("finding.draws.rule.day.broken", **values))
 
 
 def miss_day() -> TestedRule:
-    """Say that nobody looked what was logged for the day."""
+    """Return the rule result for a test that was given no daily commitment."""
     return TestedRule(rule="COINS-26", state="unknown", note=say("finding.draws.rule.day.unknown"))
 
 
-# --- judging --------------------------------------------------------------------------------------------
+# --- evaluation -----------------------------------------------------------------------------------------
 
 
 class Drawn(NamedTuple):
-    """What was measured of some answers: how the suspect fits each, and what fits all of them without it.
+    """Measurements of a set of outputs: the suspect's fit to each output, and control statistics.
 
-    ``checks`` tell whether the chances are those with which the tokens were drawn: then nothing else fits them.
+    ``checks`` do not involve the suspect. They stay near zero if the assumed sampling distribution is correct.
     """
 
     fits: Sequence[Fit] = ()
@@ -142,7 +142,7 @@ class Drawn(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Judged:
-    """What a test came to. ``difference`` is how much better the suspect fits these answers than others."""
+    """The result of a keyless test. ``difference`` is the z-score of the group against the other outputs."""
 
     outcome: Outcome
     grade: Grade
@@ -156,15 +156,15 @@ class Judged:
 
 
 def judge(group: Drawn, others: Drawn, day: TestedRule, tries: int = 1) -> Judged:
-    """Return what the measured answers of a group show beside others of that day.
+    """Test one account group's outputs against the other outputs of the same day.
 
-    ``tries`` is how many groups and suspects were looked at in all.
+    ``tries`` is the total number of group and suspect combinations that were examined.
     """
     fit, difference = add_up(group.fits), compare(group.fits, others.fits)
     log10_bound = min(0.0, math.log10(tries) - fit.log10_e)
-    chances = _check_chances(group.checks, others.checks)
+    distribution = _check_chances(group.checks, others.checks)
     compared = _check_others(difference, len(group.fits), len(others.fits))
-    broken = next((one for one in (chances, day) if one.state == "broken"), None)
+    broken = next((rule for rule in (distribution, day) if rule.state == "broken"), None)
     outcome: Outcome = "linked"
     if broken is not None:
         outcome, says = "unable", say("finding.coins.unable", why=broken.note)
@@ -178,13 +178,13 @@ def judge(group: Drawn, others: Drawn, day: TestedRule, tries: int = 1) -> Judge
         "linked": say("finding.draws.does-not-show"),
         "unable": say("finding.coins.does-not-show.unable"),
     }.get(outcome, say("finding.coins.does-not-show.nothing"))
-    rules = (chances, compared, day)
-    worth = grade(outcome, log10_bound, rules, at_best="lead")
-    return Judged(outcome, worth, says, missing, fit, log10_bound, difference, tries, rules)
+    rules = (distribution, compared, day)
+    final_grade = grade(outcome, log10_bound, rules, at_best="lead")
+    return Judged(outcome, final_grade, says, missing, fit, log10_bound, difference, tries, rules)
 
 
 def _check_chances(group: Sequence[Fit], others: Sequence[Fit]) -> TestedRule:
-    """Say whether the tokens were drawn with the chances that were worked out, as far as that shows (COINS-24)."""
+    """Check that the tokens are consistent with the reconstructed sampling distribution (COINS-24)."""
     both = [add_up(pair) for pair in zip(group, others, strict=False)]
     farthest = max(map(tell_apart, (*group, *others, *both)), default=math.inf)
     if farthest <= FAR:
@@ -195,7 +195,7 @@ def _check_chances(group: Sequence[Fit], others: Sequence[Fit]) -> TestedRule:
 
 
 def _check_others(difference: float | None, count: int, others: int) -> TestedRule:
-    """Say whether the suspect fits the answers better than others of that day (COINS-25)."""
+    """Check that the suspect fits the group's outputs better than the other outputs of that day (COINS-25)."""
     if difference is None:
         note = say("finding.draws.rule.others.unknown", count=count, others=others, least=ANSWERS_MIN)
         return TestedRule(rule="COINS-25", state="unknown", note=note)
@@ -206,7 +206,7 @@ def _check_others(difference: float | None, count: int, others: int) -> TestedRu
 
 
 def make_finding(
-    judged: Judged,
+    result: Judged,
     suspect: Subject,
     own: Resource,
     *,
@@ -215,40 +215,40 @@ def make_finding(
     parameters: str,
     examiner: Organisation,
 ) -> Statement:
-    """Return the statement of what a test came to.
+    """Build the finding attestation of a keyless test, with numbers rounded conservatively.
 
-    ``own`` is the lab's model, ``answers`` the SHA-256 of the group's file, ``used`` what else it takes to repeat the
-    test. Numbers are rounded so that it never claims more than they bear.
+    ``own`` is the lab's model, ``answers`` the SHA-256 of the group's file, and ``used`` the other inputs needed to
+    repeat the test.
 
     Raises:
         DecodeError: PRED-nn, STMT-nn.
     """
-    said = GradedFinding(
+    finding = GradedFinding(
         test="draws",
         suspect=Resource(name=suspect.name, digest=suspect.digest),
         reference=own,
         access="weights",
         method=Method(name=_METHOD, parameters=parameters),
-        outcome=judged.outcome,
-        grade=judged.grade,
-        **_tell_numbers(judged),
-        tries=(Tries(what=say("finding.draws.tries"), count=str(judged.tries), note=say("finding.draws.tries.note")),),
+        outcome=result.outcome,
+        grade=result.grade,
+        **_tell_numbers(result),
+        tries=(Tries(what=say("finding.draws.tries"), count=str(result.tries), note=say("finding.draws.tries.note")),),
         measurement=Commitment(digest={"sha256": answers}),
-        rules=judged.rules,
+        rules=result.rules,
         evidence=tuple(used),
         examiner=examiner,
-        says=judged.says,
-        does_not_show=judged.does_not_show,
+        says=result.says,
+        does_not_show=result.does_not_show,
     )
-    return said.statement(suspect)
+    return finding.statement(suspect)
 
 
-def _tell_numbers(judged: Judged) -> dict[str, Any]:
-    """Return the numbers of a test that could be made."""
-    if judged.outcome == "unable":
+def _tell_numbers(result: Judged) -> dict[str, Any]:
+    """Return the finding's numeric fields, or none if the test could not run."""
+    if result.outcome == "unable":
         return {}
-    numbers: dict[str, Any] = {"log10_bound": f"{math.ceil(judged.log10_bound * 1_000) / 1_000 + 0.0:.3f}"}
-    if judged.difference is None:
+    numbers: dict[str, Any] = {"log10_bound": f"{math.ceil(result.log10_bound * 1_000) / 1_000 + 0.0:.3f}"}
+    if result.difference is None:
         return numbers
-    statistic = f"{math.floor(judged.difference * 10_000) / 10_000 + 0.0:.4f}"
+    statistic = f"{math.floor(result.difference * 10_000) / 10_000 + 0.0:.4f}"
     return {**numbers, "statistic": statistic, "threshold": f"{FAR:.4f}"}

@@ -1,4 +1,4 @@
-"""The statement of what a test of coins came to: the same for everybody who repeats it (specs/coins.md, B18)."""
+"""Build the finding attestation of a watermark test, reproducibly (specs/coins.md, B18)."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from glasslog.detection.judging import Given, Judged, read_digests
 from glasslog.detection.table import Table
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examining import GradedFinding, Method
+from glasslog.predicates.examination import GradedFinding, Method
 from glasslog.predicates.values import STATEMENT, Commitment, Organisation, Resource
 from glasslog.sentences import say
 from glasslog.statement import Statement
@@ -22,57 +22,56 @@ from glasslog.statement import Statement
 Access: TypeAlias = Literal["weights", "logits", "text"]
 
 _METHOD = "sealed coins v1 (specs/coins.md)"
-_TEXT_MAX = 2_000  # characters of a text in a statement
+_TEXT_MAX = 2_000  # characters in a text field of an attestation
 
 
-def make_finding(given: Given, case: OpenedCase, judged: Judged, examiner: Organisation) -> Statement:
-    """Return the statement of what a test came to.
+def make_finding(given: Given, case: OpenedCase, result: Judged, examiner: Organisation) -> Statement:
+    """Build the finding attestation of a test result, with numbers rounded conservatively.
 
-    Numbers are rounded so that it never claims more than they bear. It names the key by digest, which shows that the
-    secret was open (specs/coins.md, B15).
+    It includes the key's digest, which proves that the secret had been revealed (specs/coins.md, B15).
 
     Raises:
-        DecodeError: COINS-09, the table does not say what was measured, or how; PRED-nn, STMT-nn.
+        DecodeError: COINS-09 if the table names no suspect or access type; PRED-nn, STMT-nn.
     """
     access, digests = _read_suspect(given.table)
     parameters = f"layers {given.table.layers}, places {given.table.about.get('places', 'unknown')}"
-    said = GradedFinding(
+    finding = GradedFinding(
         test="coins",
         suspect=Resource(digest=digests),
         reference=Resource(digest={STATEMENT: case.announced.id}),
         access=access,
         method=Method(name=_METHOD, parameters=parameters),
-        outcome=judged.outcome,
-        grade=judged.grade,
-        **_tell_numbers(judged),
-        tries=judged.tries,
+        outcome=result.outcome,
+        grade=result.grade,
+        **_tell_numbers(result),
+        tries=result.tries,
         plan=Resource(digest={STATEMENT: case.plan_id}),
         measurement=Commitment(digest={"sha256": given.digest}),
-        rules=judged.rules,
+        rules=result.rules,
         evidence=() if case.key is None else (Resource(name="key", digest={"sha256": sha256(case.key).digest()}),),
         examiner=examiner,
-        says=judged.says[:_TEXT_MAX],
-        does_not_show=judged.does_not_show,
+        says=result.says[:_TEXT_MAX],
+        does_not_show=result.does_not_show,
     )
-    named = "" if judged.logged is None else judged.logged.subjects[0].name
-    return said.statement(Subject(named or "suspect", digests))
+    named = "" if result.logged is None else result.logged.subjects[0].name
+    return finding.statement(Subject(named or "suspect", digests))
 
 
 def make_pending(
-    table: Table, digest: bytes, name: str, coins: bytes, *, examiner: Organisation, program: Resource
+    table: Table, digest: bytes, name: str, announcement: bytes, *, examiner: Organisation, program: Resource
 ) -> Statement:
-    """Return the finding that fixes a table of this SHA-256 before the secret is opened, and says nothing yet (B13).
+    """Build the `pending` finding that commits to a score table's SHA-256 before the secret is revealed (B13).
 
-    ``name`` is the suspect's, ``coins`` the id of the statement that announced the secret.
+    ``name`` is the suspect's name, and ``announcement`` the ID of the attestation that announced the secret.
 
     Raises:
         DecodeError: COINS-09, as ``make_finding``; PRED-nn, STMT-nn.
     """
     access, digests = _read_suspect(table)
-    said = GradedFinding(
+    finding = GradedFinding(
         test="coins",
         suspect=Resource(digest=digests),
-        reference=Resource(digest={STATEMENT: coins}),
+        reference=Resource(digest={STATEMENT: announcement}),
         access=access,
         method=Method(name=_METHOD, program=program),
         outcome="pending",
@@ -82,22 +81,22 @@ def make_pending(
         says=say("finding.coins.pending"),
         does_not_show=say("finding.coins.does-not-show.unable"),
     )
-    return said.statement(Subject(name or "suspect", digests))
+    return finding.statement(Subject(name or "suspect", digests))
 
 
 def _read_suspect(table: Table) -> tuple[Access, dict[str, bytes | str]]:
-    """Return how a suspect was measured, and its digests."""
+    """Return the access type and the suspect's digests from a table's header."""
     access, digests = table.about.get("access"), read_digests(table, "suspect")
     if access not in get_args(Access) or not digests:
-        raise DecodeError("COINS-09", "the measured table does not say of what it is, or how that was measured")
+        raise DecodeError("COINS-09", "the score table does not name its suspect or how the suspect was accessed")
     return cast("Access", access), dict(digests)
 
 
-def _tell_numbers(judged: Judged) -> dict[str, Any]:
-    """Return how far it leans, how far it has to for a link, and the bound: what could be tested has them."""
-    if judged.lean is None:
+def _tell_numbers(result: Judged) -> dict[str, Any]:
+    """Return the z-score, its threshold and the p-value bound, or nothing if the test could not run."""
+    if result.lean is None:
         return {}
-    z, count = judged.lean.z, count_tries(judged.tries)
+    z, count = result.lean.z, count_tries(result.tries)
     return {
         "statistic": f"{math.floor(z * 10_000) / 10_000:.4f}",
         "threshold": f"{math.floor(need(LEAD_BOUND, count) * 10_000) / 10_000:.4f}",

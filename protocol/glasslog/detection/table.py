@@ -1,9 +1,8 @@
-"""What was measured of a suspect, as a file: one whole number for each pair of tokens, without any secret in it.
+"""The score table: a file with one integer per token pair, measured on a suspect model without the key.
 
-``glasslog coins table v1``, a line of JSON, and then entries of 12 bytes, big-endian and sorted: the token before
-(uint32), the candidate (uint32), the measured value (int32). Only the values' proportions count, so whole numbers
-lose nothing, and every machine works out the same sum. Behind them the test texts can stand in the same form, as if a
-suspect had written them: so anybody sees whether the texts lean to the coins by themselves.
+The file has the line ``TABLE_HEAD``, a line of JSON, and sorted 12-byte big-endian entries: previous token (uint32),
+candidate token (uint32), score (int32). Only ratios of scores matter, so integers lose nothing and every machine
+computes the same sum. Entries for the test texts may follow, so that a verifier can check them for the watermark.
 """
 
 from __future__ import annotations
@@ -22,23 +21,23 @@ from glasslog.errors import DecodeError
 
 TABLE_HEAD = b"glasslog coins table v1\n"
 TABLE_BYTES_MAX = 1 << 30
-TOKENS_MAX = 1 << 22  # of a vocabulary; the largest in use have a quarter of a million
-COINS_MAX = 1 << 36  # that a table makes one draw: after each of 262,144 tokens, those of as many candidates
-LARGEST = 1 << 30  # what the largest value of a table becomes
+TOKENS_MAX = 1 << 22  # vocabulary size; the largest in use are about 250,000
+COINS_MAX = 1 << 36  # g-values that testing a table may need: 262,144 tokens squared
+LARGEST = 1 << 30  # scores are scaled so that the largest has this magnitude
 _LINE_BYTES_MAX = 65_536
-_SMALLEST = 1e-290  # of which LARGEST is no finite multiple
+_SMALLEST = 1e-290  # below this, the scale factor would overflow
 _ENTRY = struct.Struct(">IIi")
-_PAIR = struct.Struct(">Q4x")  # token before and candidate as one number, by which entries are sorted
+_PAIR = struct.Struct(">Q4x")  # the token pair as one number, the sort key
 _IS_LITTLE = array("H", b"\x01\x00")[0] == 1
 
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A measurement. ``about`` says of what, ``layers`` how many coins each pair has, ``texts`` are the test texts.
+    """A suspect model's scores by token pair, with ``layers`` g-values per pair and the test texts' scores.
 
-    For labels and records the token before is the number of the input, and the candidate is 0. Members of ``about``:
-    ``plan`` (what its statement says, or that statement's id), ``suspect`` and ``reference`` (digests by their names),
-    ``access`` (weights, logits or text) and ``places``, how many were measured.
+    For labels and records, the previous token is the input's index and the candidate is 0. ``about`` has the fields
+    ``plan`` (its predicate or attestation ID), ``suspect`` and ``reference`` (digests by algorithm), ``access``
+    (weights, logits or text) and ``places`` (the number of token positions measured).
     """
 
     about: Mapping[str, Any]
@@ -47,40 +46,40 @@ class Table:
     texts: bytes = b""
 
     def entries(self) -> Iterator[tuple[int, int, int]]:
-        """Yield each pair with its value, in order."""
+        """Yield previous token, candidate token and score for each pair, in order."""
         return _ENTRY.iter_unpack(self.packed)
 
     def __len__(self) -> int:
-        """Return how many pairs there are."""
+        """Return the number of token pairs."""
         return len(self.packed) // _ENTRY.size
 
     def of_texts(self) -> Table:
-        """Return the test texts as a table of their own."""
+        """Return the scores of the test texts as a separate table."""
         return Table(self.about, self.layers, self.texts)
 
     def encode(self) -> bytes:
-        """Return the file."""
+        """Serialize the table."""
         more = {"texts": len(self.texts) // _ENTRY.size} if self.texts else {}
         line = json.dumps({**self.about, "layers": self.layers, **more}, sort_keys=True, separators=(",", ":"))
         return TABLE_HEAD + line.encode() + b"\n" + self.packed + self.texts
 
     @classmethod
     def decode(cls, data: bytes) -> Table:
-        """Return the table of a file.
+        """Parse a score table.
 
         Raises:
-            DecodeError: COINS-09, it is none, or its entries are not in order, each once.
+            DecodeError: COINS-09 if it is malformed, or its entries are unsorted or repeated.
         """
         if not data.startswith(TABLE_HEAD):
-            raise DecodeError("COINS-09", "the file is no measured table")
+            raise DecodeError("COINS-09", "the file is not a score table")
         ends = data.find(b"\n", len(TABLE_HEAD), len(TABLE_HEAD) + _LINE_BYTES_MAX)
         about = _read_line(data[len(TABLE_HEAD) : ends]) if ends > 0 else {}
         layers, texts = about.pop("layers", None), about.pop("texts", 0)
         entries, rest = divmod(len(data) - ends - 1, _ENTRY.size)
         if type(layers) is not int or not 1 <= layers <= 8 or type(texts) is not int or not 0 <= texts <= entries:
-            raise DecodeError("COINS-09", "the measured table is damaged: its first lines do not say what it is")
+            raise DecodeError("COINS-09", "the score table has a damaged header")
         if rest:
-            raise DecodeError("COINS-09", "the measured table is damaged or cut short")
+            raise DecodeError("COINS-09", "the score table is damaged or truncated")
         middle = len(data) - texts * _ENTRY.size
         table = cls(about, layers, data[ends + 1 : middle], data[middle:])
         _check_entries(table.packed)
@@ -94,16 +93,16 @@ def make_table(
     measured: Iterable[tuple[int, int, float]],
     texts: Iterable[tuple[int, int, float]] = (),
 ) -> Table:
-    """Return the table of measured values, each pair once; values too small to count are left out.
+    """Build a table from one score per distinct token pair. Scores that round to 0 are dropped.
 
     Raises:
-        DecodeError: COINS-09, a value is infinite or no number.
+        DecodeError: COINS-09 if a score is not finite.
     """
     return Table(about, layers, _pack(measured), _pack(texts))
 
 
 def read_columns(packed: bytes) -> tuple[array[int], array[int], array[int]]:
-    """Return the tokens before, the candidates and the values of packed entries."""
+    """Unpack entries into arrays of previous tokens, candidate tokens and scores."""
     tokens, values = array("I", packed), array("i", packed)
     if _IS_LITTLE:
         tokens.byteswap()
@@ -112,7 +111,7 @@ def read_columns(packed: bytes) -> tuple[array[int], array[int], array[int]]:
 
 
 def _read_line(line: bytes) -> dict[str, Any]:
-    """Return the members of an object in JSON; none where there is something else."""
+    """Parse a JSON object, or return an empty dictionary for anything else."""
     try:
         about: Any = json.loads(line)
     except (ValueError, RecursionError):
@@ -124,22 +123,24 @@ def _pack(measured: Iterable[tuple[int, int, float]]) -> bytes:
     values = sorted(measured)
     most = max((abs(value) for *_, value in values), default=0.0)
     if not all(isfinite(value) for *_, value in values):
-        raise DecodeError("COINS-09", "a measured value is no finite number")
+        raise DecodeError("COINS-09", "a measured score is not a finite number")
     scale = LARGEST / most if most > _SMALLEST else 0.0
-    whole = ((previous, token, round(value * scale)) for previous, token, value in values)
-    return b"".join([_ENTRY.pack(*entry) for entry in whole if entry[2]])
+    scaled = ((previous, token, round(value * scale)) for previous, token, value in values)
+    return b"".join([_ENTRY.pack(*entry) for entry in scaled if entry[2]])
 
 
 def _check_entries(packed: bytes) -> None:
-    """Check that each pair stands once, in order, with a value, and that a test of them ends (specs/coins.md, B10)."""
+    """Check that entries are sorted, distinct, nonzero and cheap enough to test (specs/coins.md, B10)."""
     if not all(starmap(lt, pairwise(_PAIR.iter_unpack(packed)))):
-        raise DecodeError("COINS-09", "the measured table has a pair twice or out of order")
-    befores, tokens, values = read_columns(packed)
+        raise DecodeError("COINS-09", "the score table has a repeated or unsorted token pair")
+    previous_tokens, tokens, values = read_columns(packed)
     if 0 in values:
-        raise DecodeError("COINS-09", "the measured table has a pair without a value")
+        raise DecodeError("COINS-09", "the score table has a token pair with a score of 0")
     if max(tokens, default=0) >= TOKENS_MAX:
-        raise DecodeError("COINS-09", f"the measured table has a candidate above {TOKENS_MAX - 1:,}")
-    is_last = map(ne, befores, chain(islice(befores, 1, None), [None]))  # of a token's candidates: it takes most coins
-    coins = sum(token + 1 for token in compress(tokens, is_last))
-    if coins > COINS_MAX:
-        raise DecodeError("COINS-09", f"the measured table takes {coins:,} coins, and allowed are {COINS_MAX:,}")
+        raise DecodeError("COINS-09", f"the score table has a token ID above {TOKENS_MAX - 1:,}")
+    is_last = map(
+        ne, previous_tokens, chain(islice(previous_tokens, 1, None), [None])
+    )  # a row's last candidate sets its length
+    g_values = sum(token + 1 for token in compress(tokens, is_last))
+    if g_values > COINS_MAX:
+        raise DecodeError("COINS-09", f"the score table needs {g_values:,} g-values, but the limit is {COINS_MAX:,}")

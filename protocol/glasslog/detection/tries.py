@@ -1,7 +1,7 @@
-"""N, the tries: how often whoever accuses could have tried until chance looked like a link (specs/coins.md, B17).
+"""Compute N, the multiple-testing factor: how many attempts an accuser could have made (specs/coins.md, B17).
 
-Each factor is a member of the finding, with where it was counted or why it is allowed for. A copy of the log is needed
-to count, for a case shows only what its owner put there.
+The finding lists each factor with its source. Counting needs a full copy of the log, because a case file contains only
+the entries that its owner chose.
 """
 
 from __future__ import annotations
@@ -10,24 +10,27 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from glasslog.detection.case import Entry, OpenedCase
-from glasslog.predicates.examining import GradedFinding, Tries
+from glasslog.predicates.examination import GradedFinding, Tries
 from glasslog.predicates.values import STATEMENT
 from glasslog.sentences import say
 
-SUSPECTS = 1 << 21  # all public models, with room: an owner can try them at home
-KEYS = 1 << 40  # that an owner and a block's leader could search for a root that suits them
+SUSPECTS = 1 << 21  # a generous count of all public models, which an owner can test privately
+KEYS = 1 << 40  # allowance for keys that an owner and a block proposer could grind
 
 
 @dataclass(frozen=True, slots=True)
 class Counted:
-    """What a whole copy of the log says of a case, up to ``size``.
+    """Facts about a case that only a full copy of the log provides, up to log size ``size``.
 
-    ``owners`` are the authors of the owner's organisation. ``statements`` counts their `coins` until the secret was
-    opened, and ``tables`` what was fixed for it or its plan until then, of whatever suspect. ``opened`` is the first
-    leaf of the height that shows it open. ``drawn`` has the first random bytes that the institute drew after the height
-    of ``coins``. ``suspect`` is what is said about the suspect: findings, and the first of anything else, and of that
-    from others than the owners; ``reference`` is the first about the reference. ``sealed`` counts, by author, entries
-    that were sealed since the key exists.
+    Attributes:
+        owners: The authors in the owner's organisation.
+        statements: The number of secrets that they announced before the reveal.
+        opened: The first log index of the height that shows the secret as revealed.
+        drawn: The log index of the institute's first beacon value after the announcement.
+        suspect: The findings about the suspect, its first other entry, and its first entry by a third party.
+        reference: The first entry about the reference model.
+        tables: The number of score tables committed for this secret or plan before the reveal, for any suspect.
+        sealed: The number of hidden entries by each author since the key has existed.
     """
 
     size: int
@@ -46,8 +49,8 @@ def list_tries(
 ) -> tuple[Tries, ...]:
     """Return the factors of N.
 
-    ``entries`` are what is known to be said of the suspect, ``logged`` is the finding that fixed the table before the
-    secret was opened; ``named``: the suspect is on the list that the plan fixed, which has so many lines.
+    ``entries`` are the log entries about the suspect, and ``logged`` is the finding that committed to the table.
+    ``named`` is the length of the plan's suspect list if the suspect is on that list, otherwise 0.
     """
     if counted is None:
         statements, where = 1, say("finding.coins.tries.uncounted")
@@ -74,17 +77,17 @@ def list_tries(
 def _count_looks(
     case: OpenedCase, entries: Sequence[Entry], logged: Entry | None, counted: Counted | None, *, named: int
 ) -> int:
-    """Count the measurements of this suspect until the opening, and the references with which there could be others.
+    """Count the suspect's measurements before the reveal, plus one for each additional reference model.
 
-    Where the logged one was sealed, all that its author sealed since the key exists could be such. Where the suspect is
-    ``named`` on a list, so could all that was logged for the secret: one model has a digest for each file of answers.
+    If the commitment was hidden, every hidden entry by its author since the key has existed counts. For a ``named``
+    suspect, every table logged for the secret counts, because each outputs file gives a model another digest.
     """
     end = None if counted is None else counted.opened
     looks = {
-        None if one.said.measurement is None else tuple(sorted(one.said.measurement.digest.items()))
-        for one in entries
-        if isinstance(one.said, GradedFinding) and is_look(one.said, case) and (end is None or one.index < end)
-        and not one.is_sealed
+        None if entry.predicate.measurement is None else tuple(sorted(entry.predicate.measurement.digest.items()))
+        for entry in entries
+        if isinstance(entry.predicate, GradedFinding) and is_look(entry.predicate, case) and (end is None or entry.index < end)
+        and not entry.is_sealed
     }  # fmt: skip
     found = max(len(looks), counted.tables if named and counted is not None else 0)
     if logged is not None and logged.is_sealed:
@@ -92,7 +95,9 @@ def _count_looks(
     return max(1, found) + max(0, len(case.plan.references) - 1)
 
 
-def is_look(said: GradedFinding, case: OpenedCase) -> bool:
-    """Say whether a finding is for this secret or its plan."""
-    named = {(one.digest or {}).get(STATEMENT) for one in (said.reference, said.plan) if one is not None}
-    return said.test == "coins" and not named.isdisjoint({case.announced.id, case.plan_id})
+def is_look(finding: GradedFinding, case: OpenedCase) -> bool:
+    """Return whether a finding belongs to this case's secret or plan."""
+    named = {
+        (resource.digest or {}).get(STATEMENT) for resource in (finding.reference, finding.plan) if resource is not None
+    }
+    return finding.test == "coins" and not named.isdisjoint({case.announced.id, case.plan_id})

@@ -1,1 +1,1 @@
-"""Every goal of speed beside its floor or peer, measured in turn in one run (specs/speed.md)."""
+"""Benchmarks of every speed goal against a baseline, measured in alternating pairs (specs/speed.md)."""

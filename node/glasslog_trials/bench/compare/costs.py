@@ -1,4 +1,4 @@
-"""What a command costs, seen from outside, with all that it starts; and what the machine does besides."""
+"""Measure the time and memory of a command with its child processes, and the machine's background load."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ from glasslog_trials.fleet import Installation
 _PR_SET_CHILD_SUBREAPER = 36
 _LOOK_SECONDS = 0.05
 _ORPHAN_SECONDS = 5.0
-_TELLING_TICKS = 50  # in fewer, one tick more or less says that the machine was busy
+_TELLING_TICKS = 50  # over fewer clock ticks, a single tick would look like background load
 
 
 @dataclass(frozen=True, slots=True)
 class Cost:
-    """Seconds on the clock and of processors, what was printed, and the most anonymous memory if that was watched."""
+    """A command's wall and CPU seconds, its standard output and, if sampled, its peak anonymous memory."""
 
     wall: float
     cpu: float
@@ -37,18 +37,18 @@ class Cost:
 
 
 def adopt_orphans() -> None:
-    """Become the parent of whatever a command leaves behind, such as a pool's server: its time is the command's too."""
-    with suppress(AttributeError):  # another system than Linux
+    """Become the reaper of orphaned descendants, such as a fork server, so that their CPU time is counted."""
+    with suppress(AttributeError):  # not Linux
         ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 
 
 def run(
     program: Installation, *words: object, environment: Mapping[str, str] | None = None, watch: bool = False
 ) -> Cost:
-    """Run a command to its end, with more in its ``environment``; ``watch`` its memory.
+    """Run a command with extra ``environment`` variables, and return its cost. ``watch`` also samples its memory.
 
     Raises:
-        OperatingError: BENCH-02, it failed.
+        OperatingError: BENCH-02 if it fails.
     """
     command = [*program.command, *map(str, words)]
     peak = [0]
@@ -64,8 +64,10 @@ def run(
         output.seek(0)
         errors.seek(0)
         if status:
-            said = errors.read().decode(errors="replace").strip().rpartition("\n")[2]
-            raise OperatingError("BENCH-02", f"{shlex.join(command)[:300]} ended with status {status}: {said[:400]}")
+            last_line = errors.read().decode(errors="replace").strip().rpartition("\n")[2]
+            raise OperatingError(
+                "BENCH-02", f"{shlex.join(command)[:300]} ended with status {status}: {last_line[:400]}"
+            )
         return Cost(wall, cpu, output.read().decode(errors="replace"), peak[0] or None)
 
 
@@ -73,7 +75,7 @@ def run(
 def started(
     command: list[str], environment: Mapping[str, str] | None, output: IO[bytes], errors: IO[bytes]
 ) -> Generator[subprocess.Popen[bytes]]:
-    """Start a command in a process group of its own. Nothing of that group outlives the block."""
+    """Start a command in its own process group, and end the whole group on leaving the block."""
     try:
         process = subprocess.Popen(  # noqa: S603 - our own command, or the one that was named
             command, stdin=subprocess.DEVNULL, stdout=output, stderr=errors, env=environment, process_group=0
@@ -90,7 +92,7 @@ def started(
 
 
 def _reap(group: int) -> None:
-    """Wait for the orphans of a group, and end those that stay."""
+    """Wait for a process group's orphans, and kill any that remain after a timeout."""
     deadline = time.monotonic() + _ORPHAN_SECONDS
     with suppress(ChildProcessError, ProcessLookupError):
         while True:
@@ -118,20 +120,20 @@ def _watch_memory(pid: int, peak: list[int]) -> Generator[None]:
 
 
 def _read_cpu(*, children: bool) -> float:
-    import resource  # Unix alone has it, and `--help` works anywhere
+    import resource  # Unix only, and `--help` must work everywhere
 
     usage = resource.getrusage(resource.RUSAGE_CHILDREN if children else resource.RUSAGE_SELF)
     return usage.ru_utime + usage.ru_stime
 
 
 class OtherWork:
-    """Tells how many processors were busy with anything but this process and its children, since it was made."""
+    """A meter of background load: the CPUs used by anything other than this process and its children."""
 
     def __init__(self) -> None:
         self._begun, self._before = time.monotonic(), self._read()
 
     def count(self) -> float | None:
-        """Return the mean, once all children have ended; None where the system does not say, or not yet."""
+        """Return the mean load since creation, or None if unavailable or too early. All children must have exited."""
         seconds, now = time.monotonic() - self._begun, self._read()
         if now is None or self._before is None or seconds * os.sysconf("SC_CLK_TCK") < _TELLING_TICKS:
             return None
@@ -139,13 +141,13 @@ class OtherWork:
 
     @staticmethod
     def _read() -> float | None:
-        """Return the busy seconds of the processors that we may use, less our own. What a hypervisor took counts."""
+        """Return the busy seconds of the CPUs available to this process, including steal time, minus its own usage."""
         try:
             lines = Path("/proc/stat").read_text(encoding="ascii").splitlines()
         except OSError:
             return None
         ours = {f"cpu{number}" for number in os.sched_getaffinity(0)}
         rows = [words for line in lines if (words := line.split()) and words[0] in ours]
-        ticks = sum(int(words[column]) for words in rows for column in (1, 2, 3, 6, 7, 8))  # but idle and iowait
+        ticks = sum(int(words[column]) for words in rows for column in (1, 2, 3, 6, 7, 8))  # all but idle and iowait
         own = _read_cpu(children=False) + _read_cpu(children=True)
         return ticks / os.sysconf("SC_CLK_TCK") - own if ticks else None

@@ -1,4 +1,4 @@
-"""Seeded data to measure with: records as a web corpus has them, in every form, and a model of random bytes."""
+"""Generate seeded benchmark data: web-like text records in every format, and a model of random bytes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple
 
-SHORT = range(40, 120)  # letters of a record's text: about 170 bytes a record
+SHORT = range(40, 120)  # characters of text; about 170 bytes per record
 LONG = range(400, 4_700)  # about 2.6 kB
 _SYLLABLES = "ka to mi re lo sun ver an del is or qu en tra pi ca ro mo ne li sta ing ed er the of and in"
 _ODD = ("größer", "été", "naïve", "東京", "мир", '"so"', "a\\b", "line\nbreak", "tab\t")
@@ -27,7 +27,7 @@ _ROW_BYTES = 1 << 13
 
 
 class Record(NamedTuple):
-    """One record; its fields are the columns of a table."""
+    """One benchmark record. Its fields are the columns of the tabular formats."""
 
     text: str
     id: int
@@ -36,37 +36,37 @@ class Record(NamedTuple):
     lang: str
 
     def to_json(self) -> str:
-        """Return it as a line of JSON whose members are not in canonical order."""
+        """Return the record as a JSON line whose fields are not in canonical order."""
         text = encode_basestring(self.text)
         return f'{{"text":{text},"id":{self.id},"url":"{self.url}","score":{self.score},"lang":"{self.lang}"}}\n'
 
 
 @cache
-def _make_river() -> str:
-    """Return the one long text of which records take slices. One word in 75 is not ASCII, or has to be escaped."""
+def _make_corpus() -> str:
+    """Return the long text that records are sliced from. One word in 75 is not ASCII or needs escaping."""
     random, syllables = Random(7), _SYLLABLES.split()  # noqa: S311 - no secret
     words = ["".join(random.choices(syllables, k=random.randint(1, 4))) for _ in range(20_000)]
     return " ".join(random.choices([*words, *_ODD * 30], k=1_000_000))
 
 
 def list_records(count: int, letters: range) -> Iterator[Record]:
-    """Yield the same distinct records each time."""
-    river, draw = _make_river(), Random(3).random  # noqa: S311 - no secret
-    places, least, spread = len(river) - letters.stop, letters.start, len(letters)
+    """Yield a deterministic sequence of distinct records."""
+    corpus, draw = _make_corpus(), Random(3).random  # noqa: S311 - no secret
+    places, least, spread = len(corpus) - letters.stop, letters.start, len(letters)
     for number in range(count):
         at = int(draw() * places)
-        text = river[at : at + least + int(draw() * spread)]
+        text = corpus[at : at + least + int(draw() * spread)]
         yield Record(text, number, f"https://example.org/{number % 9973}/{number}", int(draw() * 1e6) / 1e6, "en")
 
 
 def write_jsonl(path: Path, records: Iterator[Record]) -> None:
-    """Write a record a line."""
+    """Write records as JSON Lines."""
     with path.open("w", encoding="utf-8", newline="", buffering=1 << 20) as file:
         file.writelines(map(Record.to_json, records))
 
 
 def write_csv(path: Path, records: Iterator[Record]) -> None:
-    """Write a table with a header; some fields are quoted, and hold line ends."""
+    """Write records as CSV with a header. Some fields are quoted and contain line breaks."""
     with path.open("w", encoding="utf-8", newline="", buffering=1 << 20) as file:
         writer = csv.writer(file, lineterminator="\n")
         writer.writerow(Record._fields)
@@ -74,8 +74,8 @@ def write_csv(path: Path, records: Iterator[Record]) -> None:
 
 
 def write_parquet(path: Path, records: Iterator[Record]) -> None:
-    """Write a table as pyarrow does by default."""
-    arrow: Any = import_module("pyarrow")  # not typed there
+    """Write records as Parquet with pyarrow's defaults."""
+    arrow: Any = import_module("pyarrow")  # pyarrow has no type hints
     parquet: Any = import_module("pyarrow.parquet")
     kinds = (arrow.string(), arrow.int64(), arrow.string(), arrow.float64(), arrow.string())
     schema = arrow.schema(zip(Record._fields, kinds, strict=True))
@@ -85,7 +85,7 @@ def write_parquet(path: Path, records: Iterator[Record]) -> None:
 
 
 def write_tar(path: Path, records: Iterator[Record]) -> None:
-    """Write samples as WebDataset has them: a text, and a small JSON file beside it."""
+    """Write records as WebDataset samples: a text file and a small JSON file each."""
     with tarfile.open(path, "w", format=tarfile.USTAR_FORMAT) as archive:
         for record in records:
             for suffix, text in (("json", json.dumps({"id": record.id, "url": record.url})), ("txt", record.text)):
@@ -95,7 +95,7 @@ def write_tar(path: Path, records: Iterator[Record]) -> None:
 
 
 def write_folder(path: Path, records: Iterator[Record]) -> None:
-    """Write a text a file, in folders of a thousand."""
+    """Write one text file per record, in folders of a thousand files."""
     for record in records:
         folder = path / f"{record.id // _FOLDER_FILES:05}"
         if record.id % _FOLDER_FILES == 0:
@@ -109,7 +109,7 @@ WRITERS: dict[str, Callable[[Path, Iterator[Record]], None]] = {
 
 
 def make_dataset(folder: Path, form: str, count: int, letters: range) -> Path:
-    """Return a data set in one of the forms of ``WRITERS``, written unless it is in the folder already."""
+    """Write a dataset in one of the formats of ``WRITERS`` unless it already exists, and return its path."""
     path = folder / f"{count}-of-{letters.start}.{form}"
     if not path.exists():
         partial = path.with_name(f"partial-{path.name}")
@@ -119,7 +119,7 @@ def make_dataset(folder: Path, form: str, count: int, letters: range) -> Path:
 
 
 def make_model(folder: Path, size: int) -> Path:
-    """Return a new folder with about ``size`` bytes of tensors in eight safetensors shards, and an index of them."""
+    """Write a model of about ``size`` bytes as eight safetensors shards with an index, and return its folder."""
     tensor = min(_TENSOR_BYTES, max(1, size // _SHARDS // _ROW_BYTES) * _ROW_BYTES)
     block, places = Random(5).randbytes(tensor), dict[str, str]()  # noqa: S311 - no secret
     folder.mkdir()

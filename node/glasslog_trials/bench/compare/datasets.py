@@ -1,4 +1,4 @@
-"""The rows of data sets of many records: beside readers and hashing, on two processors, and ten times as many."""
+"""Benchmark `attest dataset` against pyarrow and SHA-256, on two CPUs, and at ten times the size."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def _beside_reader(form: str, *options: str, kernel: bool) -> Callable[[Setting]
     def measure(setting: Setting) -> list[Outcome]:
         need("pyarrow", kernel=kernel)
         path = make_dataset(setting.data, form, setting.scaled(RECORDS), SHORT)
-        return [_beside_floor(setting, path, form, options, kernel=kernel)]
+        return [_beside_baseline(setting, path, form, options, kernel=kernel)]
 
     return measure
 
@@ -29,32 +29,35 @@ def _beside_reader(form: str, *options: str, kernel: bool) -> Callable[[Setting]
 def _measure_texts(setting: Setting) -> list[Outcome]:
     need(kernel=True)
     path = make_dataset(setting.scratch, "jsonl", setting.scaled(RECORDS), LONG)
-    return [_beside_floor(setting, path, "sha256", [EXACT], kernel=True)]
+    return [_beside_baseline(setting, path, "sha256", [EXACT], kernel=True)]
 
 
-def _beside_floor(setting: Setting, path: Path, floor: str, options: Sequence[str], *, kernel: bool) -> Pairs:
+def _beside_baseline(setting: Setting, path: Path, baseline: str, options: Sequence[str], *, kernel: bool) -> Pairs:
     start = warm_up(setting, path.suffix[1:], *options, kernel=kernel)
     ours = partial(attest, setting, path, *options, kernel=kernel)
-    pairs = setting.in_turn(ours, partial(time_floor, setting, floor, path))
+    pairs = setting.in_turn(ours, partial(time_floor, setting, baseline, path))
     wall = median(cost.wall for cost, _ in pairs)
-    note = f"{path.stat().st_size / wall / 1e6:,.0f} MB/s by the clock; start-up is {start.cpu:.2f} s of ours"
+    note = f"{path.stat().st_size / wall / 1e6:,.0f} MB/s of wall time; start-up is {start.cpu:.2f} s of ours"
     return Pairs([(cost.cpu, seconds) for cost, seconds in pairs], note)
 
 
 def _measure_two(setting: Setting, *, kernel: bool) -> list[Outcome]:
     need(kernel=kernel)
     if count_processors() < 2:
-        raise LackingError("there is one processor")
+        raise LackingError("this machine has only one processor")
     count = setting.scaled(RECORDS)
     path, start = make_dataset(setting.data, "jsonl", count, SHORT), warm_up(setting, "jsonl", EXACT, kernel=kernel)
     with_jobs = partial(attest, setting, path, EXACT, "--jobs", kernel=kernel)
     pairs = setting.in_turn(partial(with_jobs, 2), partial(with_jobs, 1))
-    busy, more = median(two.cpu / two.wall for two, _ in pairs), median(two.cpu / one.cpu for two, one in pairs)
+    busy, more = (
+        median(double.cpu / double.wall for double, _ in pairs),
+        median(double.cpu / single.cpu for double, single in pairs),
+    )
     note = (
         f"two keep {busy:.2f} processors busy, and take {more:.2f} times the processor time; "
-        f"start-up, on one, is {start.wall:.2f} of {median(two.wall for two, _ in pairs):.2f} s"
+        f"start-up, on one, is {start.wall:.2f} of {median(double.wall for double, _ in pairs):.2f} s"
     )
-    return [Pairs([(count / two.wall, count / one.wall) for two, one in pairs], note)]
+    return [Pairs([(count / double.wall, count / single.wall) for double, single in pairs], note)]
 
 
 def _measure_growth(setting: Setting) -> list[Outcome]:
@@ -65,33 +68,35 @@ def _measure_growth(setting: Setting) -> list[Outcome]:
     )
     warm_up(setting, "jsonl")
     pairs = setting.in_turn(partial(attest, setting, many, watch=True), partial(attest, setting, few, watch=True))
-    note = "with the normal root; " + ("with the kernel" if why_no_kernel() is None else "without the kernel")
+    note = "with the normal root; " + (
+        "with the native extension" if why_no_kernel() is None else "without the native extension"
+    )
     peaks = [
-        (one.peak_bytes / 2**20, other.peak_bytes / 2**20)
-        for one, other in pairs
-        if one.peak_bytes and other.peak_bytes
+        (large.peak_bytes / 2**20, small.peak_bytes / 2**20)
+        for large, small in pairs
+        if large.peak_bytes and small.peak_bytes
     ]
     return [
-        Pairs([(one.cpu / (10 * count) * 1e6, other.cpu / count * 1e6) for one, other in pairs], note),
-        Pairs(peaks, note) if peaks else Unmeasured("this system does not say what memory a process holds"),
+        Pairs([(large.cpu / (10 * count) * 1e6, small.cpu / count * 1e6) for large, small in pairs], note),
+        Pairs(peaks, note) if peaks else Unmeasured("this system does not report a process's memory"),
     ]
 
 
 _JSON, _SHORT = "pyarrow's JSON reader", "1 M short records"
 TRIALS = (
     Trial(
-        [Row("jsonl-kernel", f"{_SHORT}, exact root, kernel, processor time", _JSON, "s", at_most=2)],
+        [Row("jsonl-kernel", f"{_SHORT}, exact root, native, CPU time", _JSON, "s", at_most=2)],
         _beside_reader("jsonl", EXACT, kernel=True),
     ),
     Trial(
-        [Row("jsonl-python", f"{_SHORT}, exact root, no kernel, processor time", _JSON, "s", at_most=12)],
+        [Row("jsonl-python", f"{_SHORT}, exact root, pure Python, CPU time", _JSON, "s", at_most=12)],
         _beside_reader("jsonl", EXACT, kernel=False),
     ),
     Trial(
         [
             Row(
                 "jsonl-texts",
-                "1 M texts of 2.6 kB, exact root, kernel, processor time",
+                "1 M texts of 2.6 kB, exact root, native, CPU time",
                 "one SHA-256 pass",
                 "s",
                 at_most=5,
@@ -100,29 +105,29 @@ TRIALS = (
         _measure_texts,
     ),
     Trial(
-        [Row("jsonl-two-python", f"{_SHORT} on two processors, no kernel", "on one", "/s", at_least=1.7)],
+        [Row("jsonl-two-python", f"{_SHORT} on two processors, pure Python", "on one", "/s", at_least=1.7)],
         partial(_measure_two, kernel=False),
     ),
     Trial(
-        [Row("jsonl-two-kernel", f"{_SHORT} on two processors, kernel", "on one", "/s")],
+        [Row("jsonl-two-kernel", f"{_SHORT} on two processors, native", "on one", "/s")],
         partial(_measure_two, kernel=True),
     ),
     Trial(
-        [Row("jsonl-normal", f"{_SHORT}, normal root too, kernel, processor time", _JSON, "s")],
+        [Row("jsonl-normal", f"{_SHORT}, normal root too, native, CPU time", _JSON, "s")],
         _beside_reader("jsonl", kernel=True),
     ),
     Trial(
-        [Row("csv", f"{_SHORT}, exact root, kernel, processor time", "pyarrow's CSV reader", "s", at_most=5)],
+        [Row("csv", f"{_SHORT}, exact root, native, CPU time", "pyarrow's CSV reader", "s", at_most=5)],
         _beside_reader("csv", EXACT, kernel=True),
     ),
     Trial(
-        [Row("parquet", f"{_SHORT}, exact root, kernel, processor time", "pyarrow's Parquet reader", "s", at_most=5)],
+        [Row("parquet", f"{_SHORT}, exact root, native, CPU time", "pyarrow's Parquet reader", "s", at_most=5)],
         _beside_reader("parquet", EXACT, kernel=True),
     ),
     Trial(
         (
-            Row("ten-million-time", "processor time a record, 10 M short records", "1 M", "µs", at_most=FLAT),
-            Row("ten-million-memory", "most anonymous memory, 10 M short records", "1 M", "MiB", at_most=FLAT),
+            Row("ten-million-time", "CPU time per record, 10 M short records", "1 M", "µs", at_most=FLAT),
+            Row("ten-million-memory", "peak anonymous memory, 10 M short records", "1 M", "MiB", at_most=FLAT),
         ),
         _measure_growth,
         is_slow=True,

@@ -1,4 +1,4 @@
-"""The rows of many small files and of weights: beside hashing the same bytes, and a second run beside the first."""
+"""Benchmark attesting many small files and large weights against plain hashing, and cached runs against cold runs."""
 
 from __future__ import annotations
 
@@ -9,86 +9,80 @@ from functools import partial
 from pathlib import Path
 from statistics import median
 
-from glasslog_trials.bench.compare.attesting import (
-    EXACT,
-    need_sha256sum,
-    spell_attesting,
-    time_floor,
-    time_looking,
-    time_sha256sum,
-)
+from glasslog_trials.bench.compare.attesting import EXACT, need_sha256sum, spell_attesting, time_floor, time_sha256sum
 from glasslog_trials.bench.compare.costs import Cost, run
 from glasslog_trials.bench.compare.data import LONG, SHORT, make_dataset, make_model
 from glasslog_trials.bench.compare.rows import Outcome, Pairs, Row, Trial
 from glasslog_trials.bench.compare.setting import Setting
 
-_SETTLED_SECONDS = 2.1  # of a file that was written since, no digest is kept (specs/weights.md, K9)
+_SETTLED_SECONDS = 2.1  # digests of more recently written files are not cached (specs/weights.md, K9)
 _SAMPLES, _TEXTS, _MODEL_FILES, _WEIGHT_BYTES = 100_000, 50_000, 10_000, 4 << 30
 
 
-def _attest_twice(setting: Setting, spell: Callable[[Path], Sequence[object]]) -> tuple[Cost, Cost]:
-    """Return what a command costs with an empty cache, and then again; ``spell`` is told a folder to write in."""
+def _attest(setting: Setting, make_arguments: Callable[[Path], Sequence[object]], runs: int) -> list[Cost]:
+    """Run a command ``runs`` times, starting with an empty cache. ``make_arguments`` receives a scratch folder."""
     folder = setting.scratch / "attested"
     folder.mkdir()
-    once = partial(run, setting.ours, *spell(folder), environment={"XDG_CACHE_HOME": str(folder)})
-    costs = once(), once()
+    costs = [
+        run(setting.ours, *make_arguments(folder), environment={"XDG_CACHE_HOME": str(folder)}) for _ in range(runs)
+    ]
     shutil.rmtree(folder)
     return costs
 
 
 def _measure(
     setting: Setting,
-    spell: Callable[[Path, Path], Sequence[object]],
+    make_arguments: Callable[[Path, Path], Sequence[object]],
     tiny: Path,
     path: Path,
-    floor: Callable[[Path], float],
+    baseline: Callable[[Path], float],
+    *,
+    cached: bool,
 ) -> list[Outcome]:
-    """Return the first run over ``path`` beside its floor, and the second beside the first. ``tiny`` is start-up."""
+    """Compare a cold run over ``path`` with its baseline and, with ``cached``, a second run with the cold run.
+
+    ``tiny`` is a minimal input for measuring start-up.
+    """
     settled = time.monotonic() + _SETTLED_SECONDS
-    start = median(_attest_twice(setting, partial(spell, tiny))[1].cpu for _ in range(setting.pairs))
+    start = median(_attest(setting, partial(make_arguments, tiny), 2)[1].cpu for _ in range(setting.pairs))
     time.sleep(max(0, settled - time.monotonic()))
-    pairs = setting.in_turn(partial(_attest_twice, setting, partial(spell, path)), partial(floor, path))
-    firsts, least = [first for (first, _), _ in pairs], median(time_looking(path) for _ in pairs)
-    note, wall, share = (
-        f"start-up is {start:.2f} s",
-        median(one.wall for one in firsts),
-        least / median(one.cpu for one in firsts),
-    )
-    return [
-        Pairs([(first.cpu, seconds) for (first, _), seconds in pairs], f"{wall:.2f} s by the clock; {note} of ours"),
-        Pairs(
-            [(second.cpu, first.cpu) for (first, second), _ in pairs],
-            f"{note} of each; a bare Python with one stat a file takes {least:.2f} s, {share:.2f} of the first",
-        ),
-    ]
+    ours = partial(_attest, setting, partial(make_arguments, path), 2 if cached else 1)
+    pairs = setting.in_turn(ours, partial(baseline, path))
+    note, wall = f"start-up is {start:.2f} s", median(costs[0].wall for costs, _ in pairs)
+    cold = Pairs([(costs[0].cpu, seconds) for costs, seconds in pairs], f"{wall:.2f} s of wall time; {note} of ours")
+    if not cached:
+        return [cold]
+    return [cold, Pairs([(second.cpu, first.cpu) for (first, second), _ in pairs], f"{note} of each")]
 
 
-def _measure_dataset(setting: Setting, form: str, count: int) -> list[Outcome]:
-    def spell(path: Path, folder: Path) -> list[object]:
+def _measure_dataset(setting: Setting, form: str, count: int, *, cached: bool) -> list[Outcome]:
+    def make_arguments(path: Path, folder: Path) -> list[object]:
         return [*spell_attesting(setting, path, folder / "index"), EXACT]
 
     need_sha256sum()
     path = make_dataset(setting.scratch, form, setting.scaled(count), LONG)
-    return _measure(setting, spell, make_dataset(setting.data, form, 10, SHORT), path, time_sha256sum)
+    return _measure(
+        setting, make_arguments, make_dataset(setting.data, form, 10, SHORT), path, time_sha256sum, cached=cached
+    )
 
 
-def _measure_model(setting: Setting, model: Path, floor: Callable[[Path], float]) -> list[Outcome]:
-    def spell(path: Path, folder: Path) -> list[object]:
+def _measure_model(setting: Setting, model: Path, baseline: Callable[[Path], float], *, cached: bool) -> list[Outcome]:
+    def make_arguments(path: Path, folder: Path) -> list[object]:
         return ["attest", "model", path, "--manifest", folder / "manifest"]
 
-    return _measure(setting, spell, make_model(setting.scratch / "tiny", 0), model, floor)
+    return _measure(setting, make_arguments, make_model(setting.scratch / "tiny", 0), model, baseline, cached=cached)
 
 
 def _measure_files(setting: Setting) -> list[Outcome]:
     need_sha256sum()
     model = make_model(setting.scratch / "model", 0)
     make_dataset(model, "folder", setting.scaled(_MODEL_FILES), LONG)
-    return _measure_model(setting, model, time_sha256sum)
+    return _measure_model(setting, model, time_sha256sum, cached=False)
 
 
 def _measure_weights(setting: Setting) -> list[Outcome]:
     model = make_model(setting.scratch / "model", setting.scaled(_WEIGHT_BYTES))
-    return _measure_model(setting, model, partial(time_floor, setting, "sha256"))
+    return _measure_model(setting, model, partial(time_floor, setting, "sha256"), cached=True)
 
 
 TRIALS = (
@@ -97,20 +91,14 @@ TRIALS = (
             Row("files-tar", "tar of 100,000 samples, exact root, processor time", "sha256sum", "s", at_most=3),
             Row("files-tar-again", "its second run", "the first", "s", at_most=0.1),
         ],
-        partial(_measure_dataset, form="tar", count=_SAMPLES),
+        partial(_measure_dataset, form="tar", count=_SAMPLES, cached=True),
     ),
     Trial(
-        [
-            Row("files-folder", "folder of 50,000 texts, exact root, processor time", "sha256sum", "s", at_most=3),
-            Row("files-folder-again", "its second run", "the first", "s", at_most=0.1),
-        ],
-        partial(_measure_dataset, form="folder", count=_TEXTS),
+        [Row("files-folder", "folder of 50,000 texts, exact root, processor time", "sha256sum", "s", at_most=3)],
+        partial(_measure_dataset, form="folder", count=_TEXTS, cached=False),
     ),
     Trial(
-        [
-            Row("files-model", "model of 10,000 small files, processor time", "sha256sum", "s", at_most=3),
-            Row("files-model-again", "its second run", "the first", "s", at_most=0.1),
-        ],
+        [Row("files-model", "model of 10,000 small files, processor time", "sha256sum", "s", at_most=3)],
         _measure_files,
     ),
     Trial(

@@ -1,7 +1,7 @@
-"""The least that reading data takes, in one thread.
+"""Time the baselines of the dataset benchmarks: single-threaded reading with pyarrow, or plain SHA-256.
 
-As a program it takes a floor's name and paths, and prints the processor seconds of the last: neither its start nor
-what a reader sets up at its first call is among them.
+Run as a program with a baseline's name and paths, it prints the CPU seconds for the last path. Earlier paths warm up
+the reader, so start-up is excluded.
 """
 
 from __future__ import annotations
@@ -18,26 +18,26 @@ _BLOCK_BYTES = 16 << 20
 
 
 def _hash(path: Path) -> None:
-    for one in sorted(path.iterdir()) if path.is_dir() else [path]:
-        with one.open("rb", buffering=0) as file:
+    for entry in sorted(path.iterdir()) if path.is_dir() else [path]:
+        with entry.open("rb", buffering=0) as file:
             hashlib.file_digest(file, "sha256")
 
 
-def _prepare(floor: str, path: Path) -> Callable[[], object]:
-    """Return the work, with all that it needs imported."""
-    if floor == "sha256":
+def _prepare(baseline: str, path: Path) -> Callable[[], object]:
+    """Import the baseline's reader and return the function to time."""
+    if baseline == "sha256":
         return lambda: _hash(path)
-    reader: Any = import_module(f"pyarrow.{'json' if floor == 'jsonl' else floor}")  # not typed there
-    if floor == "parquet":
+    reader: Any = import_module(f"pyarrow.{'json' if baseline == 'jsonl' else baseline}")  # pyarrow has no type hints
+    if baseline == "parquet":
         return lambda: reader.ParquetFile(path).read(use_threads=False)
     options = reader.ReadOptions(use_threads=False, block_size=_BLOCK_BYTES)
-    if floor == "csv":
+    if baseline == "csv":
         return lambda: reader.read_csv(path, options, reader.ParseOptions(newlines_in_values=True))
     return lambda: reader.read_json(path, options)
 
 
 if __name__ == "__main__":
-    *rehearsals, work = (_prepare(sys.argv[1], Path(one)) for one in sys.argv[2:])
+    *rehearsals, work = (_prepare(sys.argv[1], Path(name)) for name in sys.argv[2:])
     for rehearsal in rehearsals:
         rehearsal()
     begun = time.process_time()

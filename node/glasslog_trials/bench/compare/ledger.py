@@ -1,4 +1,7 @@
-"""The rows of the ledger. Each installation makes and runs a network of its own; this one's driver loads both."""
+"""Benchmark a network's throughput, latency and CPU use against an earlier release.
+
+Each installation creates and runs its own network, and this installation generates the load for both.
+"""
 
 from __future__ import annotations
 
@@ -23,12 +26,12 @@ from glasslog_trials.testnet import Testnet, load_testnet
 ENTRY_BYTES = 256
 START_SECONDS = 300.0  # 26 nodes on two processors, and no bytecode yet
 _PUBLISHED_SECONDS = 10.0
-_LONGER = 4  # times as long are 25 validators watched: falling behind takes a while to show
+_LONGER = 4  # 25 validators are measured this many times longer, because lag builds slowly
 _RELEASE = "the release"
 
 
 def found(installation: Installation, scratch: Path, validators: int) -> Testnet:
-    """Return a new network with one lab, without the explorer's search index: that is off unless somebody wants it."""
+    """Create a network with one lab and without the optional search index, in a spelling that every release accepts."""
     folder = Path(tempfile.mkdtemp(dir=scratch))
     run(installation, "testnet", "new", folder, "--validators", validators)
     for config in folder.glob("*/config.toml"):
@@ -38,7 +41,7 @@ def found(installation: Installation, scratch: Path, validators: int) -> Testnet
 
 @asynccontextmanager
 async def connected(testnet: Testnet, installation: Installation) -> AsyncGenerator[Fleet]:
-    """Run a network whose nodes have found one another. One starts first, and compiles the bytecode for all."""
+    """Run a network until all nodes are connected. One node starts first, to compile the bytecode for all."""
     async with open_fleet(testnet, start=False, installation=installation) as fleet:
         for nodes in (testnet.nodes[:1], testnet.nodes[1:]):
             for node in nodes:
@@ -48,7 +51,7 @@ async def connected(testnet: Testnet, installation: Installation) -> AsyncGenera
 
 
 def _load(setting: Setting, installation: Installation, validators: int, *loads: Load) -> list[Measured]:
-    """Return what each load came to, one after the other on one new network."""
+    """Measure each load in turn on one new network."""
     testnet = found(installation, setting.scratch, validators)
 
     async def drive() -> list[Measured]:
@@ -61,16 +64,18 @@ def _load(setting: Setting, installation: Installation, validators: int, *loads:
 
 
 def _load_both(setting: Setting, validators: int, *rates: float | None) -> list[list[tuple[Measured, Measured]]]:
-    """Return for each rate the pairs of this installation's run and the release's."""
+    """Return, for each rate, paired measurements of this installation and of the earlier release."""
     loads = [Load(ENTRY_BYTES, rate, setting.seconds) for rate in rates]
-    ours, theirs = (partial(_load, setting, one, validators, *loads) for one in (setting.ours, setting.release))
+    ours, theirs = (
+        partial(_load, setting, installation, validators, *loads) for installation in (setting.ours, setting.release)
+    )
     pairs = setting.in_turn(ours, theirs)
-    return [[(one[number], other[number]) for one, other in pairs] for number in range(len(rates))]
+    return [[(mine[number], other[number]) for mine, other in pairs] for number in range(len(rates))]
 
 
 def _seen(figure: float | None) -> float:
     if not figure:
-        raise OperatingError("BENCH-03", "nothing was published while it was measured", "give more --seconds")
+        raise OperatingError("BENCH-03", "nothing was published during the measurement", "give more --seconds")
     return figure
 
 
@@ -92,33 +97,42 @@ def _measure_full(setting: Setting) -> list[Outcome]:
         ours = [_load(setting, setting.ours, 4, load)[0] for _ in range(setting.pairs)]
     else:
         (pairs,) = _load_both(setting, 4, None)
-        note = _tell(pairs, "µs of all nodes an attestation:", lambda one: 1000 * _seen(one.cpu_seconds_per_1000))
-        ours, rate = [pair[0] for pair in pairs], _compare(pairs, lambda one: one.attestations_per_second, note)
-    return [Pairs([(_seen(one.sent_bytes_per_attestation), 4 * ENTRY_BYTES) for one in ours]), rate]
+        note = _tell(
+            pairs, "CPU µs of all nodes per attestation:", lambda result: 1000 * _seen(result.cpu_seconds_per_1000)
+        )
+        ours, rate = [pair[0] for pair in pairs], _compare(pairs, lambda result: result.attestations_per_second, note)
+    return [Pairs([(_seen(result.sent_bytes_per_attestation), 4 * ENTRY_BYTES) for result in ours]), rate]
 
 
 def _measure_light(setting: Setting) -> list[Outcome]:
     light, idle = _load_both(setting, 4, 100, 0)
-    whole = _tell(light, "ms from before the request: p50", lambda one: one.p50_whole_ms)
+    whole = _tell(light, "ms from before the request: p50", lambda result: result.p50_whole_ms)
     longest = [max(_seen(pair[side].longest_ms) for pair in light) for side in (0, 1)]
     return [
-        _compare(light, lambda one: one.p50_ms, f"{whole}, the longest {longest[0]:,.0f} against {longest[1]:,.0f}"),
-        _compare(light, lambda one: one.cpu_seconds_per_second, _tell(light, "heights:", lambda one: one.heights)),
-        _compare(idle, lambda one: one.cpu_seconds_per_second),
+        _compare(
+            light, lambda result: result.p50_ms, f"{whole}, the longest {longest[0]:,.0f} against {longest[1]:,.0f}"
+        ),
+        _compare(
+            light, lambda result: result.cpu_seconds_per_second, _tell(light, "heights:", lambda result: result.heights)
+        ),
+        _compare(idle, lambda result: result.cpu_seconds_per_second),
     ]
 
 
 def _measure_heights(setting: Setting) -> list[Outcome]:
     (pairs,) = _load_both(setting, 13, 10)
-    note = f"{_tell(pairs, 'heights:', lambda one: one.heights)}; {_tell(pairs, 'p50 in ms:', lambda one: one.p50_ms)}"
-    return [_compare(pairs, lambda one: one.cpu_ms_per_height, note)]
+    note = f"{_tell(pairs, 'heights:', lambda run: run.heights)}; {_tell(pairs, 'p50 in ms:', lambda run: run.p50_ms)}"
+    return [_compare(pairs, lambda run: run.cpu_ms_per_height, note)]
 
 
 def _measure_many(setting: Setting) -> list[Outcome]:
     load = Load(ENTRY_BYTES, 10, _LONGER * setting.seconds)
     runs = [_load(setting, setting.ours, 25, load)[0] for _ in range(setting.pairs)]
-    longest = [max(_seen(one.longest_ms) / 1000, one.drain_seconds) for one in runs]
-    p50, busy = median(_seen(one.p50_ms) for one in runs), median(one.cpu_seconds_per_second for one in runs)
+    longest = [max(_seen(result.longest_ms) / 1000, result.drain_seconds) for result in runs]
+    p50, busy = (
+        median(_seen(result.p50_ms) for result in runs),
+        median(result.cpu_seconds_per_second for result in runs),
+    )
     note = f"p50 {p50:,.0f} ms; the nodes kept {busy:.2f} processors busy"
     return [Pairs([(seconds, _PUBLISHED_SECONDS) for seconds in longest], note)]
 
@@ -134,8 +148,8 @@ TRIALS = (
     Trial(
         (
             Row("ledger-p50", "p50 to a published proof, 4 validators, 100/s", _RELEASE, "ms", at_most=0.65),
-            Row("ledger-light", "busy with all nodes, 4 validators, 100/s", _RELEASE, "processors", at_most=0.5),
-            Row("ledger-idle", "busy with all nodes, nothing submitted", _RELEASE, "processors", at_most=0.5),
+            Row("ledger-light", "CPU use of all nodes, 4 validators, 100/s", _RELEASE, "processors", at_most=0.5),
+            Row("ledger-idle", "CPU use of all nodes, idle", _RELEASE, "processors", at_most=0.5),
         ),
         _measure_light,
     ),

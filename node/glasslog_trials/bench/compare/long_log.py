@@ -1,4 +1,4 @@
-"""The rows of a long log: a running network with two million attestations, beside one with a tenth of them."""
+"""Benchmark a network with two million attestations against one with a tenth as many."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _SUBMISSIONS = 5
 
 
 class _Restart(NamedTuple):
-    """Of all nodes together: processor seconds until they are ready, and memory after some submissions."""
+    """The costs of restarting all nodes: CPU and wall seconds until ready, memory, and median submission time."""
 
     start: float
     start_wall: float
@@ -36,7 +36,7 @@ class _Restart(NamedTuple):
 
 
 def _grow(setting: Setting, count: int) -> tuple[Testnet, float]:
-    """Return a network that has published so many attestations, and the most memory of each node meanwhile, summed."""
+    """Fill a new network with ``count`` attestations, and return it with the sum of its nodes' peak memory in MiB."""
     testnet = found(setting.ours, setting.scratch, 4)
 
     async def drive() -> int:
@@ -52,17 +52,17 @@ def _grow(setting: Setting, count: int) -> tuple[Testnet, float]:
 
 
 def _submit(setting: Setting, testnet: Testnet) -> float:
-    """Return the seconds by the clock of a whole ``submit --wait``."""
+    """Return the wall seconds of one ``log submit --wait``."""
     path, subject = setting.scratch / "statement.json", {"name": "step", "digest": {"sha256": os.urandom(32).hex()}}
     path.write_text(json.dumps({"_type": STATEMENT_TYPE, "subject": [subject], "predicateType": "urn:example:bench"}))
-    return run(setting.ours, "submit", path, "--wait", "--config", testnet.labs[0].config_path).wall
+    return run(setting.ours, "log", "submit", path, "--wait", "--node", testnet.labs[0].config_path).wall
 
 
 async def _wait_until_ready(fleet: Fleet) -> None:
     await fleet.wait_until_connected(START_SECONDS)
     with trio.move_on_after(START_SECONDS):
         for node in fleet.testnet.nodes:
-            while not (await fleet.status(node) or {}).get("ready"):  # noqa: ASYNC110 - another process, which tells nobody
+            while not (await fleet.status(node) or {}).get("ready"):  # noqa: ASYNC110 - polls another process
                 await trio.sleep(0.05)
         return
     raise OperatingError("BENCH-03", f"not every node was ready within {START_SECONDS:g} s")
@@ -84,14 +84,16 @@ def _restart(setting: Setting, testnet: Testnet) -> _Restart:
 def _measure(setting: Setting) -> list[Outcome]:
     count = setting.scaled(_ATTESTATIONS)
     (short, short_mib), (long, long_mib) = _grow(setting, count // 10), _grow(setting, count)
-    _restart(setting, short)  # compiles what a start from a log needs, and what submits
+    _restart(setting, short)  # warm-up: compiles the bytecode for restarting and submitting
     pairs = setting.in_turn(partial(_restart, setting, long), partial(_restart, setting, short))
     walls = [median(pair[side].start_wall for pair in pairs) for side in (0, 1)]
-    unknown = Unmeasured("this system does not say what memory a process holds")
+    unknown = Unmeasured("this system does not report a process's memory")
     return [
-        Pairs([(one.submit, other.submit) for one, other in pairs]),
-        Pairs([(one.start, other.start) for one, other in pairs], f"{walls[0]:.1f} and {walls[1]:.1f} s by the clock"),
-        Pairs([(one.memory_mib, other.memory_mib) for one, other in pairs]) if short_mib else unknown,
+        Pairs([(large.submit, small.submit) for large, small in pairs]),
+        Pairs(
+            [(large.start, small.start) for large, small in pairs], f"{walls[0]:.1f} and {walls[1]:.1f} s of wall time"
+        ),
+        Pairs([(large.memory_mib, small.memory_mib) for large, small in pairs]) if short_mib else unknown,
         Pairs([(long_mib, short_mib)]) if short_mib else unknown,
     ]
 
@@ -100,10 +102,10 @@ _TENTH = "a tenth as long"
 TRIALS = (
     Trial(
         [
-            Row("two-million-submit", "submit --wait to a log of 2 M, by the clock", _TENTH, "s", at_most=FLAT),
+            Row("two-million-submit", "log submit --wait to a log of 2 M, wall time", _TENTH, "s", at_most=FLAT),
             Row("two-million-start", "start of its five nodes, processor time", _TENTH, "s", at_most=FLAT),
             Row("two-million-memory", "their anonymous memory after the start", _TENTH, "MiB", at_most=FLAT),
-            Row("two-million-growing", "their most memory while it grew at full load", _TENTH, "MiB", at_most=FLAT),
+            Row("two-million-growing", "their peak memory while it grew at full load", _TENTH, "MiB", at_most=FLAT),
         ],
         _measure,
         is_slow=True,

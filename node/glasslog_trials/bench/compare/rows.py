@@ -1,4 +1,4 @@
-"""What a row of the table is: a figure of ours over that of a floor or a peer, and what that ratio should be."""
+"""Types for benchmark rows, each a ratio of glasslog's figure to a baseline's with a goal, and for their settings."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from typing import TypeAlias
 
 from glasslog_trials.bench.compare.setting import Setting
 
-FLAT = 1.25  # what "flat" and "linear" allow where there is ten times as much
-QUIET_PROCESSORS = 0.2  # so much may be busy with other work, on average; the system itself takes a part of that
+FLAT = 1.25  # the ratio that still counts as flat or linear at ten times the size
+QUIET_PROCESSORS = 0.2  # tolerated mean background load, in CPUs, including the operating system
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """``what`` is measured in ``unit``, and divided by the same of ``beside``. Without a bound there is no goal."""
+    """A benchmark row: ``what`` divided by the baseline ``beside``, both in ``unit``, with an optional goal."""
 
     name: str
     what: str
@@ -28,20 +28,20 @@ class Row:
 
 @dataclass(frozen=True, slots=True)
 class Pairs:
-    """Our figure and the other one, as often as both were taken; ``note`` is what else was seen."""
+    """Paired measurements of glasslog and the baseline, with a note of other observations."""
 
     figures: Sequence[tuple[float, float]]
     note: str = ""
 
     @property
     def ratios(self) -> list[float]:
-        """Ours over the other, pair by pair."""
+        """The ratio of glasslog to the baseline in each pair."""
         return [ours / other for ours, other in self.figures]
 
 
 @dataclass(frozen=True, slots=True)
 class Unmeasured:
-    """Why there is no figure: something that it takes is not here, or it ``failed``."""
+    """The reason why a row has no figure: a missing prerequisite or, if ``failed``, an error."""
 
     why: str
     failed: bool = False
@@ -52,7 +52,7 @@ Outcome: TypeAlias = Pairs | Unmeasured
 
 @dataclass(frozen=True, slots=True)
 class Trial:
-    """Rows that come from the same runs: ``measure`` returns an outcome for each. A slow one runs when it is named."""
+    """A benchmark whose ``measure`` returns one outcome per row. A slow benchmark runs only on request."""
 
     rows: Sequence[Row]
     measure: Callable[[Setting], Sequence[Outcome]]
@@ -60,7 +60,7 @@ class Trial:
 
 
 class Verdict(Enum):
-    """What a row came to."""
+    """The status of a row against its goal."""
 
     MET = "met"
     MISSED = "missed"
@@ -71,7 +71,7 @@ class Verdict(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """A row that is done. ``others`` is how many processors other work kept busy meanwhile; None: not known."""
+    """A finished row. ``others`` is the background load in CPUs, or None if unknown."""
 
     row: Row
     outcome: Outcome
@@ -79,7 +79,7 @@ class Result:
 
     @property
     def verdict(self) -> Verdict:
-        """The median of the pairs' ratios, held against the goal."""
+        """The result of comparing the median ratio with the goal."""
         if isinstance(self.outcome, Unmeasured):
             return Verdict.FAILED if self.outcome.failed else Verdict.UNMEASURED
         ratio = median(self.outcome.ratios)
@@ -91,11 +91,11 @@ class Result:
 
     @property
     def was_quiet(self) -> bool | None:
-        """Whether the machine did little else."""
+        """Whether the background load was low, or None if unknown."""
         return None if self.others is None else self.others <= QUIET_PROCESSORS
 
     def to_value(self) -> dict[str, object]:
-        """Return it as a JSON object."""
+        """Return the result as a JSON object."""
         row, outcome = self.row, self.outcome
         value: dict[str, object] = {
             "name": row.name, "what": row.what, "beside": row.beside, "unit": row.unit, "at_most": row.at_most,

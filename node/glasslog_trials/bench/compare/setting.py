@@ -1,4 +1,4 @@
-"""What all trials of one run share: the installations, a folder, the sizes, and how pairs are taken."""
+"""Settings."""
 
 from __future__ import annotations
 
@@ -10,18 +10,22 @@ from typing import TypeVar
 
 from glasslog_trials.fleet import Installation
 
-_One = TypeVar("_One")
+_First = TypeVar("_First")
 _Other = TypeVar("_Other")
 NO_RELEASE = "no release to compare with: name its `glasslog` with --against"
 
 
 class LackingError(Exception):
-    """Something that a trial takes is not on this machine; the text says what."""
+    """A benchmark's prerequisite is missing on this machine."""
 
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """``data`` lasts for the whole run, ``scratch`` for one trial. ``seconds`` is how long a network is measured."""
+    """The settings that all benchmarks of a run share.
+
+    The folder ``data`` lasts for the whole run, and ``scratch`` for one benchmark. ``seconds`` is the duration of a
+    network measurement.
+    """
 
     ours: Installation
     against: Installation | None
@@ -33,31 +37,31 @@ class Setting:
 
     @property
     def release(self) -> Installation:
-        """The installation to compare with; raises ``LackingError``."""
+        """The earlier release to compare with. Raises ``LackingError`` if none was given."""
         if self.against is None:
             raise LackingError(NO_RELEASE)
         return self.against
 
     def scaled(self, count: int, least: int = 10) -> int:
-        """Return a size at this run's scale."""
+        """Scale a size by this run's factor."""
         return max(least, round(count * self.scale))
 
     def in_turn(
-        self, one: Callable[[], _One], other: Callable[[], _Other], times: int = 1
-    ) -> list[tuple[_One, _Other]]:
-        """Take pairs as A B, B A, A B: what drifts, and what one leaves behind, falls on both alike."""
-        pairs: list[tuple[_One, _Other]] = []
+        self, first: Callable[[], _First], other: Callable[[], _Other], times: int = 1
+    ) -> list[tuple[_First, _Other]]:
+        """Measure pairs in the order A B, B A, A B, so that drift and leftover state affect both sides equally."""
+        pairs: list[tuple[_First, _Other]] = []
         for number in range(self.pairs * times):
             if number % 2:
                 second = other()
-                pairs.append((one(), second))
+                pairs.append((first(), second))
             else:
-                pairs.append((one(), other()))
+                pairs.append((first(), other()))
         return pairs
 
 
 def make_environment(folder: Path) -> dict[str, str]:
-    """Return the environment of all that is measured: its caches are in ``folder``, and it sends to nobody's node.
+    """Return an isolated environment for measured commands, with caches in ``folder`` and no node configured.
 
     Both installations run from bytecode, as after ``pip install``, and neither is written to.
     """

@@ -1,4 +1,4 @@
-"""The rows of start-up: what a command's help costs beside the list of commands."""
+"""Benchmark the command line: start-up against `glasslog --help`, and `verify` against OpenSSF's model_signing."""
 
 from __future__ import annotations
 
@@ -8,21 +8,21 @@ from glasslog_trials.bench.compare.costs import run
 from glasslog_trials.bench.compare.rows import Outcome, Pairs, Row, Trial
 from glasslog_trials.bench.compare.setting import Setting
 
-_OFTENER = 3  # times as many pairs as of other rows: each is over in a moment
+_REPEATS = 3  # multiplier of the number of pairs, because each is short
 _WORDS = ("status", "verify", "audit")
 
 
-def _measure(setting: Setting, word: str) -> list[Outcome]:
-    one, other = partial(run, setting.ours, word, "--help"), partial(run, setting.ours, "--help")
-    for compiling in (one, other):
+def _measure_start_up(setting: Setting, word: str) -> list[Outcome]:
+    command, baseline = partial(run, setting.ours, word, "--help"), partial(run, setting.ours, "--help")
+    for compiling in (command, baseline):
         compiling()
-    return [Pairs([(ours.cpu, bare.cpu) for ours, bare in setting.in_turn(one, other, _OFTENER)])]
+    return [Pairs([(ours.cpu, bare.cpu) for ours, bare in setting.in_turn(command, baseline, _REPEATS)])]
 
 
-TRIALS = tuple(
+_START_UP = tuple(
     Trial(
         [Row(f"start-{word}", f"{word} --help, processor time", "glasslog --help", "s", at_most=1.3)],
-        partial(_measure, word=word),
+        partial(_measure_start_up, word=word),
     )
     for word in _WORDS
 )

@@ -1,4 +1,4 @@
-"""All trials in the order of the table, which of them are chosen, and running them."""
+"""Select benchmark rows by name and run them."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ TRIALS: tuple[Trial, ...] = (
 
 
 def choose(names: Sequence[str], *, slow: bool) -> list[Row]:
-    """Return the rows that have these names or begin with them and a dash; without names, all that are not slow.
+    """Return the rows with these names or dash-separated prefixes. Without names, return all but the slow rows.
 
     Raises:
-        OperatingError: BENCH-06, a name is that of no row.
+        OperatingError: BENCH-06 if a name matches no row.
     """
     rows = [row for trial in TRIALS for row in trial.rows]
     if not names:
@@ -31,12 +31,12 @@ def choose(names: Sequence[str], *, slow: bool) -> list[Row]:
     named = {name: [row for row in rows if f"{row.name}-".startswith(f"{name}-")] for name in names}
     for name, found in named.items():
         if not found:
-            refuse("BENCH-06", f"no row is called {name!r}, or begins so")
+            refuse("BENCH-06", f"no row is called {name!r} or has that prefix")
     return [row for row in rows if any(row in found for found in named.values())]
 
 
 def measure_rows(rows: Sequence[Row], setting: Setting) -> Iterator[Result]:
-    """Yield each row when it is done. One that lacks something or fails does not keep the others from running."""
+    """Yield each row's result as it finishes. A failed or unmeasurable row does not stop the others."""
     adopt_orphans()
     for trial in TRIALS:
         if any(row in rows for row in trial.rows):
@@ -53,18 +53,18 @@ def _attempt(trial: Trial, setting: Setting) -> Sequence[Outcome]:
         return trial.measure(setting)
     except* LackingError as errors:
         unmeasured = Unmeasured(str(_first(errors)))
-    except* OSError as errors:  # a full disk, most often
+    except* OSError as errors:  # usually a full disk
         unmeasured = Unmeasured(str(_first(errors)), failed=True)
     except* (OperatingError, httpx.HTTPError) as errors:
         error = _first(errors)
-        said = (
-            f"{error.code} {error.fact}" if isinstance(error, OperatingError) else f"a node gave no answer: {error!r}"
+        reason = (
+            f"{error.code} {error.fact}" if isinstance(error, OperatingError) else f"a node did not respond: {error!r}"
         )
-        unmeasured = Unmeasured(said, failed=True)
+        unmeasured = Unmeasured(reason, failed=True)
     return [unmeasured] * len(trial.rows)
 
 
 def _first(error: BaseException) -> BaseException:
-    """Return the first error inside of what nurseries wrapped."""
+    """Return the first exception inside nested exception groups."""
     inside: Sequence[BaseException] = getattr(error, "exceptions", ())
     return _first(inside[0]) if inside else error

@@ -1,4 +1,4 @@
-"""The row that compares ``glasslog verify`` of a model folder with OpenSSF's ``model_signing verify``."""
+"""Verify."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _MODEL_BYTES = 1 << 30
 _START_SECONDS = 120.0
 
 
-def _measure(setting: Setting) -> list[Outcome]:
+def _measure_verify(setting: Setting) -> list[Outcome]:
     if (program := shutil.which("model_signing")) is None:
         raise LackingError("there is no model_signing on the PATH; the package model-signing has it")
     peer, folder = Installation((program,), setting.ours.environment), setting.scratch
@@ -44,7 +44,7 @@ def _measure(setting: Setting) -> list[Outcome]:
 
 
 async def _publish(setting: Setting, testnet: Testnet, model: Path) -> None:
-    """Publish the model through a network that has stopped again before anything is timed."""
+    """Publish the model on a network that stops again before anything is timed."""
     async with open_fleet(testnet, installation=setting.ours) as fleet:
         await fleet.wait_until_connected(_START_SECONDS)
         options = ("--name", "bench@1", "--license", "MIT", "--no-run", "--no-fingerprint")
@@ -59,8 +59,9 @@ def _write_keys(folder: Path) -> tuple[Path, Path]:
     return private, public
 
 
-TRIALS = (
+_VERIFY = (
     Trial(
-        [Row("verify-model", "verify of a 1 GiB folder, wall time", "model_signing verify", "s", at_most=1)], _measure
+        [Row("verify-model", "verify of a 1 GiB folder, wall time", "model_signing verify", "s", at_most=1)],
+        _measure_verify,
     ),
 )

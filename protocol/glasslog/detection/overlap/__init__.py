@@ -1,1 +1,1 @@
-"""How much of one data set is in another: sequences, questions, proofs and what they show (specs/overlap.md)."""
+"""Estimate how much of one dataset is in another, from proofs about sampled n-grams (specs/overlap.md)."""

@@ -1,7 +1,7 @@
-"""Questions about sequences, and their answers, as files (specs/overlap.md, H7 and H9).
+"""File formats of an overlap challenge and its response (specs/overlap.md, H7 and H9).
 
-A question does not state its sequence: it names eight words in a record that it shows, and the record is proved to be
-under the owner's root. So nobody can ask for what the owner's data set does not hold.
+A question points to eight words in a disclosed record, with an inclusion proof under the owner's root. So a challenge
+can only ask about n-grams that the owner's dataset contains.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ QUESTIONS_BYTES_MAX = 256 << 20
 ANSWERS_BYTES_MAX = 64 << 20
 QUESTIONS_MAX = 4_000
 QUESTIONS_USUAL = 400
-CONTENT_BYTES_MAX = 16 << 20  # of a record
+CONTENT_BYTES_MAX = 16 << 20  # per record
 _QUESTIONS = "glasslog/overlap-questions/v1"
 _ANSWERS = "glasslog/overlap-answers/v1"
 _SEQUENCE = b"glasslog/overlap-sequence/v1\0"
@@ -51,17 +51,17 @@ _PUBLIC_MAX = 1_000
 
 
 def sequence_digest(number: int, epoch: bytes) -> bytes:
-    """Return the digest by which an index knows a sequence, as a data set knows a record (H4)."""
+    """Return the digest of an n-gram in an index, the counterpart of a record digest (H4)."""
     return sha256(_SEQUENCE + epoch + number.to_bytes(8, "big")).digest()
 
 
 def rank(number: int, draw: bytes) -> int:
-    """Return where a sequence stands in the order in which a draw asks for them (H7)."""
+    """Return an n-gram's sort key in the random sampling order given by ``draw`` (H7)."""
     return mix(number + int.from_bytes(draw[:8], "big"))
 
 
 class Part(NamedTuple):
-    """A file of a sample: its content where that is text, else its digest as a record of bytes (D2)."""
+    """One file of a multi-file sample: its content if it is text, otherwise its record digest (D2)."""
 
     name: str
     content: bytes | None
@@ -70,7 +70,7 @@ class Part(NamedTuple):
 
 @dataclass(frozen=True)
 class ShownRecord:
-    """A record of the owner's, whole, with its inclusion proof (D14). A sample has ``parts`` in place of a content."""
+    """A disclosed record with its inclusion proof (D14). A multi-file sample has ``parts`` instead of ``content``."""
 
     kind: str
     content: bytes | None
@@ -79,7 +79,7 @@ class ShownRecord:
 
     @property
     def digest(self) -> bytes:
-        """The record's digest, from what is shown of it."""
+        """The record digest, recomputed from the disclosed content."""
         if self.content is not None:
             return record_digest(self.kind, self.content)
         parts = {
@@ -89,7 +89,7 @@ class ShownRecord:
         return record_digest(self.kind, sample_content(parts))
 
     def cut_texts(self, reading: int = PINNED_READING) -> list[list[str]]:
-        """Return the words of each of its texts."""
+        """Split each text of the record into words."""
         if self.content is not None:
             texts = list_texts(self.kind, self.content)
         else:
@@ -100,7 +100,7 @@ class ShownRecord:
 
 
 class Question(NamedTuple):
-    """Eight words: those from ``word`` on, in a text of a record, each by its place from 0."""
+    """A pointer to an n-gram: the zero-based indexes of its record, text and first word."""
 
     record: int
     text: int
@@ -108,7 +108,7 @@ class Question(NamedTuple):
 
 
 class PublicText(NamedTuple):
-    """A public text whose sequences are not asked for: its name, its records root, and how many it struck."""
+    """A public corpus whose n-grams are excluded: its name, records root and number of excluded n-grams."""
 
     name: str
     root: bytes
@@ -117,9 +117,9 @@ class PublicText(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Questions:
-    """What an examiner asks: ``kept`` is how many sequences there were to choose from, before any was struck.
+    """An overlap challenge. ``kept`` is the number of candidate n-grams before exclusions.
 
-    ``owner`` is the records root of the data set that is looked for, ``index`` the root of the index that is asked.
+    ``owner`` is the records root of the dataset being searched for, and ``index`` the root of the queried index.
     """
 
     owner: bytes
@@ -134,19 +134,19 @@ class Questions:
     asked: tuple[Question, ...]
 
     def encode(self) -> bytes:
-        """Return the file."""
+        """Serialize the challenge."""
         return codec.encode(
             [
                 _QUESTIONS, self.owner, self.index, self.epoch, self.one_in, self.draw, self.examiner, self.kept,
-                [list[Value](one) for one in self.public],
-                [_write_record(one) for one in self.records],
-                [list[Value](one) for one in self.asked],
+                [list[Value](item) for item in self.public],
+                [_write_record(item) for item in self.records],
+                [list[Value](item) for item in self.asked],
             ]
         )  # fmt: skip
 
     @classmethod
     def decode(cls, data: bytes) -> Questions:
-        """Return the questions of a file; ``verify`` says whether they may be asked.
+        """Parse a challenge file without verifying it.
 
         Raises:
             DecodeError: OVERLAP-01.
@@ -161,65 +161,67 @@ class Questions:
             asked = tuple(map(_read_question, _each(r.array("questions", most=QUESTIONS_MAX), "question")))
             r.end()
         except DecodeError as error:
-            raise DecodeError("OVERLAP-01", f"it holds no questions about an overlap: {error.fact}") from error
+            raise DecodeError("OVERLAP-01", f"this is not a valid overlap challenge: {error.fact}") from error
         if not one_in or not asked:
-            what = "asks nothing" if one_in else "asks about one sequence in 0"
-            raise DecodeError("OVERLAP-01", f"the file of questions {what}")
+            what = "has no questions" if one_in else "has a sampling rate of 1 in 0"
+            raise DecodeError("OVERLAP-01", f"the challenge {what}")
         return cls(
             owner=owner, index=index, epoch=epoch, one_in=one_in, draw=draw, examiner=examiner, kept=kept,
             public=public, records=records, asked=asked,
         )  # fmt: skip
 
     def verify(self, reading: int = PINNED_READING) -> list[int]:
-        """Return the number of each sequence that is asked for, once it is shown to be in the owner's data set.
+        """Verify that each queried n-gram is in the owner's dataset, and return the n-gram hashes.
 
-        ``reading`` is the reading version of the index that is asked.
+        ``reading`` is the reading version of the queried index.
 
         Raises:
-            ProofError: OVERLAP-02, a record is not under the owner's root, or a question names no sequence of it, or
-                one that no index keeps, or it stands out of its order.
+            ProofError: OVERLAP-02 if a record is not under the owner's root, or a question points to no n-gram, to an
+                n-gram that the index does not sample, or is out of order.
         """
         asked = defaultdict[int, list[int]](list)
         for place, question in enumerate(self.asked):
             asked[question.record].append(place)
         found = dict[int, int]()
-        for at, record in enumerate(self.records):  # one at a time: words take more room than their text
+        for at, record in enumerate(self.records):  # one at a time: word lists are larger than their text
             _check_record(record, at, self.owner)
             texts = record.cut_texts(reading)
             found |= {place: self._find(texts, place) for place in asked.pop(at, ())}
         if asked:
-            raise ProofError("OVERLAP-02", f"question {min(asked.values())[0]} is about a record that is not shown")
+            raise ProofError(
+                "OVERLAP-02", f"question {min(asked.values())[0]} refers to a record that is not disclosed"
+            )
         numbers = [found[place] for place in range(len(self.asked))]
         ranks = [rank(number, self.draw) for number in numbers]
-        if any(one >= following for one, following in pairwise(ranks)):
-            raise ProofError("OVERLAP-02", "a question stands twice, or out of the order of the draw")
+        if any(current >= following for current, following in pairwise(ranks)):
+            raise ProofError("OVERLAP-02", "a question is repeated or not in the sampling order")
         return numbers
 
     def _find(self, texts: Sequence[Sequence[str]], place: int) -> int:
-        """Return the number of the sequence that a question names in the texts of its record."""
+        """Return the hash of the n-gram that a question points to."""
         question = self.asked[place]
         words = texts[question.text][question.word :][:WORDS] if question.text < len(texts) else ()
         if len(words) < WORDS:
-            raise ProofError("OVERLAP-02", f"question {place} names no {WORDS} words of a record that is shown")
+            raise ProofError("OVERLAP-02", f"question {place} does not point to {WORDS} words of a disclosed record")
         if (number := hash_sequence(words, self.epoch)) > largest_kept(self.one_in):
-            raise ProofError("OVERLAP-02", f"question {place} is about a sequence that no index keeps")
+            raise ProofError("OVERLAP-02", f"question {place} is about an n-gram that the index does not sample")
         return number
 
 
 @dataclass(frozen=True, slots=True)
 class Answers:
-    """A proof for each question, in order, from the index that was asked; ``questions``: the SHA-256 of their file."""
+    """An overlap response: one proof per question, in order. ``questions`` is the SHA-256 of the challenge file."""
 
     questions: bytes
     proofs: tuple[bytes, ...]
 
     def encode(self) -> bytes:
-        """Return the file."""
+        """Serialize the response."""
         return codec.encode([_ANSWERS, self.questions, [*self.proofs]])
 
     @classmethod
     def decode(cls, data: bytes) -> Answers:
-        """Return the answers of a file; nothing is verified but their form.
+        """Parse a response file without verifying it.
 
         Raises:
             DecodeError: OVERLAP-01.
@@ -230,19 +232,19 @@ class Answers:
             proofs = tuple([listed.bytes("proof", most=PROOF_BYTES_MAX) for _ in range(listed.left)])
             r.end()
         except DecodeError as error:
-            raise DecodeError("OVERLAP-01", f"it holds no answers about an overlap: {error.fact}") from error
+            raise DecodeError("OVERLAP-01", f"this is not a valid overlap response: {error.fact}") from error
         return cls(questions, proofs)
 
     def verify(self, questions: bytes, numbers: Sequence[int], epoch: bytes, index: bytes, kept: int) -> list[bool]:
-        """Return for each sequence whether it is in the index with this root, of ``kept`` sequences.
+        """Verify the proofs, and return for each n-gram whether it is in the index with this root and size ``kept``.
 
         Raises:
-            ProofError: OVERLAP-03, the answers are to other questions, too few, or one does not hold.
+            ProofError: OVERLAP-03 if the response is for another challenge, is incomplete or has an invalid proof.
         """
         if sha256(questions).digest() != self.questions:
-            raise ProofError("OVERLAP-03", "the answers are to other questions")
+            raise ProofError("OVERLAP-03", "the response is for a different challenge")
         if len(self.proofs) != len(numbers):
-            raise ProofError("OVERLAP-03", f"{len(self.proofs)} answers to {len(numbers)} questions")
+            raise ProofError("OVERLAP-03", f"the response has {len(self.proofs)} proofs for {len(numbers)} questions")
         return [
             _check_answer(proof, sequence_digest(number, epoch), index, kept, place)
             for place, (number, proof) in enumerate(zip(numbers, self.proofs, strict=True))
@@ -253,10 +255,10 @@ def _check_record(record: ShownRecord, place: int, owner: bytes) -> None:
     try:
         proof = decode_proof(record.proof)
         if not isinstance(proof, Inclusion):
-            raise ProofError("DATA-02", "its proof is of another kind")
+            raise ProofError("DATA-02", "its proof is not an inclusion proof")
         verify_proof(proof, record.digest, owner)
     except ProtocolError as error:
-        fact = f"record {place} of the questions is not shown to be in the owner's data set: {error.fact}"
+        fact = f"record {place} of the challenge is not proven to be in the owner's dataset: {error.fact}"
         raise ProofError("OVERLAP-02", fact) from error
 
 
@@ -264,10 +266,10 @@ def _check_answer(data: bytes, digest: bytes, index: bytes, kept: int, place: in
     try:
         proof = decode_proof(data)
         if not isinstance(proof, Inclusion | Exclusion) or proof.distinct != kept:
-            raise ProofError("DATA-02", "it is of another index")
+            raise ProofError("DATA-02", "the proof is for a different index")
         verify_proof(proof, digest, index)
     except ProtocolError as error:
-        fact = f"answer {place} does not lead to the index that was logged: {error.fact}"
+        fact = f"proof {place} of the response does not match the logged index: {error.fact}"
         raise ProofError("OVERLAP-03", fact) from error
     return isinstance(proof, Inclusion)
 
@@ -277,9 +279,9 @@ def _check_answer(data: bytes, digest: bytes, index: bytes, kept: int, place: in
 
 def _each(listed: ArrayReader, what: str) -> Iterator[ArrayReader]:
     while listed.left:
-        one = listed.array(what)
-        yield one
-        one.end()
+        item = listed.array(what)
+        yield item
+        item.end()
 
 
 def _write_record(record: ShownRecord) -> Value:
@@ -288,9 +290,9 @@ def _write_record(record: ShownRecord) -> Value:
 
 def _read_record(r: ArrayReader) -> ShownRecord:
     kind, content = r.text("kind", most=16), _read_optional(r, "content", CONTENT_BYTES_MAX)
-    parts = tuple([_read_part(one) for one in _each(r.array("parts", most=_PARTS_MAX), "part")])
+    parts = tuple([_read_part(item) for item in _each(r.array("parts", most=_PARTS_MAX), "part")])
     if kind not in KINDS or (kind == "sample") != (content is None) or (content is not None and parts):
-        raise DecodeError("WIRE-01", "a record is shown that is neither a content nor a sample's parts")
+        raise DecodeError("WIRE-01", "a disclosed record must have either content or the parts of a sample")
     return ShownRecord(kind, content, parts, r.bytes("proof", most=PROOF_BYTES_MAX))
 
 
@@ -298,7 +300,7 @@ def _read_part(r: ArrayReader) -> Part:
     part = Part(r.text("name", most=_NAME_BYTES_MAX), _read_optional(r, "content", CONTENT_BYTES_MAX), None)
     part = part._replace(digest=_read_optional(r, "digest", 32))
     if (part.content is None) != (part.digest is not None and len(part.digest) == 32):
-        raise DecodeError("WIRE-01", "a part is neither a content nor a digest")
+        raise DecodeError("WIRE-01", "a part must have either content or a digest")
     return part
 
 

@@ -1,7 +1,7 @@
-"""A case: the statements of two data sets, their indexes, and the random bytes that came after them.
+"""The inputs of an overlap test: the attestations of two datasets, their indexes and later beacon values.
 
-Dated bundles prove in which order these came into the log. So neither side could know which sequences would be asked
-for before its data was fixed (specs/overlap.md, H6 and H7), and nobody has to trust a date.
+Dated bundles prove the log order of these entries. So neither side could know which n-grams would be sampled before
+committing to its data (specs/overlap.md, H6 and H7), and no timestamp has to be trusted.
 """
 
 from __future__ import annotations
@@ -15,23 +15,23 @@ from glasslog.bundle.verifying import verify_bundle
 from glasslog.errors import MissingError, ProofError
 from glasslog.policy import Policy
 from glasslog.predicates.base import statement_id
-from glasslog.predicates.coins import Beacon
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.values import RECORDS, STATEMENT, Commitment
+from glasslog.predicates.watermark import Beacon
 from glasslog.sentences import say
 from glasslog.statement import Statement
 
 _EPOCH = b"glasslog/overlap-epoch/v1\0"
 _DRAW = b"glasslog/overlap-draw/v1\0"
 PUBLIC_EPOCH = sha256(_EPOCH).digest()
-"""What everybody can know beforehand: it gives leads (H6)."""
+"""The hash key used without a beacon. It is predictable, so it gives a lead at most (H6)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Stated:
-    """A statement of a case; where a dated bundle proves it, its author, its leaf and the leaf that ends its height.
+    """An attestation in an overlap case, with its author and position if a dated bundle proves them.
 
-    ``log`` is the hash of the log's first leaf.
+    ``log`` is the genesis hash, ``leaf`` the log index, and ``ending`` the last log index of its height.
     """
 
     statement: Statement
@@ -43,7 +43,7 @@ class Stated:
 
 @dataclass(frozen=True, slots=True)
 class Drawn:
-    """A value that random bytes went into, and their statement; without one anybody could know it beforehand."""
+    """A value derived from a randomness beacon. If ``beacon`` is None, the value was predictable."""
 
     value: bytes
     beacon: Stated | None
@@ -51,7 +51,7 @@ class Drawn:
 
 @dataclass(frozen=True, slots=True)
 class Index:
-    """An index of a data set's sequences, as its owner stated it."""
+    """An n-gram index of a dataset, as attested by its owner."""
 
     root: bytes
     kept: int
@@ -63,7 +63,7 @@ class Index:
 
 @dataclass(frozen=True, slots=True)
 class Side:
-    """One of the two data sets: its records root, its name, the first statement of it, and its author's indexes."""
+    """One of the two datasets: its records root, name, first attestation and that author's n-gram indexes."""
 
     root: bytes
     name: str
@@ -72,70 +72,73 @@ class Side:
     indexes: tuple[Index, ...]
 
     def __str__(self) -> str:
-        """Return how a sentence names it: by its place in the log, where that is proved."""
+        """Name the dataset for a sentence, by its log index if that is proven."""
         if self.stated.leaf is None:
             return say("finding.overlap.named", name=self.name)
         return say("finding.overlap.logged", index=self.stated.leaf)
 
 
 def read_bundle(data: bytes, policy: Policy) -> Stated:
-    """Return the statement that a bundle proves, and its place in the log where the bundle is a dated one.
+    """Verify a bundle and return its attestation, with its log position if the bundle is dated.
 
     Raises:
-        ProtocolError: as ``verify_bundle``; OVERLAP-04, nobody can read it.
+        ProtocolError: as ``verify_bundle``; OVERLAP-04 if the content is hidden.
     """
     verified = verify_bundle(data, policy)
     if verified.statement is None:
-        raise ProofError("OVERLAP-04", f"the bundle of leaf {verified.index} shows no statement")
+        raise ProofError("OVERLAP-04", f"the bundle of log entry {verified.index} contains no readable attestation")
     if verified.ending is None:
         return Stated(verified.statement)
     return Stated(verified.statement, verified.genesis_hash, verified.author, verified.index, verified.ending.index)
 
 
 class Case:
-    """Two data sets and what came into the log after them."""
+    """Two attested datasets and the beacon values logged after them."""
 
     def __init__(self, stated: Iterable[Stated]) -> None:
-        """Take the statements of a case, in any order; those of other kinds are passed over.
+        """Collect dataset and beacon attestations, in any order, and ignore other types.
 
         Raises:
-            ProtocolError: OVERLAP-04, they are not of two data sets, or not of one log; PRED-nn.
+            ProtocolError: OVERLAP-04 unless they cover exactly two datasets in one log; PRED-nn.
         """
-        found = sorted(stated, key=lambda one: (one.leaf is None, one.leaf or 0))
-        if len({one.log for one in found if one.log is not None}) > 1:
-            raise ProofError("OVERLAP-04", "the bundles of the case are of several logs")
+        found = sorted(stated, key=lambda entry: (entry.leaf is None, entry.leaf or 0))
+        if len({entry.log for entry in found if entry.log is not None}) > 1:
+            raise ProofError("OVERLAP-04", "the bundles in the case come from different logs")
         sets = dict[bytes, list[tuple[Stated, Dataset]]]()
-        for one in found:
-            if one.statement["predicateType"] == Dataset.type_uri():
-                said = Dataset.read(one.statement)
-                if (root := _read_digest(said.records_root, RECORDS)) is not None:
-                    sets.setdefault(root, []).append((one, said))
+        for entry in found:
+            if entry.statement["predicateType"] == Dataset.type_uri():
+                dataset = Dataset.read(entry.statement)
+                if (root := _read_digest(dataset.records_root, RECORDS)) is not None:
+                    sets.setdefault(root, []).append((entry, dataset))
         if len(sets) != 2:
-            fact = f"the case has statements of {len(sets)} data set(s), and an overlap is of two"
-            if len({one.author for listed in sets.values() for one, _ in listed}) > len(sets) == 1:
-                fact = "both sides stated the same records root: their data sets are the same, record by record"
+            fact = f"the case has attestations of {len(sets)} dataset(s), but an overlap test needs two"
+            if len({entry.author for listed in sets.values() for entry, _ in listed}) > len(sets) == 1:
+                fact = "both sides attested the same records root, so their datasets are identical"
             raise MissingError("OVERLAP-04", fact)
-        self.sides = tuple([_make_side(root, said) for root, said in sets.items()])
-        self._beacons = [one for one in found if one.statement["predicateType"] == Beacon.type_uri()]
-        self._parties = {one.author for listed in sets.values() for one, _ in listed}
+        self.sides = tuple([_make_side(root, dataset) for root, dataset in sets.items()])
+        self._beacons = [entry for entry in found if entry.statement["predicateType"] == Beacon.type_uri()]
+        self._parties = {entry.author for listed in sets.values() for entry, _ in listed}
 
     def find_side(self, root: bytes) -> Side:
-        """Return the data set with this records root.
+        """Return the dataset with this records root.
 
         Raises:
-            MissingError: OVERLAP-04, it is none of the two.
+            MissingError: OVERLAP-04 if neither dataset has it.
         """
         for side in self.sides:
             if side.root == root:
                 return side
-        raise MissingError("OVERLAP-04", f"no statement in the case is of the data set with the root {root.hex()}")
+        raise MissingError("OVERLAP-04", f"the case has no attestation of a dataset with the root {root.hex()}")
 
     def find_other(self, side: Side) -> Side:
-        """Return the other data set."""
+        """Return the other dataset."""
         return self.sides[1] if side is self.sides[0] else self.sides[0]
 
     def draw_epoch(self) -> Drawn:
-        """Return the epoch that both sides hash under (H6): the public one where nothing was drawn after both sets."""
+        """Return the epoch, the key with which both sides hash n-grams (H6).
+
+        It is the public epoch if no beacon value follows both datasets.
+        """
         beacon = self._find_first(*[side.stated for side in self.sides])
         if beacon is None:
             return Drawn(PUBLIC_EPOCH, None)
@@ -143,71 +146,76 @@ class Case:
         return Drawn(sha256(_EPOCH + roots + _read_random(beacon)).digest(), beacon)
 
     def draw_questions(self, index: Index) -> Drawn:
-        """Return what chooses among the owner's sequences (H7): nothing random where none was drawn after the index."""
+        """Return the seed that samples the owner's n-grams (H7). It is predictable if no beacon follows the index."""
         beacon = self._find_first(index.stated)
         random = b"" if beacon is None else _read_random(beacon)
         return Drawn(draw_from(index, random), beacon)
 
     def find_index(self, side: Side) -> Index | None:
-        """Return the index to be asked: that under the drawn epoch, else that under the public one.
+        """Return the index to query, preferring the beacon-derived epoch to the public epoch.
 
         Raises:
             ProtocolError: OVERLAP-04, as ``draw_epoch``.
         """
         epochs = [self.draw_epoch().value, PUBLIC_EPOCH]
-        known = [one for one in side.indexes if one.epoch in epochs]
-        return min(known, key=lambda one: epochs.index(one.epoch), default=None)
+        known = [index for index in side.indexes if index.epoch in epochs]
+        return min(known, key=lambda index: epochs.index(index.epoch), default=None)
 
     def _find_first(self, *before: Stated) -> Stated | None:
-        """Return the first random bytes that an institute drew once the heights of all of these were published.
+        """Return the first third-party beacon value generated after all these entries were published.
 
-        The institute belongs to neither side. That the bytes are its first shows in the statement before them, which
-        they name, and whose bytes are older.
+        A value is proven to be the first by its predecessor, which must be older than the entries.
 
         Raises:
-            MissingError: OVERLAP-05, there are later bytes, and nothing here shows whether they are the first.
+            MissingError: OVERLAP-05 if there are later values, but none is proven to be the first.
         """
-        endings = [one.ending for one in before if one.ending is not None]
+        endings = [entry.ending for entry in before if entry.ending is not None]
         if len(endings) < len(before):
             return None
         ending = max(endings)
-        others = [one for one in self._beacons if one.author not in self._parties]
+        others = [entry for entry in self._beacons if entry.author not in self._parties]
         later = [
-            one for one in others if one.leaf is not None and Beacon.read(one.statement).seen_at(one.leaf) > ending
+            entry
+            for entry in others
+            if entry.leaf is not None and Beacon.read(entry.statement).seen_at(entry.leaf) > ending
         ]
-        older = {statement_id(one.statement): one for one in self._beacons if one not in later}
+        older = {statement_id(entry.statement): entry for entry in self._beacons if entry not in later}
         for beacon in later:
             previous = older.get(_read_digest(Beacon.read(beacon.statement).previous, STATEMENT) or b"")
             if previous is not None and previous.author == beacon.author and previous.leaf is not None:
                 return beacon
         if later:
             named = _read_digest(Beacon.read(later[0].statement).previous, STATEMENT)
-            fact = f"nothing in the case shows that leaf {later[0].leaf} has the first random bytes after leaf {ending}"
-            step = None if named is None else f"add the dated bundle of the statement before it, {named.hex()}"
+            fact = (
+                f"the case does not prove that log entry {later[0].leaf} is the first beacon value after entry {ending}"
+            )
+            step = None if named is None else f"add the dated bundle of the preceding beacon attestation, {named.hex()}"
             raise MissingError("OVERLAP-05", fact, step)
         return None
 
 
 def draw_from(index: Index, random: bytes) -> bytes:
-    """Return what chooses the questions to an index; without random bytes anybody could know it beforehand."""
+    """Derive the sampling seed for an index. With empty ``random`` it is predictable."""
     return sha256(_DRAW + index.root + random).digest()
 
 
-def _make_side(root: bytes, said: Sequence[tuple[Stated, Dataset]]) -> Side:
-    first, dataset = said[0]
-    own = [one for one in said if one[0].author == first.author]  # anybody can state a root, and an index with it
+def _make_side(root: bytes, attestations: Sequence[tuple[Stated, Dataset]]) -> Side:
+    first, dataset = attestations[0]
+    own = [
+        pair for pair in attestations if pair[0].author == first.author
+    ]  # any author can attest this root with an index of their own
     indexes = [_read_index(stated, dataset) for stated, dataset in own]
     issuer = None if dataset.issuer is None else dataset.issuer.name
-    return Side(root, dataset.name, issuer, first, tuple([one for one in indexes if one is not None]))
+    return Side(root, dataset.name, issuer, first, tuple([index for index in indexes if index is not None]))
 
 
 def _read_index(stated: Stated, dataset: Dataset) -> Index | None:
-    if (said := dataset.overlap) is None:
+    if (overlap := dataset.overlap) is None:
         return None
-    root, epoch = _read_digest(said.root, RECORDS), _read_digest(said.epoch, "sha256")
-    if root is None or epoch is None or not said.one_in:
+    root, epoch = _read_digest(overlap.root, RECORDS), _read_digest(overlap.epoch, "sha256")
+    if root is None or epoch is None or not overlap.one_in:
         return None
-    return Index(root, said.kept, said.one_in, epoch, stated, dataset.reading or 1)
+    return Index(root, overlap.kept, overlap.one_in, epoch, stated, dataset.reading or 1)
 
 
 def _read_digest(commitment: Commitment | None, name: str) -> bytes | None:

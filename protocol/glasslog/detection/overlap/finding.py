@@ -1,4 +1,4 @@
-"""What an overlap comes to: a share with its bounds, the rules that held, and the words (specs/overlap.md, H12)."""
+"""Build the finding of an overlap test: the estimate, its interval and the rule results (specs/overlap.md, H12)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from glasslog.detection.overlap.shares import (
     write_share,
 )
 from glasslog.errors import MissingError, ProofError
-from glasslog.predicates.examining import GradedFinding, Method, Share, TestedRule, Tries
+from glasslog.predicates.examination import GradedFinding, Method, Share, TestedRule, Tries
 from glasslog.predicates.values import RECORDS, Commitment, Organisation, Resource
 from glasslog.records.unicode import PINNED_READING
 from glasslog.sentences import say
@@ -30,7 +30,7 @@ METHOD = "word sequences v{} (specs/overlap.md)"
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """Whom questions concern: the owner of the sequences, the other side, and the index that was asked."""
+    """The parties to a challenge: the owner of the n-grams, the other side and the queried index."""
 
     owner: Side
     other: Side
@@ -38,33 +38,33 @@ class Asked:
 
 
 def find_asked(case: Case, questions: Questions) -> Asked:
-    """Return whom questions concern, once they are shown to be those of this case.
+    """Check that a challenge belongs to this case, and return its parties.
 
     Raises:
-        ProtocolError: OVERLAP-02, they were drawn otherwise; OVERLAP-04, the case is of other data sets, or lacks the
-            statement of the index; OVERLAP-05.
+        ProtocolError: OVERLAP-02 if it was sampled differently; OVERLAP-04 if the case is about other datasets or lacks
+            the index's attestation; OVERLAP-05.
     """
     owner = case.find_side(questions.owner)
     other = case.find_other(owner)
-    index = next((one for one in other.indexes if one.root == questions.index), None)
+    index = next((candidate for candidate in other.indexes if candidate.root == questions.index), None)
     if index is None:
-        fact = f"no statement in the case has the index {questions.index.hex()}, which the questions are for"
+        fact = f"the case has no attestation of the index {questions.index.hex()}, which the challenge queries"
         raise MissingError("OVERLAP-04", fact)
     drawn, known = case.draw_questions(index), draw_from(index, b"")
     if drawn.beacon is None and questions.draw != known:
-        raise MissingError("OVERLAP-04", "the case does not hold the random bytes that the questions rest on")
+        raise MissingError("OVERLAP-04", "the case lacks the beacon value from which the challenge was sampled")
     if (questions.epoch, questions.one_in) != (index.epoch, index.one_in) or questions.draw not in {drawn.value, known}:
-        raise ProofError("OVERLAP-02", "the questions were not drawn as this case says")
+        raise ProofError("OVERLAP-02", "the challenge was not sampled with this case's epoch, rate and seed")
     return Asked(owner, other, index)
 
 
 def make_finding(
     case: Case, questions: Questions, found: Sequence[bool], *, examiner: str, pairs: int | None, measurement: bytes
 ) -> GradedFinding:
-    """Return the finding of an overlap, graded by its rules alone.
+    """Build and grade the finding of an overlap test.
 
-    ``found`` says of each question whether the sequence is there. ``pairs`` is how many pairs of roots of these data
-    sets were asked about, where the examiner says it; ``measurement`` the SHA-256 of the answers' file.
+    ``found`` has the result of each question. ``pairs`` is the self-reported number of version pairs of these datasets
+    that were tested, and ``measurement`` the SHA-256 of the response file.
 
     Raises:
         ProtocolError: as ``find_asked``.
@@ -76,12 +76,12 @@ def make_finding(
         _judge_examiner(asked.owner, questions, examiner),
         _judge_pairs(pairs),
     )
-    count, there = len(found), sum(found)
-    bounds = bound_share(there, count, pairs or 1)
+    count, matches = len(found), sum(found)
+    bounds = bound_share(matches, count, pairs or 1)
     outcome = judge_share(bounds)
     if outcome == "linked":
-        rules = (*rules, _judge_chance(there, count, pairs or 1))
-    estimate = min(max(there * WHOLE // count, bounds.low), bounds.high)
+        rules = (*rules, _judge_chance(matches, count, pairs or 1))
+    estimate = min(max(matches * WHOLE // count, bounds.low), bounds.high)
     version = 1 if asked.index.reading < PINNED_READING else 2
     return GradedFinding(
         test="overlap",
@@ -98,7 +98,7 @@ def make_finding(
             high=write_share(bounds.high),
             confidence="0.95",
             asked=count,
-            found=there,
+            found=matches,
         ),
         measurement=Commitment(digest={"sha256": measurement}),
         rules=rules,
@@ -106,7 +106,7 @@ def make_finding(
         says=_tell(
             asked,
             questions,
-            there,
+            matches,
             bounds,
             is_fresh=rules[0].state == "held" and _find_draw(case, asked, questions) is not None,
         ),
@@ -115,7 +115,7 @@ def make_finding(
 
 
 def judge_share(bounds: Bounds) -> Literal["linked", "not-linked", "inconclusive"]:
-    """Return what a share comes to: unrelated texts have quotations and set phrases in common too (H11)."""
+    """Classify an overlap interval, allowing for quotations and stock phrases that unrelated texts share (H11)."""
     if bounds.low >= COMMON:
         return "linked"
     return "not-linked" if bounds.high <= FEW else "inconclusive"
@@ -127,13 +127,13 @@ def _judge_epoch(case: Case, index: Index) -> TestedRule:
         note = say("finding.overlap.rule.epoch", institute=drawn.beacon.author, leaf=drawn.beacon.leaf)
         return TestedRule(rule="H6", state="held", note=note)
     if index.epoch != PUBLIC_EPOCH:
-        raise MissingError("OVERLAP-04", "the case does not hold the random bytes that the epoch of the index rests on")
+        raise MissingError("OVERLAP-04", "the case lacks the beacon value from which the index's epoch was derived")
     return TestedRule(rule="H6", state="broken", note=say("finding.overlap.rule.public-epoch"))
 
 
 def _judge_draw(case: Case, asked: Asked, questions: Questions) -> TestedRule:
-    """Judge whether the other side made the index, and no second one, before anybody could know the questions."""
-    first = next(one for one in asked.other.indexes if one.epoch == asked.index.epoch)
+    """Check that the other side committed to exactly one index before the challenge could be predicted (H7)."""
+    first = next(index for index in asked.other.indexes if index.epoch == asked.index.epoch)
     if first.root != asked.index.root:
         note = say("finding.overlap.rule.second-index", other=asked.other)
         return TestedRule(rule="H7", state="broken", note=note)
@@ -149,13 +149,13 @@ def _judge_draw(case: Case, asked: Asked, questions: Questions) -> TestedRule:
 
 
 def _find_draw(case: Case, asked: Asked, questions: Questions) -> Stated | None:
-    """Return the random bytes that the questions rest on; None where anybody could know them beforehand."""
+    """Return the beacon attestation that seeded the challenge, or None if the seed was predictable."""
     drawn = case.draw_questions(asked.index)
     return drawn.beacon if drawn.value == questions.draw else None
 
 
 def _judge_examiner(owner: Side, questions: Questions, examiner: str) -> TestedRule:
-    """Judge whether somebody other than the owner went through all of its records (H8)."""
+    """Check that an examiner other than the owner read all of the owner's records (H8)."""
     names = {name.casefold() for name in (owner.stated.author, owner.issuer) if name is not None}
     if {questions.examiner.casefold(), examiner.casefold()} & names:
         return TestedRule(rule="H8", state="broken", note=say("finding.overlap.rule.owner", name=questions.examiner))
@@ -170,31 +170,31 @@ def _judge_pairs(pairs: int | None) -> TestedRule:
     return TestedRule(rule="H10", state="held", note=say("finding.overlap.rule.pairs", pairs=pairs))
 
 
-def _judge_chance(there: int, count: int, pairs: int) -> TestedRule:
-    """Judge whether unrelated texts hardly ever have so much in common: one phrase that is asked for is enough else."""
-    if is_rare(there, count, pairs):
+def _judge_chance(matches: int, count: int, pairs: int) -> TestedRule:
+    """Check that the matches are significant, so that one common phrase cannot link two datasets (H11)."""
+    if is_rare(matches, count, pairs):
         return TestedRule(rule="H11", state="held", note=say("finding.overlap.rule.rare"))
-    return TestedRule(rule="H11", state="broken", note=say("finding.overlap.rule.chance", found=there, asked=count))
+    return TestedRule(rule="H11", state="broken", note=say("finding.overlap.rule.chance", found=matches, asked=count))
 
 
-def _tell(asked: Asked, questions: Questions, there: int, bounds: Bounds, *, is_fresh: bool) -> str:
-    said = say(
-        "finding.overlap.found" if there else "finding.overlap.none",
-        asked=len(questions.asked), found=there, owner=asked.owner, other=asked.other,
+def _tell(asked: Asked, questions: Questions, matches: int, bounds: Bounds, *, is_fresh: bool) -> str:
+    text = say(
+        "finding.overlap.found" if matches else "finding.overlap.none",
+        asked=len(questions.asked), found=matches, owner=asked.owner, other=asked.other,
         drawn=say("finding.overlap.drawn") if is_fresh else "",
         low=tell_percent(bounds.low, up=False), high=tell_percent(bounds.high, up=True),
     )  # fmt: skip
     if not is_fresh:
-        said += " " + say("finding.overlap.prepared")
-    if struck := sum(one.struck for one in questions.public):
-        said += " " + say("finding.overlap.struck", struck=struck)
-    return said
+        text += " " + say("finding.overlap.prepared")
+    if struck := sum(corpus.struck for corpus in questions.public):
+        text += " " + say("finding.overlap.struck", struck=struck)
+    return text
 
 
 def _tell_parameters(questions: Questions) -> str:
-    public = "".join(f"; without what is in {one.name} ({one.root.hex()})" for one in questions.public)
-    said = f"one in {questions.one_in} sequences; linked from {COMMON / 100} % on{public}"
-    return said if len(said.encode()) < _PARAMETERS_BYTES_MAX else f"{said[: _PARAMETERS_BYTES_MAX // 4]} …"
+    public = "".join(f"; without what is in {corpus.name} ({corpus.root.hex()})" for corpus in questions.public)
+    text = f"one in {questions.one_in} sequences; linked from {COMMON / 100} % on{public}"
+    return text if len(text.encode()) < _PARAMETERS_BYTES_MAX else f"{text[: _PARAMETERS_BYTES_MAX // 4]} …"
 
 
 _PARAMETERS_BYTES_MAX = 2_000

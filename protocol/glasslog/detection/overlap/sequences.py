@@ -1,6 +1,6 @@
-"""A text's words, and the number that eight of them in a row become (specs/overlap.md, H1 to H3).
+"""Split text into words and hash 8-word n-grams (specs/overlap.md, H1 to H3).
 
-This is the definition, one sequence at a time. ``glasslog_lab.overlap.hashing`` does the same for whole data sets.
+This is the reference definition. ``glasslog_lab.overlap.hashing`` is the batch implementation.
 """
 
 from __future__ import annotations
@@ -16,36 +16,36 @@ from unicodedata import category, name, normalize
 
 from glasslog.records.unicode import PINNED_READING, mask_newer
 
-WORDS = 8  # in a sequence
+WORDS = 8  # per n-gram
 NUMBERS = 1 << 64
 FACTOR = 0x9E3779B97F4A7C15
-# What mixes a number: each pair is a shift to the right and the factor after it (SplitMix64's last step).
+# SplitMix64's finalizer, as pairs of a right shift and a multiplier.
 MIXING = ((30, 0xBF58476D1CE4E5B9), (27, 0x94D049BB133111EB), (31, 1))
 
-# Scripts written without spaces: their characters, and how many of them stand for a word.
+# Scripts written without spaces. _CHARACTERS has the number of characters that count as one word.
 _EAST = "\u3005-\u3007\u3040-\u30ff\u31f0-\u31ff\u3400-\u4dbf\u4e00-\u9fff\uf900-\ufaff\U00020000-\U0003ffff"
 _SOUTH = "\u0e00-\u0eff\u1000-\u109f\u1780-\u17ff\ua9e0-\ua9ff\uaa60-\uaa7f"
 _PIECES = f"(?P<east>[{_EAST}]+)|(?P<south>[{_SOUTH}]+)|[^{_EAST}{_SOUTH}]+"
 _BEYOND_ASCII = re.compile("[^\0-\x7f]")
 _UNSPACED = f"[{_EAST}{_SOUTH}]"
-_compile = cache(re.compile)  # when first needed: these two take longer than many a module
+_compile = cache(re.compile)  # lazily, because these patterns are slow to compile
 _CHARACTERS = {"east": 6, "south": 24}
 
-_MARKS = (  # the longer mark before its own beginning
+_MARKS = (  # byte order marks; a longer one precedes its own prefix
     (b"\xef\xbb\xbf", "utf-8"), (b"\xff\xfe\0\0", "utf-32-le"), (b"\xff\xfe", "utf-16-le"),
     (b"\0\0\xfe\xff", "utf-32-be"), (b"\xfe\xff", "utf-16-be"),
 )  # fmt: skip
-_BYTES = "$bytes"  # what a `typed` record calls a value of bytes (specs/datasets.md, D3)
+_BYTES = "$bytes"  # the key of a bytes value in a `typed` record (specs/datasets.md, D3)
 # JSON, JSON Lines, or a line cut from either: only strings and other tokens. Each attempt is linear in the text.
 _STRING = r'"(?:[^"\\]++|\\["\\/bfnrt]|\\u[0-9a-fA-F]{4})*+"'
 _JSON_TOKENS = rf"(?:[\ufeff \t\r\n{{}}\[\],:0-9+.eE-]++|{_STRING}|true|false|null|NaN|Infinity)*+"
 _STRING_OR_KEY = rf"({_STRING})([ \t\r\n]*+:)?"
 _ESCAPES = r"(?:\\u[0-9a-fA-F]{4})++"
-_NESTING_MAX = 4  # of JSON in a string of JSON
+_NESTING_MAX = 4  # depth of JSON embedded in JSON strings
 
 
 class _Characters(dict[int, int | str | None]):
-    """What each character becomes: itself where it is of a word, nothing, or a space between words."""
+    """A lazy ``str.translate`` table that keeps word characters, drops invisible ones and turns others into spaces."""
 
     def __missing__(self, code: int) -> int | str | None:
         character = chr(code)
@@ -63,9 +63,9 @@ _characters = _Characters()
 
 
 def cut_words(text: str, reading: int = PINNED_READING) -> list[str]:
-    """Return the words of a text, in order (H1)."""
+    """Split a text into normalized words (H1)."""
     words, at = list[str](), 0
-    while (found := _BEYOND_ASCII.search(text, at)) is not None:  # most lines are plain, and quick to read
+    while (found := _BEYOND_ASCII.search(text, at)) is not None:  # fast path for ASCII lines
         start, end = text.rfind("\n", at, found.start()) + 1 or at, text.find("\n", found.end())
         end = len(text) if end < 0 else end
         words += text[at:start].lower().translate(_characters).split()
@@ -76,12 +76,12 @@ def cut_words(text: str, reading: int = PINNED_READING) -> list[str]:
 
 
 def fold(text: str, reading: int = PINNED_READING) -> str:
-    """Return a text in the form in which its words are cut."""
+    """Apply NFKC normalization and case folding."""
     return normalize("NFKC", mask_newer(text) if reading >= PINNED_READING else text).casefold()
 
 
 def tell_character(character: str) -> tuple[str, int | None]:
-    """Return what a folded character becomes, and the length of a word in its script where that has no spaces."""
+    """Return a folded character's translation and, for scripts without spaces, the word length in characters."""
     found = _compile(_PIECES).match(character)
     return character.translate(_characters), _CHARACTERS.get((found and found.lastgroup) or "")
 
@@ -95,7 +95,7 @@ def _cut_line(line: str, reading: int) -> list[str]:
 
 
 def _cut_unspaced(word: str) -> Iterator[str]:
-    """Yield a word's pieces: where a script has no spaces, one begins at each character."""
+    """Split a run of characters into words. In a script without spaces, a word starts at every character."""
     for found in _compile(_PIECES).finditer(word):
         piece = found[0]
         length = _CHARACTERS.get(found.lastgroup or "", len(piece))
@@ -104,12 +104,12 @@ def _cut_unspaced(word: str) -> Iterator[str]:
 
 
 def hash_word(word: str, epoch: bytes) -> int:
-    """Return a word's number under an epoch of 32 bytes."""
+    """Return the 64-bit hash of a word, keyed with the 32-byte epoch."""
     return int.from_bytes(blake2b(word.encode(), digest_size=8, key=epoch).digest(), "big")
 
 
 def hash_sequence(words: Sequence[str], epoch: bytes) -> int:
-    """Return the number of ``WORDS`` words in a row: two neighbours become one, three times (H2)."""
+    """Hash an n-gram of ``WORDS`` words by combining neighbours pairwise, in three rounds (H2)."""
     numbers = [hash_word(word, epoch) for word in words]
     while len(numbers) > 1:
         numbers = [mix(FACTOR * left + right) for left, right in zip(numbers[::2], numbers[1::2], strict=True)]
@@ -117,7 +117,7 @@ def hash_sequence(words: Sequence[str], epoch: bytes) -> int:
 
 
 def mix(number: int) -> int:
-    """Return a number mixed: each of 64 bits from all, and no two numbers the same."""
+    """Apply a bijective 64-bit mixing function."""
     number %= NUMBERS
     for shift, factor in MIXING:
         number = (number ^ number >> shift) * factor % NUMBERS
@@ -125,7 +125,7 @@ def mix(number: int) -> int:
 
 
 def largest_kept(one_in: int) -> int:
-    """Return the largest number that an index keeps which has one sequence in so many."""
+    """Return the largest n-gram hash that an index with sampling rate 1 in ``one_in`` keeps."""
     return (NUMBERS - 1) // one_in
 
 
@@ -133,7 +133,7 @@ def largest_kept(one_in: int) -> int:
 
 
 def read_text(content: bytes) -> str | None:
-    """Return the text that bytes are: UTF-8, or what a mark in front says; None where they are none (H3)."""
+    """Decode bytes as UTF-8 or by their byte order mark. Return None if they are not text (H3)."""
     mark, encoding = next(((mark, encoding) for mark, encoding in _MARKS if content.startswith(mark)), (b"", "utf-8"))
     try:
         text = content[len(mark) :].decode(encoding)
@@ -143,7 +143,7 @@ def read_text(content: bytes) -> str | None:
 
 
 def list_texts(kind: str, content: bytes) -> list[str]:
-    """Return the texts in the content of a record of this kind (D2); none where it is not what it should be."""
+    """Return the texts in a record of this kind (D2), or none if its content is malformed."""
     if kind == "bytes":
         return [text for text in [read_text(content)] if text is not None]
     try:
@@ -153,7 +153,7 @@ def list_texts(kind: str, content: bytes) -> list[str]:
 
 
 def decode_texts(texts: Iterable[str], reading: int = PINNED_READING) -> list[str]:
-    """Return texts as their reader sees them: of JSON its strings, and no character as an escape sequence (H3)."""
+    """Decode escape sequences, and replace JSON documents with their string values (H3)."""
     return [*texts] if reading < PINNED_READING else [decoded for text in texts for decoded in _decode(text, 0)]
 
 
@@ -165,15 +165,15 @@ def _decode(text: str, depth: int) -> list[str]:
 
 
 def find_texts(value: Any, *, typed: bool) -> Iterator[str]:  # noqa: ANN401  any JSON
-    """Yield the texts in a JSON value, in the order of its canonical form; names of members are none."""
+    """Yield the string values of a JSON value in canonical order, without the field names."""
     if isinstance(value, str):
         yield value
     elif isinstance(value, dict):
-        members = cast("dict[str, Any]", value)
-        if typed and members.keys() == {_BYTES}:
-            yield from _read_base64(members[_BYTES])
+        fields = cast("dict[str, Any]", value)
+        if typed and fields.keys() == {_BYTES}:
+            yield from _read_base64(fields[_BYTES])
         else:
-            yield from _find_all(members.values(), typed=typed)
+            yield from _find_all(fields.values(), typed=typed)
     elif isinstance(value, list):
         yield from _find_all(cast("Iterable[Any]", value), typed=typed)
 
@@ -184,7 +184,7 @@ def _find_all(values: Iterable[Any], *, typed: bool) -> Iterator[str]:
 
 
 def _read_base64(written: object) -> Iterator[str]:
-    """Yield the text that a value of bytes is, as some programs store all their text."""
+    """Yield a base64 bytes value as text, because some programs store all text as bytes."""
     try:
         text = read_text(b64decode(written, validate=True)) if isinstance(written, str) else None
     except ValueError:

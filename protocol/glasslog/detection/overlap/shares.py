@@ -1,6 +1,6 @@
-"""How much of a data set is in another, from a sample: exact binomial bounds, in whole numbers (specs/overlap.md, H10).
+"""Exact binomial confidence intervals for dataset overlap, in integer arithmetic (specs/overlap.md, H10).
 
-Shares are hundredths of a percent, rounded outward, so that every machine comes to the same ones.
+Proportions are in basis points and rounded outward, so that every machine computes the same interval.
 """
 
 from __future__ import annotations
@@ -8,23 +8,23 @@ from __future__ import annotations
 from typing import NamedTuple
 
 WHOLE = 10_000
-COMMON = 50  # from here on two data sets are linked: quotations and set phrases make less (H11)
-FEW = 100  # up to here they are not
+COMMON = 50  # a lower bound of at least this means linked; quotations and stock phrases stay below it (H11)
+FEW = 100  # an upper bound of at most this means not linked
 _RARE = 1_000_000
-_MISS = 20  # one in so many intervals does not hold the share
+_MISS = 20  # 95% confidence: 1 in 20 intervals misses the true proportion
 
 
 class Bounds(NamedTuple):
-    """Between which shares the true one lies."""
+    """A confidence interval, in basis points."""
 
     low: int
     high: int
 
 
 def bound_share(found: int, asked: int, tries: int = 1) -> Bounds:
-    """Return the bounds within which the share lies in 95 of 100 cases, also for the best of so many ``tries``.
+    """Return the 95% confidence interval of a proportion, corrected for the best of ``tries`` attempts.
 
-    Where none or all are found there is one bound, and it alone has the five cases.
+    The interval is one-sided if none or all of the samples match.
     """
     if not 0 <= found <= asked or not asked or tries < 1:
         raise ValueError(f"{found} of {asked} in {tries} tries")
@@ -36,13 +36,13 @@ def bound_share(found: int, asked: int, tries: int = 1) -> Bounds:
 
 
 def is_rare(found: int, asked: int, tries: int = 1) -> bool:
-    """Say whether so many are found at most once in a million where ``COMMON`` is in common, the best of ``tries``."""
+    """Return whether this many matches have p <= 10^-6 at an overlap of ``COMMON``, over ``tries`` attempts."""
     whole: int = WHOLE**asked
     return (whole - _weigh(found - 1, asked, COMMON)) * tries * _RARE <= whole
 
 
 def _highest(found: int, asked: int, odds: int) -> int:
-    """Return the lowest share at which so few or fewer are found in less than one of ``odds`` samples."""
+    """Return the lowest proportion at which at most ``found`` matches have a probability below 1 in ``odds``."""
     low, high = 0, WHOLE
     while high - low > 1:
         middle = (low + high) // 2
@@ -54,7 +54,7 @@ def _highest(found: int, asked: int, odds: int) -> int:
 
 
 def _weigh(found: int, asked: int, share: int) -> int:
-    """Return the chance of at most ``found`` of ``asked``, as a part of ``WHOLE`` to the power ``asked``."""
+    """Return the binomial probability of at most ``found`` matches, scaled by ``WHOLE ** asked``."""
     term: int = (WHOLE - share) ** asked
     total = term
     for count in range(found):
@@ -64,12 +64,12 @@ def _weigh(found: int, asked: int, share: int) -> int:
 
 
 def tell_percent(share: int, *, up: bool) -> str:
-    """Return a share in percent for people, rounded ``up`` or down; small ones keep their decimals."""
+    """Format basis points as a percentage, rounded ``up`` or down. Values below 10% keep their decimals."""
     if share >= 1_000:
         return str(-(-share // 100) if up else share // 100)
     return f"{share / 100:.2f}".rstrip("0").rstrip(".")
 
 
 def write_share(share: int) -> str:
-    """Return a share as a statement has it: a decimal number."""
+    """Format basis points as the decimal string of an attestation."""
     return f"{share // WHOLE}.{share % WHOLE:04}"
