@@ -15,7 +15,7 @@ from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.withdrawal import Withdrawal, withdrawal_applies
 from glasslog_api.verify.result import ReleaseFacts, WeightsClaim
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_reader.searching.query import Entry
 
 ATTESTATION_ONLY = ("error", "superseded")  # withdrawal reasons that do not affect the same weights under another name

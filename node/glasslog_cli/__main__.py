@@ -58,7 +58,7 @@ def run(arguments: list[str]) -> int:
 
 def _print_version(*, as_json: bool) -> None:
     """Print the name and version without loading Typer."""
-    from glasslog_host.version import NAME, read_version
+    from glasslog_host.installation import NAME, read_version
 
     if as_json:
         from glasslog_lab.datasets.kernel import describe_kernel

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from glasslog.codec import is_name
 from glasslog_host.errors import refuse
 from glasslog_host.files import read_small
-from glasslog_host.texts import TextError, decode_text, quote
+from glasslog_host.text_files import TextError, decode_text, quote
 
 BUILT = Path(__file__).with_name("built") / "explorer.html"
 PAGE_BYTES_MAX = 16 << 20

@@ -10,7 +10,7 @@ from glasslog.codes import find_next_step
 from glasslog.errors import PortableError, ProtocolError
 from glasslog_host.commands import spell_command
 from glasslog_host.installation import advise_packages
-from glasslog_host.texts import on_one_line, quote
+from glasslog_host.text_files import on_one_line, quote
 
 
 class OperatingError(PortableError):

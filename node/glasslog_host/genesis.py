@@ -26,7 +26,7 @@ from glasslog.membership import Membership, read_genesis
 from glasslog.merkle import hash_leaf, root
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small
-from glasslog_host.texts import plain_lines
+from glasslog_host.text_files import plain_lines
 
 _MAGIC = "glasslog-genesis/v1"
 GENESIS_FILE_BYTES_MAX = 32 << 20

@@ -3,6 +3,8 @@
 The name ``glasslog`` on a package index is not this project's, so no command here asks an index for it. glasslog is
 named by the wheel, git URL or directory that it was installed from, as recorded in ``direct_url.json`` (PEP 610).
 Where that source is unknown or gone, the command names the extra's own requirements.
+
+
 """
 
 from __future__ import annotations
@@ -18,6 +20,8 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from importlib.metadata import Distribution
 
+
+NAME = "glasslog"
 _NAME = "glasslog"
 _EXTRAS = re.compile(r"\[([\w, -]+)\]")
 # Top-level modules of third-party packages by the extra that provides them; and those that no extra provides.
@@ -26,6 +30,16 @@ _EXTRA_OF = {
     "pyarrow": "parquet", "s3fs": "s3", "pkcs11": "pkcs11", "distributed": "cluster",
 }  # fmt: skip
 _FRAMEWORKS = frozenset({"jax", "lightning", "optax", "peft", "safetensors", "tokenizers", "torch", "transformers"})
+
+
+def read_version() -> str:
+    """Return the installed version of glasslog, or "not installed" when it runs from a source folder."""
+    from importlib.metadata import PackageNotFoundError, version
+
+    try:
+        return version(NAME)
+    except PackageNotFoundError:
+        return "not installed"
 
 
 def advise_import(error: ModuleNotFoundError) -> str:

@@ -28,8 +28,8 @@ from shlex import quote
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import HAS_MODES, NONBLOCK, PLAIN, cannot_read, cannot_write, write_private, write_whole
-from glasslog_host.passphrases import Stretching, decrypt, encrypt, find_passphrases
-from glasslog_host.texts import plain_lines
+from glasslog_host.passphrases import KdfParams, decrypt, encrypt, find_passphrases
+from glasslog_host.text_files import plain_lines
 
 SEED_BYTES = 32
 SECRET_FILE_BYTES_MAX = 4_096
@@ -72,14 +72,14 @@ def key_path(folder: Path, purpose: Purpose) -> Path:
 
 
 @dataclass(frozen=True, slots=True)
-class Lock:
+class KeyEncryption:
     """A passphrase with its key derivation parameters, shared by a folder's keys because deriving takes a second."""
 
     passphrase: bytes = field(repr=False)
-    how: Stretching = field(default_factory=Stretching.new)
+    how: KdfParams = field(default_factory=KdfParams.new)
 
 
-def encode_key(key: SecretKey, lock: Lock | None = None) -> str:
+def encode_key(key: SecretKey, lock: KeyEncryption | None = None) -> str:
     """Return the text of a key file, encrypted if ``lock`` is given."""
     if lock is None:
         head = f"{_MAGIC} {key.purpose.value} {key.owner}\n{key.seed.hex()}\n"
@@ -103,7 +103,7 @@ def decode_key(text: str, path: Path) -> SecretKey:
     return _open(text, path)[0]
 
 
-def _open(text: str, path: Path, *others: bytes) -> tuple[SecretKey, Lock | None]:
+def _open(text: str, path: Path, *others: bytes) -> tuple[SecretKey, KeyEncryption | None]:
     """Parse a key file; return the key and its encryption settings. ``others`` are more passphrases to try."""
     lines = text.split("\n")
     words = lines[0].split(" ")
@@ -121,13 +121,13 @@ def _open(text: str, path: Path, *others: bytes) -> tuple[SecretKey, Lock | None
     seed = bytes.fromhex(lines[-3])
     if words[0] == _MAGIC:
         return SecretKey(purpose, words[2], seed), None
-    how = Stretching.parse(lines[1])
+    how = KdfParams.parse(lines[1])
     if how is None:
         raise OperatingError("KEY-04", f"{path} has invalid encryption parameters", _DAMAGED)
     for passphrase in find_passphrases(path, *others):
         found = decrypt(seed, passphrase, how, f"{lines[0]}\n{lines[1]}\n")
         if found is not None:
-            return SecretKey(purpose, words[2], found), Lock(passphrase, how)
+            return SecretKey(purpose, words[2], found), KeyEncryption(passphrase, how)
     raise OperatingError("PASS-02", f"the passphrase for {path} is wrong")
 
 
@@ -144,7 +144,7 @@ def create_keys_folder(folder: Path) -> None:
     check_private_folder(folder)
 
 
-def create_key(folder: Path, purpose: Purpose, owner: str, lock: Lock | None = None) -> SecretKey:
+def create_key(folder: Path, purpose: Purpose, owner: str, lock: KeyEncryption | None = None) -> SecretKey:
     """Generate a key and write its file durably with mode 0600. Never overwrites.
 
     The file is encrypted with ``lock`` if given, and otherwise like the folder's other keys.
@@ -154,7 +154,7 @@ def create_key(folder: Path, purpose: Purpose, owner: str, lock: Lock | None = N
             passphrase is missing.
     """
     create_keys_folder(folder)
-    lock = lock or find_lock(folder)
+    lock = lock or find_encryption(folder)
     key = SecretKey(purpose, owner, secrets.token_bytes(SEED_BYTES))
     write_private(key_path(folder, purpose), encode_key(key, lock).encode("ascii"))
     return key
@@ -181,7 +181,7 @@ def read_key(folder: Path, purpose: Purpose, owner: str) -> SecretKey:
     return key
 
 
-def find_lock(folder: Path) -> Lock | None:
+def find_encryption(folder: Path) -> KeyEncryption | None:
     """Return the encryption settings of the keys in a folder or its parent; None if they are unencrypted.
 
     Raises:
@@ -197,7 +197,7 @@ def find_lock(folder: Path) -> Lock | None:
     return _open(text, path)[1]
 
 
-def relock_keys(folder: Path, lock: Lock | None) -> list[Path]:
+def reencrypt_keys(folder: Path, lock: KeyEncryption | None) -> list[Path]:
     """Rewrite every key file under a folder, encrypted with ``lock`` or unencrypted if it is None; return the paths.
 
     Each file is replaced atomically. After an interruption, calling this again converts the remaining keys.

@@ -10,7 +10,7 @@ from typing import Any, cast
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small
-from glasslog_host.texts import TextError, parse_table
+from glasslog_host.text_files import TextError, parse_table
 
 UNIX_PREFIX = "unix:"
 _CONFIG_BYTES_MAX = 1 << 20

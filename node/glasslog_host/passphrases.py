@@ -21,7 +21,7 @@ from nacl.exceptions import CryptoError
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small
-from glasslog_host.texts import plain_lines
+from glasslog_host.text_files import plain_lines
 
 FILE_VARIABLE = "GLASSLOG_PASSPHRASE_FILE"
 CREDENTIAL = "glasslog-passphrase"
@@ -34,7 +34,7 @@ _typed = list[bytes]()  # remembered, so that the user types each only once
 
 
 @dataclass(frozen=True, slots=True)
-class Stretching:
+class KdfParams:
     """Argon2id parameters: salt, number of passes and memory."""
 
     salt: bytes
@@ -42,12 +42,12 @@ class Stretching:
     memory_mib: int = pwhash.argon2id.MEMLIMIT_MODERATE >> 20
 
     @classmethod
-    def new(cls) -> Stretching:
+    def new(cls) -> KdfParams:
         """Return the default parameters with a random salt."""
         return cls(secrets.token_bytes(pwhash.argon2id.SALTBYTES))
 
     @classmethod
-    def parse(cls, line: str) -> Stretching | None:
+    def parse(cls, line: str) -> KdfParams | None:
         """Parse a parameter line; return None if it is malformed or needs too much memory."""
         found = _SETTING.fullmatch(line)
         if found is None or not 1 <= int(found[2]) <= _MEMORY_MIB_MAX or int(found[1]) < 1:
@@ -59,14 +59,14 @@ class Stretching:
         return f"argon2id {self.passes} {self.memory_mib} {self.salt.hex()}"
 
 
-def encrypt(secret: bytes, passphrase: bytes, params: Stretching, associated: str) -> bytes:
+def encrypt(secret: bytes, passphrase: bytes, params: KdfParams, associated: str) -> bytes:
     """Encrypt a secret with a passphrase, authenticating ``associated`` with it."""
     nonce = secrets.token_bytes(bindings.crypto_aead_xchacha20poly1305_ietf_NPUBBYTES)
     key = _stretch(passphrase, params)
     return nonce + bindings.crypto_aead_xchacha20poly1305_ietf_encrypt(secret, associated.encode(), nonce, key)
 
 
-def decrypt(data: bytes, passphrase: bytes, params: Stretching, associated: str) -> bytes | None:
+def decrypt(data: bytes, passphrase: bytes, params: KdfParams, associated: str) -> bytes | None:
     """Decrypt a secret; return None if the passphrase is wrong or the data was altered."""
     cut = bindings.crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
     key = _stretch(passphrase, params)
@@ -77,7 +77,7 @@ def decrypt(data: bytes, passphrase: bytes, params: Stretching, associated: str)
 
 
 @lru_cache(maxsize=16)
-def _stretch(passphrase: bytes, params: Stretching) -> bytes:
+def _stretch(passphrase: bytes, params: KdfParams) -> bytes:
     size = bindings.crypto_aead_xchacha20poly1305_ietf_KEYBYTES
     return pwhash.argon2id.kdf(size, passphrase, params.salt, params.passes, params.memory_mib << 20)
 

@@ -2,6 +2,8 @@
 
 Broken connections and "try later" statuses are retried a few times, honouring Retry-After. A call returns a complete
 response with any status, or raises an error that names the cause. Only ``KeptConnections`` needs closing.
+
+
 """
 
 from __future__ import annotations
@@ -43,6 +45,9 @@ from urllib.request import (
 
 from glasslog_host.node_address import UNIX_PREFIX
 
+NO_TLS = ssl.SSLContext(
+    ssl.PROTOCOL_TLS_CLIENT
+)  # trusts no certificate; spares plain-HTTP httpx clients loading the CA bundle
 TRIES = 4
 SILENCE_SECONDS = 30.0  # the longest wait for a single byte
 ANSWER_SECONDS = 600.0  # the default deadline for a response: 16 MB over a slow line

@@ -34,7 +34,7 @@ from glasslog.statement import Statement, encode_statement
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.node_address import UNIX_PREFIX
-from glasslog_host.plain_http import NO_TLS
+from glasslog_host.web import NO_TLS
 from glasslog_lab.node_address import NodeAddress, find_node, spell_for_node
 from glasslog_lab.spool import BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX, Spool, Waiting, is_ours, pack
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
 
 from glasslog_host.errors import refuse
 from glasslog_host.files import cannot_read, open_plain, write_whole
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 
 if TYPE_CHECKING:
     from glasslog_lab.object_stores import ObjectTree

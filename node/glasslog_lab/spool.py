@@ -35,10 +35,10 @@ from glasslog.gate.faults import Fault, read_waivers
 from glasslog.rule_versions import FIRST, NEWEST, Rules
 from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog.statement import decode_statement, encode_statement, from_json
+from glasslog_host.entry_preview import AS_IS_ENDING
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import give_reason, open_plain, sync_folder, write_durably
-from glasslog_host.showing import AS_IS_ENDING
-from glasslog_host.texts import in_utf8
+from glasslog_host.text_files import in_utf8
 
 ArtifactError = OperatingError  # its first name, by which programs import it from here
 

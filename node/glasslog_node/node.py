@@ -18,10 +18,10 @@ from glasslog.consensus.config import Timing
 from glasslog.consensus.durable_state import Epoch
 from glasslog.entry import Member, Role
 from glasslog.identity import Ed25519Key, MlDsa44Key
-from glasslog_host.candidates import find_key, list_folders
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.genesis import NetworkGenesis, load_genesis
 from glasslog_host.keys import Purpose, read_key, read_token
+from glasslog_host.member_candidates import find_key, list_folders
 from glasslog_host.node_address import split_address
 from glasslog_node.api.app import node_app, open_listener, remove_unix, serve
 from glasslog_node.api.private_routes import NodeServices, change_routes
@@ -262,7 +262,7 @@ async def _run_replica(
         member = find_member(config, store.epochs())
         epoch = runtime.replica.membership.epoch
         runtime.operator_requests, runtime.last_line = requests.list(epoch), requests.last_line(epoch)
-        runtime.keep_line, runtime.forgotten = requests.keep_line, forgotten
+        runtime.save_cosignature, runtime.forgotten = requests.save_cosignature, forgotten
         runtime.index = stack.enter_context(
             closing(SearchIndex(config.data.with_name(config.data.name + INDEX_SUFFIX)))
         )

@@ -142,7 +142,7 @@ class Runtime:
         self.last_line: CosignatureMade | None = (
             None  # this validator's cosignature for the epoch transition (epochs.md, Y11)
         )
-        self.keep_line: Callable[[CosignatureMade], None] = lambda _line: None  # stores it for the next epoch
+        self.save_cosignature: Callable[[CosignatureMade], None] = lambda _line: None  # stores it for the next epoch
         self.closing: ClosingStatement | None = None
         self.refusal: RequestRefused | None = None  # of an earlier operator request
         self._answered: RequestRefused | None = None  # a refusal that was already reported to the caller
@@ -241,11 +241,13 @@ class Runtime:
 
     def _put(self, effects: Sequence[Effect]) -> None:
         for effect in effects:
-            self._rate_limiter.note_asked(effect)
+            self._rate_limiter.record_request(effect)
             if isinstance(effect, EpochEnded | RollbackDetected) and self.author is not None:
                 self.author.leave()  # before the record is queued, so that no block is closed after it
         if (intent := find_transition_cosign(effects)) is not None:
-            self.keep_line(self._sign(intent))  # only the next epoch's replica sends it, once the intent is durable
+            self.save_cosignature(
+                self._sign(intent)
+            )  # only the next epoch's replica sends it, once the intent is durable
         self.outbox.put(effects)
         self.acted.set()
         self.acted = trio.Event()
@@ -307,12 +309,12 @@ class Runtime:
                 self._log.info("peer lost", peer=peer, reason=reason)
                 if code is not None:
                     self.outbox.put([PeerMisbehaved(peer, code, reason)])
-                self._rate_limiter.forget_asked(peer)
+                self._rate_limiter.forget_requests(peer)
                 self.step(PeerDown(peer))
             case DuplicateReported(peer):
-                self.refused_as_twin(peer)
+                self.on_duplicate_reported(peer)
 
-    def refused_as_twin(self, peer: str) -> None:
+    def on_duplicate_reported(self, peer: str) -> None:
         """Handle a peer's report of a duplicate node, logging it once: a duplicate can equivocate provably (A19)."""
         known = len(self.replica.duplicate_reporters)
         self.step(RefusedAsDuplicate(peer))
@@ -442,7 +444,7 @@ class Runtime:
     def author_recovered(self) -> None:
         """Resume authoring after recovery (A10)."""
         if self.author is not None:
-            self.author.take_up()
+            self.author.resume_after_recovery()
 
     def halted(self, halt: Halt) -> None:
         """Log the halt. The node keeps serving reads but no longer votes."""

@@ -15,7 +15,7 @@ from glasslog.signed_note import Note
 from glasslog.tlog_proof import FIRST_LINE, PROOF_BYTES_MAX, TlogProof
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.files import read_small
-from glasslog_host.texts import plain_lines
+from glasslog_host.text_files import plain_lines
 
 
 def read_policy_file(path: Path) -> bytes:

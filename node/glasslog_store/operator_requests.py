@@ -23,10 +23,10 @@ from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.errors import ProtocolError
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog.reconfiguration.messages import Decision
-from glasslog_host.change_file import load_change, write_change
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_write, read_small, sync_folder, write_private
 from glasslog_host.keys import read_private_file
+from glasslog_host.reconfiguration_file import load_change, write_change
 
 _TOKEN = re.compile(r"(\d{1,9}) ([0-9a-f]{64})")
 
@@ -43,7 +43,7 @@ class OperatorRequests:
         """Return whether the operator has asked to close this epoch."""
         return self._read_token()[0] == epoch
 
-    def ask_to_close(self, epoch: int) -> bytes:
+    def request_close(self, epoch: int) -> bytes:
         """Record a request to close an epoch; return the hash of its token, which is the same on every call.
 
         Raises:
@@ -55,11 +55,11 @@ class OperatorRequests:
             write_private(self._closing, f"{epoch} {token.hex()}\n".encode("ascii"), replace=True)
         return sha256(token).digest()
 
-    def take_back(self) -> None:
+    def cancel_close(self) -> None:
         """Delete the request to close the epoch."""
         _delete(self._closing)
 
-    def ask_to_apply(self, change: ChangeFile) -> None:
+    def request_apply(self, change: ChangeFile) -> None:
         """Store a decided reconfiguration until it is applied.
 
         Raises:
@@ -109,7 +109,7 @@ class OperatorRequests:
         own = token if closes == change.present.epoch else None
         return ApplyChange(decision, change.following.leaves(), change.run, own)
 
-    def keep_line(self, line: CosignatureMade) -> None:
+    def save_cosignature(self, line: CosignatureMade) -> None:
         """Store this validator's last cosignature of an epoch, which it resends after each start in the next.
 
         Raises:

@@ -20,7 +20,7 @@ import trio
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.node_address import UNIX_PREFIX
-from glasslog_host.plain_http import NO_TLS
+from glasslog_host.web import NO_TLS
 from glasslog_node.config import NodeConfig
 from glasslog_trials.testnet import Testnet, TestnetNode
 

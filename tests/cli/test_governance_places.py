@@ -22,21 +22,21 @@ from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.identity import Ed25519Key
 from glasslog.reconfiguration.validation import check_approvals
 from glasslog_host import passphrases
-from glasslog_host.cards import read_exchanged
-from glasslog_host.change_file import load_change, write_change
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import hold_lock
-from glasslog_host.keys import Lock, Purpose, decode_key, is_encrypted, key_path, read_key, relock_keys
-from glasslog_host.passphrases import Stretching
+from glasslog_host.keys import KeyEncryption, Purpose, decode_key, is_encrypted, key_path, read_key, reencrypt_keys
+from glasslog_host.member_cards import read_bootstrap_files
+from glasslog_host.passphrases import KdfParams
 from glasslog_host.pkcs11_keys import Token
 from glasslog_host.pkcs11_uri import TokenUri
+from glasslog_host.reconfiguration_file import load_change, write_change
 from surface.outputs import run_command
 
 MODULES = [Path("/usr/lib/softhsm/libsofthsm2.so"), Path("/usr/lib64/pkcs11/libsofthsm2.so")]
 MODULE = next((path for path in MODULES if path.exists()), MODULES[0])
 PIN = "pin-of-the-safe"
 COUNTRIES = {"a": "DE", "b": "FR", "c": "JP", "d": "BR"}
-QUICK = Stretching(bytes(16), passes=1, memory_mib=1)
+QUICK = KdfParams(bytes(16), passes=1, memory_mib=1)
 
 
 @pytest.fixture(autouse=True)
@@ -112,7 +112,7 @@ def found(**places: str) -> ChangeFile:
     for option in options.values():
         do(f"network sign genesis {cards} {option}")
     do(f"node init a genesis {cards} {cards.replace('.card', '.signature')}")  # which checks all signatures
-    genesis = read_exchanged([Path("genesis")]).genesis
+    genesis = read_bootstrap_files([Path("genesis")]).genesis
     assert genesis is not None
     empty = ChangeFile(genesis.leaves[0], genesis.membership, 2)
     write_change(Path("empty"), empty)
@@ -409,7 +409,7 @@ def test_without_the_extra_only_a_token_is_refused() -> None:
 def test_encrypted_key_signs_is_renewed_and_approves(monkeypatch: pytest.MonkeyPatch, variable: str) -> None:
     do(new())
     for folder in ("a/keys", "a.governance"):
-        relock_keys(Path(folder), Lock(b"words", QUICK))
+        reencrypt_keys(Path(folder), KeyEncryption(b"words", QUICK))
     Path("glasslog-passphrase").write_text("words\n")
     monkeypatch.setenv(variable, "glasslog-passphrase" if variable.endswith("FILE") else ".")
     found()
@@ -424,8 +424,8 @@ def test_encrypted_key_signs_is_renewed_and_approves(monkeypatch: pytest.MonkeyP
 
 def test_node_and_governance_key_may_have_a_passphrase_each(monkeypatch: pytest.MonkeyPatch) -> None:
     found()
-    relock_keys(Path("a/keys"), Lock(b"of the node", QUICK))
-    relock_keys(Path("a.governance"), Lock(b"of the board", QUICK))
+    reencrypt_keys(Path("a/keys"), KeyEncryption(b"of the node", QUICK))
+    reencrypt_keys(Path("a.governance"), KeyEncryption(b"of the board", QUICK))
     monkeypatch.setattr(passphrases, "_typed", [])
     asked = type_in(monkeypatch, "of the node", "of the board", "another")
     do(ask(f"--new-key vote --new-key log --new-key governance {at('a.governance')}"))

@@ -13,23 +13,23 @@ from typer.testing import CliRunner
 from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_host.keys import (
-    Lock,
+    KeyEncryption,
     Purpose,
     SecretKey,
     create_key,
     decode_key,
     encode_key,
-    find_lock,
+    find_encryption,
     key_path,
     read_key,
-    relock_keys,
+    reencrypt_keys,
 )
-from glasslog_host.passphrases import Stretching
+from glasslog_host.passphrases import KdfParams
 from glasslog_node.scitt.receipt_keys import make_signer, replace_key
 
 OWNER = "institute-de.example"
-QUICK = Stretching(bytes(range(16)), passes=1, memory_mib=1)
-LOCK = Lock("pässphrase".encode(), QUICK)
+QUICK = KdfParams(bytes(range(16)), passes=1, memory_mib=1)
+LOCK = KeyEncryption("pässphrase".encode(), QUICK)
 
 
 def refused(code: str) -> pytest.RaisesExc[OperatingError]:
@@ -107,7 +107,7 @@ def test_systemd_gives_the_passphrase(tmp_path: Path, monkeypatch: pytest.Monkey
 def test_command_encrypts_changes_and_undoes(
     tmp_path: Path, given_passphrase: Callable[[bytes], None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("glasslog_cli.node.keys.Lock", lambda passphrase: Lock(passphrase, QUICK))
+    monkeypatch.setattr("glasslog_cli.node.keys.KeyEncryption", lambda passphrase: KeyEncryption(passphrase, QUICK))
     folder, run = tmp_path / "keys", CliRunner()
     made = [create_key(folder, purpose, OWNER) for purpose in (Purpose.VOTE, Purpose.AUTHOR)]
     (tmp_path / "first").write_bytes(b"first")
@@ -130,20 +130,20 @@ def test_command_encrypts_changes_and_undoes(
     given_passphrase(b"second")
     assert read() == made
     encrypt("--undo")
-    assert find_lock(folder) is None
+    assert find_encryption(folder) is None
     assert read() == made
 
 
 def test_change_of_passphrase_that_was_cut_off_is_ended_by_the_next(
     tmp_path: Path, given_passphrase: Callable[[bytes], None]
 ) -> None:
-    new = Lock(b"new", QUICK)
+    new = KeyEncryption(b"new", QUICK)
     made = [
         create_key(tmp_path / "keys", Purpose.VOTE, OWNER, new),
         create_key(tmp_path / "keys", Purpose.LOG, OWNER, LOCK),
     ]
     given_passphrase(LOCK.passphrase)
-    relock_keys(tmp_path / "keys", new)
+    reencrypt_keys(tmp_path / "keys", new)
     given_passphrase(b"new")
     assert [read_key(tmp_path / "keys", key.purpose, OWNER) for key in made] == made
 
@@ -152,7 +152,7 @@ def test_keys_of_a_folder_below_are_encrypted_like_those_around_them(
     tmp_path: Path, given_passphrase: Callable[[bytes], None]
 ) -> None:
     made = [create_key(tmp_path / "keys" / place, Purpose.VOTE, OWNER) for place in ("", "epoch-2")]
-    relock_keys(tmp_path / "keys", LOCK)
+    reencrypt_keys(tmp_path / "keys", LOCK)
     given_passphrase(LOCK.passphrase)
     made.append(create_key(tmp_path / "keys" / "epoch-3", Purpose.VOTE, OWNER))
     for place, key in zip(("", "epoch-2", "epoch-3"), made, strict=True):

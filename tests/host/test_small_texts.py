@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from glasslog_host.texts import TextError, decode_text, parse_table, plain_lines
+from glasslog_host.text_files import TextError, decode_text, parse_table, plain_lines
 
 TABLE = 'name = "Grüße"\nlanguages = ["de"]\n'
 

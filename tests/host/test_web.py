@@ -8,7 +8,7 @@ from email.utils import formatdate
 import pytest
 
 from glasslog_host import web
-from glasslog_host.texts import plain_lines
+from glasslog_host.text_files import plain_lines
 from glasslog_host.web import TRIES, UnansweredError, ask, is_here
 from support.web_server import PAGE, Reply, serve
 

@@ -29,9 +29,9 @@ from glasslog.sealing.hidden_thresholds import LoggedAttestation, ThresholdState
 from glasslog.sealing.openings import decode_openings, open_member, read_openings
 from glasslog.statement import Statement, decode_statement, from_json, to_json
 from glasslog_cli.publish import vault as cli
+from glasslog_host.entry_preview import show_entry
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import destroy, make_private_folder, write_private
-from glasslog_host.showing import show_entry
 from glasslog_lab.sealing import envelopes, seal_clock
 from glasslog_lab.sealing.seal_clock import ClockState, Move, next_move, queue_item, tick
 from glasslog_lab.sealing.vault import Vault, name_item

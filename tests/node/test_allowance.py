@@ -80,16 +80,16 @@ def test_answers_that_were_asked_for_are_never_dropped_and_others_are() -> None:
     allowances = PeerRateLimiter()
     body = BlockBody(bytes(300), bytes(1 << 16))
     for _ in range(1_000):
-        allowances.note_asked(Send("peer", BlockRequest("lab.example", 1, 64, bytes(32))))
+        allowances.record_request(Send("peer", BlockRequest("lab.example", 1, 64, bytes(32))))
         assert say(allowances, [body] * 64, 0.0) == 0
-    allowances.note_asked(Send("peer", ChainRequest(1, 9, bytes(32))))
+    allowances.record_request(Send("peer", ChainRequest(1, 9, bytes(32))))
     assert say(allowances, [CHAIN], 0.0) == 0
-    allowances.note_asked(Send("other", RunRequest(1)))
-    allowances.note_asked(Send("peer", STATUS))
+    allowances.record_request(Send("other", RunRequest(1)))
+    allowances.record_request(Send("peer", STATUS))
     unasked = BURST_UNITS // cost_of(encode_message(body))
     assert say(allowances, [body] * (unasked + 5), 0.0) == 5
-    allowances.note_asked(Send("peer", BlockRequest("lab.example", 1, 64, bytes(32))))
-    allowances.forget_asked("peer")
+    allowances.record_request(Send("peer", BlockRequest("lab.example", 1, 64, bytes(32))))
+    allowances.forget_requests("peer")
     assert say(allowances, [body], 0.0) == 1
 
 
@@ -98,8 +98,8 @@ def test_peer_that_answers_nothing_saves_up_no_right_to_flood() -> None:
     allowances = PeerRateLimiter()
     body = BlockBody(bytes(300), bytes(1 << 16))
     for _ in range(3_600):
-        allowances.note_asked(Send("peer", BlockRequest("lab.example", 1, REQUEST_BLOCKS_MAX, bytes(32))))
-        allowances.note_asked(Send("peer", RunRequest(1)))
+        allowances.record_request(Send("peer", BlockRequest("lab.example", 1, REQUEST_BLOCKS_MAX, bytes(32))))
+        allowances.record_request(Send("peer", RunRequest(1)))
     paid = BURST_UNITS // cost_of(encode_message(body))
     assert say(allowances, [body] * (ASKED_MAX + paid + 9), 0.0) == 9
 

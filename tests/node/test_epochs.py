@@ -12,10 +12,10 @@ import trio
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.light.epoch_transitions import EpochTransitionProof
 from glasslog.reconfiguration.messages import Approval, Stopped, approval_bytes
-from glasslog_host.approving import find_governance_key
-from glasslog_host.candidates import MEMBER_KEYS, Wish, ask_for, signing_key
 from glasslog_host.errors import OperatingError
+from glasslog_host.governance_approval import find_governance_key
 from glasslog_host.keys import Purpose, key_path
+from glasslog_host.member_candidates import MEMBER_KEYS, MemberRequest, create_candidate, signing_key
 from glasslog_node import node as node_module
 from glasslog_node.node import timing_of
 from glasslog_node.operations.reconfiguration import ReconfigurationService, decide_change
@@ -71,7 +71,9 @@ async def test_validator_gets_new_keys_and_publishes_what_waited(tmp_path: Path)
     testnet = testnets.new_testnet(tmp_path / "net", validators=4, labs=0, time_ms=1_000)
     names, (first, *_) = [node.name for node in testnet.nodes], testnet.validators
     asked = ChangeFile(testnet.genesis.leaves[0], testnet.genesis.membership, 2)
-    asked = asked.ask(ask_for(first.name, Wish(), asked.present, dict.fromkeys(MEMBER_KEYS, first.config.keys)))
+    asked = asked.ask(
+        create_candidate(first.name, MemberRequest(), asked.present, dict.fromkeys(MEMBER_KEYS, first.config.keys))
+    )
     async with running(testnet, names, MemoryHub()) as nodes:
         await publish(nodes[first.name], 1)
         desk, author = (

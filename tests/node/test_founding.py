@@ -19,13 +19,20 @@ from hypothesis import strategies as st
 from glasslog.entry import Role
 from glasslog.errors import AdmissionError, DecodeError
 from glasslog.reconfiguration.bootstrap import Card, list_founders
-from glasslog_host.cards import Signature, check_signatures, parse_card, print_card, print_signature, read_exchanged
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import write_private
 from glasslog_host.genesis import NetworkGenesis, load_genesis, print_genesis
-from glasslog_host.keys import Lock, Purpose, create_key, key_path
+from glasslog_host.keys import KeyEncryption, Purpose, create_key, key_path
+from glasslog_host.member_cards import (
+    Signature,
+    check_signatures,
+    parse_card,
+    print_card,
+    print_signature,
+    read_bootstrap_files,
+)
 from glasslog_host.node_address import split_address
-from glasslog_host.passphrases import Stretching
+from glasslog_host.passphrases import KdfParams
 from glasslog_node.config import load_config
 from glasslog_node.operations.bootstrap import (
     MemberDetails,
@@ -161,7 +168,7 @@ def test_files_that_an_editor_saved_anew_are_read(
 ) -> None:
     for path in institutes.files:
         (tmp_path / f"a copy of {path.name}").write_bytes(save(path.read_text()))
-    given = read_exchanged([*tmp_path.iterdir(), *institutes.files])  # and each twice
+    given = read_bootstrap_files([*tmp_path.iterdir(), *institutes.files])  # and each twice
     assert given.cards == institutes.cards
     assert given.genesis == institutes.genesis
     check_signatures(institutes.genesis, given.signatures)
@@ -181,7 +188,7 @@ def test_files_that_cannot_be_meant_are_told(institutes: Institutes, tmp_path: P
         ([tmp_path], r"FILE-01 .*is a folder\. Next: name the files in it"),
     ):
         with pytest.raises(OperatingError, match=told):
-            read_exchanged(files)
+            read_bootstrap_files(files)
 
 
 # --- signing ------------------------------------------------------------------------------------------
@@ -302,7 +309,7 @@ def test_moved_governance_key_stays_encrypted_and_keeps_what_it_approved(
     (tmp_path / "passphrase").write_text("secret")
     monkeypatch.setenv("GLASSLOG_PASSPHRASE_FILE", str(tmp_path / "passphrase"))
     keys, target = tmp_path / "keys", tmp_path / "offline"
-    create_key(keys, Purpose.GOVERNANCE, "a.example", Lock(b"secret", Stretching(bytes(16), 1, 1)))
+    create_key(keys, Purpose.GOVERNANCE, "a.example", KeyEncryption(b"secret", KdfParams(bytes(16), 1, 1)))
     write_private(keys / "approved-00000000-epoch-1", b"digest\n")
     before = {path.name: path.read_bytes() for path in keys.iterdir()}
     with pytest.raises(OperatingError, match=r"^FILE-10 "):

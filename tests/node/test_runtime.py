@@ -81,7 +81,7 @@ async def running(
                 runtime, wishes = runtimes[node.name], OperatorRequests(node.config.data)
                 epoch = runtime.replica.membership.epoch
                 runtime.operator_requests, runtime.last_line = wishes.list(epoch), wishes.last_line(epoch)
-                runtime.keep_line = wishes.keep_line
+                runtime.save_cosignature = wishes.save_cosignature
                 await nursery.start(runtime.run)
             yield runtimes
             nursery.cancel_scope.cancel()

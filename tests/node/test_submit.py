@@ -299,7 +299,7 @@ def test_author_with_lost_state_seals_only_after_the_tip_is_known(tmp_path: Path
         await trio.testing.wait_all_tasks_blocked(0.05)
         assert lost.offered == []
         lost.store.commit([AdoptTip(AUTHOR, tip)])
-        lost.author.take_up()
+        lost.author.resume_after_recovery()
         state = await lost.author.wait(name, Stage.SEALED)
         assert state is not None
         assert state.entries == ((17, 2),)

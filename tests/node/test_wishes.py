@@ -18,13 +18,13 @@ from support.reconfigurations import candidate_of
 
 def test_wishes_last_as_long_as_their_epoch(tmp_path: Path) -> None:
     change = decide(candidate_of("v9", PRESENT, jurisdiction="ZA"))
-    token = OperatorRequests(tmp_path / "data").ask_to_close(1)
-    OperatorRequests(tmp_path / "data").ask_to_apply(change)
+    token = OperatorRequests(tmp_path / "data").request_close(1)
+    OperatorRequests(tmp_path / "data").request_apply(change)
     drain, apply = OperatorRequests(tmp_path / "data").list(1)  # after a crash
     assert drain == Drain(token)
     assert isinstance(apply, ApplyChange)
     assert apply.token is not None
-    assert sha256(apply.token).digest() == token == OperatorRequests(tmp_path / "data").ask_to_close(1)
+    assert sha256(apply.token).digest() == token == OperatorRequests(tmp_path / "data").request_close(1)
     assert (apply.decision.change, apply.leaves) == (change.change, change.following.leaves())
     assert OperatorRequests(tmp_path / "data").list(2) == []
     assert not list(tmp_path.iterdir())
@@ -33,22 +33,22 @@ def test_wishes_last_as_long_as_their_epoch(tmp_path: Path) -> None:
 def test_wishes_of_a_later_epoch_wait(tmp_path: Path) -> None:
     """A node that is epochs behind, or fetches its log again, comes to them."""
     wishes = OperatorRequests(tmp_path / "data")
-    wishes.ask_to_close(3)
-    wishes.ask_to_apply(replace(decide(), present=replace(PRESENT, epoch=3)))
+    wishes.request_close(3)
+    wishes.request_apply(replace(decide(), present=replace(PRESENT, epoch=3)))
     assert wishes.list(2) == []
     assert len(list(tmp_path.iterdir())) == 2
 
 
 def test_last_line_of_an_epoch_is_told_after_each_start_in_the_next_one(tmp_path: Path) -> None:
     line = CosignatureMade(Cosignature(9, bytes(32), 5, bytes(64), bytes(64), bytes(2420), 1, epoch=2))
-    OperatorRequests(tmp_path / "data").keep_line(line)
+    OperatorRequests(tmp_path / "data").save_cosignature(line)
     assert [OperatorRequests(tmp_path / "data").last_line(epoch) for epoch in (2, 3, 3, 4)] == [None, line, line, None]
     (tmp_path / "data.line").write_bytes(b"torn")
     assert OperatorRequests(tmp_path / "data").last_line(3) is None
 
 
 def test_damaged_token_is_refused(tmp_path: Path) -> None:
-    OperatorRequests(tmp_path / "data").ask_to_close(1)
+    OperatorRequests(tmp_path / "data").request_close(1)
     (tmp_path / "data.closing").write_text("1 abc")
     with pytest.raises(OperatingError, match="KEY-04"):
         OperatorRequests(tmp_path / "data").list(1)

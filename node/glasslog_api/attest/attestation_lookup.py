@@ -18,7 +18,7 @@ from glasslog.statement import Statement, decode_statement, from_json
 from glasslog_api.arguments import OnNote, OnProgress, StrPath, ignore_note, optional_path
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small
-from glasslog_host.texts import in_utf8
+from glasslog_host.text_files import in_utf8
 
 _ID = re.compile("[0-9a-fA-F]{64}")
 _ENTRY = re.compile(r"(?P<index>[0-9]{1,19})|(?!10\.[0-9])(?P<group>[^/:\s]+)/(?P<position>[0-9]{1,9})")

@@ -30,7 +30,7 @@ from glasslog_api.attest.submission import Attestation, Submitter
 from glasslog_api.model_digests import report_reading
 from glasslog_host.errors import refuse
 from glasslog_host.files import write_whole
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.cache import Cache, find_cache_folder
 from glasslog_lab.collecting import collecting_seldom
 from glasslog_lab.locations import Location, as_location

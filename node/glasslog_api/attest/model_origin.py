@@ -12,7 +12,7 @@ from glasslog.predicates.values import HEAD, TENSORS, Commitment, Resource
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import write_whole
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.locations import Location, as_location
 
 if TYPE_CHECKING:

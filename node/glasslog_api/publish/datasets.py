@@ -18,7 +18,7 @@ from glasslog_api.attest.dataset import attest_dataset, index_dataset
 from glasslog_api.logged_releases import is_retracted, list_subject_digests, select
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
 from glasslog_host.errors import refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.facts import read_facts
 from glasslog_lab.datasets.measure import read_measured
 from glasslog_lab.recorder.inputs import DatasetInput

@@ -35,7 +35,7 @@ from glasslog_api.logged_releases import (
 )
 from glasslog_api.publish.provenance import Provenance
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.recorder.statements import RunDetails, journal_statements
 from glasslog_lab.weights.measuring import ModelMeasured
 from glasslog_lab.weights.statement import make_model, state_model

@@ -11,7 +11,7 @@ from typing import cast
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small, write_whole
-from glasslog_host.texts import TextError, decode_text, parse_table, quote
+from glasslog_host.text_files import TextError, decode_text, parse_table, quote
 from glasslog_lab.locations import is_url
 
 PROJECT_NAME = "glasslog.toml"

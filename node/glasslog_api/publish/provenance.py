@@ -13,7 +13,7 @@ from glasslog.predicates.values import TENSORS, Resource
 from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import TextError, parse_table, quote
+from glasslog_host.text_files import TextError, parse_table, quote
 from glasslog_lab.derivation.linking import link_files, link_model, link_start
 from glasslog_lab.derivation.names import is_adapter
 from glasslog_lab.derivation.planner import Planner

@@ -45,7 +45,7 @@ from glasslog_api.verify.requirements import split_name
 from glasslog_host.contexts import Setting, resolve_node, resolve_policy, resolve_token_file
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files import write_whole
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.client import Client
 from glasslog_lab.locations import Location, is_metadata, resolve
 from glasslog_lab.progress import READING_BYTES, count_steps

@@ -37,7 +37,7 @@ from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, Verificati
 from glasslog_host.contexts import Setting, describe_policy, find_selected, resolve_explicit, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.locations import Location, resolve
 from glasslog_reader.files import load_policy
 from glasslog_reader.searching.query import Entry

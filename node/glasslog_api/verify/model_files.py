@@ -18,7 +18,7 @@ from glasslog_api.arguments import OnProgress
 from glasslog_api.logged_releases import LoggedRelease, read_digest
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.locations import STANDARD_WEIGHTS, Location, is_metadata
 from glasslog_lab.progress import READING_BYTES, count_steps
 from glasslog_lab.weights.files import list_entries

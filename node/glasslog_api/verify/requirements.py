@@ -10,7 +10,7 @@ from glasslog.predicates.values import HEAD, TENSORS
 from glasslog_api.logged_releases import LoggedRelease, find_withdrawals, list_subject_digests, read_digest, select
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_reader.searching.query import Entry
 
 REQUIREMENTS = ("run", "evaluation", "replay")

@@ -42,7 +42,7 @@ from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small, write_whole
-from glasslog_host.texts import in_utf8
+from glasslog_host.text_files import in_utf8
 from glasslog_lab.datasets.asked_text import digest_text
 from glasslog_lab.datasets.canonical_json import JsonError
 from glasslog_lab.datasets.content_kinds import choose_field, classify_lines, classify_values

@@ -15,12 +15,12 @@ from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
 from glasslog.reconfiguration.bootstrap import list_founders
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_lines, print_result
-from glasslog_host.cards import Exchanged, print_card, print_signature, read_exchanged
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files import write_whole
 from glasslog_host.genesis import NetworkGenesis, print_genesis
-from glasslog_host.governance import describe_token_key, open_governance
+from glasslog_host.governance_key import describe_token_key, open_governance
+from glasslog_host.member_cards import BootstrapFiles, print_card, print_signature, read_bootstrap_files
 from glasslog_host.pkcs11_uri import is_uri
 from glasslog_node.config import load_config
 from glasslog_node.operations.bootstrap import (
@@ -99,7 +99,7 @@ def create_genesis(
     json: JsonFlag = False,
 ) -> None:
     """Create a network's genesis from the members' cards. The same cards always give the same genesis."""
-    given = read_exchanged(files)
+    given = read_bootstrap_files(files)
     check_time(given.cards.values(), time.time_ns() // 1_000_000)
     with as_operating():
         genesis = make_genesis(network, [*given.cards.values()])
@@ -181,8 +181,8 @@ def move_key(
     print_result({"governance": str(path)}, [line], json=json)
 
 
-def _read_genesis(files: list[Path]) -> tuple[Exchanged, NetworkGenesis]:
-    given = read_exchanged(files)
+def _read_genesis(files: list[Path]) -> tuple[BootstrapFiles, NetworkGenesis]:
+    given = read_bootstrap_files(files)
     if given.genesis is None:
         refuse(
             "FOUND-07", "the genesis is not among the files", "name it too: `glasslog network genesis create` writes it"

@@ -19,10 +19,10 @@ from glasslog_cli.network.propose_change import join_file
 from glasslog_cli.node.client import NodeClient, connect
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_result
-from glasslog_host.change_file import load_change, write_change
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import RequestError, as_operating, refuse
 from glasslog_host.files import is_held
+from glasslog_host.reconfiguration_file import load_change, write_change
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.reconfiguration import begin_change, check_past, open_log
 from glasslog_store.operator_requests import OperatorRequests
@@ -126,7 +126,7 @@ def _queue_change(settings: NodeConfig, change: ChangeFile) -> int:
         with open_log(settings) as store:
             check_past(store, change)
     else:
-        OperatorRequests(settings.data).ask_to_apply(change)
+        OperatorRequests(settings.data).request_apply(change)
     return current.epoch
 
 

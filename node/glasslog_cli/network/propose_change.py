@@ -18,11 +18,11 @@ from glasslog.rule_versions import Rules
 from glasslog_cli.network.review_change import change_value, describe_file
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_line, print_result
-from glasslog_host.candidates import MEMBER_KEYS, Wish, alter_quota, ask_for, find_new_folder
-from glasslog_host.change_file import load_change, write_change
 from glasslog_host.errors import OperatingError, as_operating
-from glasslog_host.governance import Governance, describe_token_key, open_governance
+from glasslog_host.governance_key import Governance, describe_token_key, open_governance
 from glasslog_host.keys import Purpose, key_path
+from glasslog_host.member_candidates import MEMBER_KEYS, MemberRequest, alter_quota, create_candidate, find_new_folder
+from glasslog_host.reconfiguration_file import load_change, write_change
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.reconfiguration import begin_change, decide_change, open_log
 from glasslog_store.rollback_guard import adopt_guard, create_guard, default_guard_path
@@ -76,7 +76,7 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
         if own:
             settings = load_config(config)
             home = governance or _find_governance(settings.keys, config.absolute().parent, settings.name)
-            wish = Wish(_ROLES.get(role or ""), jurisdiction, quotas.pop(settings.name, None), new_key)
+            wish = MemberRequest(_ROLES.get(role or ""), jurisdiction, quotas.pop(settings.name, None), new_key)
             with open_governance(home) as place:
                 asked = _ask_for_own(settings, wish, file.present, place)
                 for line in _describe_new_key(asked, file.present, place):
@@ -105,7 +105,7 @@ def _describe_next_step(file: ChangeFile, *, own: bool) -> str:
     return "the change. Next: send it to all validators, who check it"
 
 
-def _ask_for_own(settings: NodeConfig, wish: Wish, present: Membership, governance: Governance) -> Candidate:
+def _ask_for_own(settings: NodeConfig, wish: MemberRequest, present: Membership, governance: Governance) -> Candidate:
     """Return the membership request of this node's institute.
 
     A newcomer's keys have never been used, so they have lost no state. The rollback guard records that as soon as the
@@ -115,7 +115,7 @@ def _ask_for_own(settings: NodeConfig, wish: Wish, present: Membership, governan
     mark, first = default_guard_path(settings.data), key_path(settings.keys, Purpose.NETWORK)
     is_new = present.member(settings.name) is None and not first.exists()
     try:
-        return ask_for(settings.name, wish, present, places)
+        return create_candidate(settings.name, wish, present, places)
     finally:
         if not adopt_guard(mark, present.genesis_hash) and is_new and first.exists():
             create_guard(mark, present.genesis_hash)

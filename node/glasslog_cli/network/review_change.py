@@ -25,12 +25,12 @@ from glasslog.reconfiguration.messages import Stopped
 from glasslog.reconfiguration.validation import list_new_keys, list_next_members
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
-from glasslog_host.approving import approve_change, find_governance_key
-from glasslog_host.candidates import MEMBER_KEYS
-from glasslog_host.change_file import load_change, write_change
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files import write_whole
-from glasslog_host.governance import open_governance
+from glasslog_host.governance_approval import approve_change, find_governance_key
+from glasslog_host.governance_key import open_governance
+from glasslog_host.member_candidates import MEMBER_KEYS
+from glasslog_host.reconfiguration_file import load_change, write_change
 
 _ROLES = {Role.VALIDATOR: "a validator", Role.AUTHOR: "an author", Role.OBSERVER: "an observer"}
 _NUMBERS = ("no fault", "one fault", "two faults", "three faults", "four faults", "five faults", "six faults")

@@ -21,7 +21,7 @@ from glasslog_cli.output import print_error, print_json, print_line, print_text
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, RequestError, refuse
 from glasslog_host.files import write_whole
-from glasslog_host.keys import Lock, Purpose, check_private_folder, relock_keys
+from glasslog_host.keys import KeyEncryption, Purpose, check_private_folder, reencrypt_keys
 from glasslog_host.passphrases import FILE_VARIABLE, ask_new_passphrase, read_passphrase
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_reader.files import read_policy_file
@@ -164,8 +164,8 @@ def encrypt_keys(
     if undo and new is not None:
         refuse("PASS-04", "--undo and --new are both given")
     check_private_folder(folder)  # before asking for a passphrase
-    lock = None if undo else Lock(ask_new_passphrase() if new is None else read_passphrase(new))
-    done = relock_keys(folder, lock)
+    lock = None if undo else KeyEncryption(ask_new_passphrase() if new is None else read_passphrase(new))
+    done = reencrypt_keys(folder, lock)
     if not done:
         refuse("FILE-01", f"{folder} holds no keys", "name the folder that `keys` in the node's configuration names")
     if json:

@@ -39,7 +39,7 @@ from glasslog_cli.output import (
 )
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, RequestError
-from glasslog_host.version import read_version
+from glasslog_host.installation import read_version
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.telemetry import capture_python_errors, configure_logging
 

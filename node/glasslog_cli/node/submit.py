@@ -15,9 +15,9 @@ from glasslog_cli.node.client import NodeClient, connect, locate
 from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.commands import spell_command
+from glasslog_host.entry_preview import AS_IS_ENDING, describe_item, show_entry
 from glasslog_host.errors import RequestError, as_operating
-from glasslog_host.showing import AS_IS_ENDING, describe_item, show_entry
-from glasslog_host.texts import in_utf8
+from glasslog_host.text_files import in_utf8
 from glasslog_node.submission.batches import PresubmissionError, list_items, run_presubmission_check
 
 POLL_SECONDS = 30

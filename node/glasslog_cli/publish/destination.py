@@ -157,7 +157,7 @@ def emit(
             SPOOL-nn, CLIENT-nn or the node's code if spooling or sending fails.
     """
     from glasslog.errors import ProtocolError
-    from glasslog_host.showing import describe_item
+    from glasslog_host.entry_preview import describe_item
 
     if not statements:
         raise OperatingError("EMIT-01", "there is nothing to attest")
@@ -323,7 +323,7 @@ def check_destination(to: Destination, *beside: Path | None) -> None:
 
 
 def _show(items: Sequence[bytes], to: Destination, beside: Mapping[str, Any]) -> None:
-    from glasslog_host.showing import describe_item, show_entry
+    from glasslog_host.entry_preview import describe_item, show_entry
 
     shown = [show_entry(item, to.author) for item in items]
     if to.as_json:

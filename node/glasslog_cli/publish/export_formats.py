@@ -19,7 +19,7 @@ from glasslog_cli.output import (
 )
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small, write_whole
-from glasslog_host.texts import on_one_line
+from glasslog_host.text_files import on_one_line
 
 if TYPE_CHECKING:
     from glasslog_lab.formats.cyclonedx_writing import Version

@@ -24,7 +24,7 @@ from glasslog.statement import JSON_BYTES_MAX, STATEMENT_TYPE, Statement, from_j
 from glasslog_api.attest.references import parse_resource
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small
-from glasslog_host.texts import TextError, parse_table
+from glasslog_host.text_files import TextError, parse_table
 from glasslog_lab.locations import is_url, mask_credentials, resolve
 
 _MEMBER = re.compile(r"predicate\.([A-Za-z0-9]+)")

@@ -18,7 +18,7 @@ from glasslog_cli.output import (
 from glasslog_cli.publish.destination import Destination, emit, find_rules, publish_option, with_destination
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_write, write_whole
-from glasslog_host.texts import on_one_line
+from glasslog_host.text_files import on_one_line
 from glasslog_lab.formats.facts import Imported
 
 _NAMES_SHOWN, _NAME_SHOWN = 8, 24

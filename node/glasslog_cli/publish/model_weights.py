@@ -27,7 +27,7 @@ from glasslog_cli.publish.destination import Destination, check_destination, emi
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small, write_whole
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.locations import Location, as_location, is_url
 from glasslog_lab.progress import show_reading, show_stages
 

@@ -38,10 +38,10 @@ from glasslog_cli.output import (
 from glasslog_cli.publish.destination import AsIs, Destination, Waivers, check_items, emit, with_destination
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import describe_policy
+from glasslog_host.entry_preview import show_entry
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.files import make_private_folder, read_small, write_private
-from glasslog_host.showing import show_entry
-from glasslog_host.texts import in_utf8, plain_lines
+from glasslog_host.text_files import in_utf8, plain_lines
 from glasslog_lab.evidence import erase_original, keep_original, verify_originals
 from glasslog_lab.node_address import spell_for_node
 from glasslog_lab.sealing.envelopes import disclose as make_disclosure

@@ -19,8 +19,8 @@ import typer
 
 from glasslog_cli.output import EXIT_UNABLE, print_error, print_json, print_line
 from glasslog_host.errors import refuse
+from glasslog_host.installation import read_version
 from glasslog_host.processors import count_processors
-from glasslog_host.version import read_version
 from glasslog_trials.bench.compare.rows import Result, Row, Unmeasured, Verdict
 from glasslog_trials.bench.compare.setting import Setting, make_environment
 from glasslog_trials.bench.compare.table import TRIALS, choose, measure_rows

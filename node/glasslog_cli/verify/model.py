@@ -19,7 +19,7 @@ from glasslog_cli.output import (
 )
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.contexts import PolicyUsed
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.progress import show_stages
 
 _REASONS_SHOWN = 20

@@ -15,7 +15,7 @@ from glasslog_cli.output import (
 )
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 
 if TYPE_CHECKING:
     from glasslog.custody import Record, StepProof

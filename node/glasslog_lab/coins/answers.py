@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Literal, NamedTuple, NoReturn, TypeAlias, get_args
 
 from glasslog_host.errors import refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.coins.passages import Answer
 from glasslog_lab.coins.rows import Row, Rows, find_member, read_number, read_rows
 

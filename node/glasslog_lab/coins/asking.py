@@ -25,7 +25,7 @@ import tenacity
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import cannot_read, cannot_write, read_small
-from glasslog_host.texts import in_utf8, quote
+from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab.coins.answers import Output, Problem, count_problems, read_output, read_outputs
 from glasslog_lab.coins.settings import Settings
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX

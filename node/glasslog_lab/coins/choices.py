@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from glasslog.detection.table import Table, make_table
 from glasslog.predicates.values import TENSORS
 from glasslog_host.errors import refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.coins.plan import Choice, Plan
 from glasslog_lab.coins.rows import Row, find_member, read_number, read_rows
 from glasslog_lab.coins.stating import describe_measured, describe_plan

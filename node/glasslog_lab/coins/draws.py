@@ -20,7 +20,7 @@ from numpy.typing import NDArray
 
 from glasslog.detection.draws import CUT, STRENGTHS, Drawn, Fit, add_up
 from glasslog_host.errors import refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.coins.answers import read_outputs
 from glasslog_lab.coins.key import ServingKey
 from glasslog_lab.coins.language_models import LanguageModel, Torch

@@ -21,7 +21,7 @@ import numpy as np
 from glasslog_host.errors import lacks_package, refuse
 from glasslog_host.files import write_whole
 from glasslog_host.installation import advise_packages
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.cache import Cache
 from glasslog_lab.coins.measuring import Passage, Ranked, Scores, Tokens
 from glasslog_lab.coins.passages import PASSAGE_TOKENS, Tokenizer

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple, NoReturn, TypeVar, cast
 
 from glasslog_host.errors import refuse
 from glasslog_host.files import cannot_read, read_small
-from glasslog_host.texts import TextError, decode_text, quote
+from glasslog_host.text_files import TextError, decode_text, quote
 from glasslog_lab.coins.key import Use
 from glasslog_lab.coins.settings import NamedList, Settings, read_settings
 

@@ -15,7 +15,7 @@ from unicodedata import normalize
 from glasslog.detection.coins import measure_lean
 from glasslog.detection.table import make_table
 from glasslog_host.errors import refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.coins.key import ServingKey
 from glasslog_lab.coins.rows import read_values
 from glasslog_lab.datasets.options import Notes

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TypeAlias, cast
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.canonical_json import Json, Literal
 from glasslog_lab.datasets.options import Notes, ReadOptions, Table
 from glasslog_lab.datasets.planning import plan

@@ -16,7 +16,7 @@ from glasslog.predicates.values import TENSORS
 from glasslog.statement import JSON_BYTES_MAX, from_json
 from glasslog_host.errors import refuse
 from glasslog_host.files import read_small
-from glasslog_host.texts import TextError, in_utf8, parse_table, quote
+from glasslog_host.text_files import TextError, in_utf8, parse_table, quote
 from glasslog_lab.locations import is_url, resolve
 
 WEIGHTING = "reference-v1"

@@ -11,7 +11,7 @@ from glasslog.predicates.schema import dump_record
 from glasslog.predicates.values import TENSORS, Commitment, Resource
 from glasslog.predicates.watermark import NamedSuspects, WatermarkPlan
 from glasslog.statement import Statement
-from glasslog_host.version import NAME, read_version
+from glasslog_host.installation import NAME, read_version
 from glasslog_lab.coins.plan import INPUTS, PROMPTS, TEXTS, TOKENIZER, Plan
 
 _FILES = {"texts": TEXTS, "prompts": PROMPTS, "inputs": INPUTS, "tokenizer": TOKENIZER}

@@ -14,7 +14,7 @@ from pathlib import Path
 from glasslog.detection.table import Table
 from glasslog_host.errors import refuse
 from glasslog_host.files import write_whole
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.cache import Cache
 from glasslog_lab.coins.answers import read_answers, read_output
 from glasslog_lab.coins.asking import SAMPLES_MAX, Interface, gather

@@ -13,7 +13,7 @@ from importlib import import_module
 from typing import TypeAlias
 
 from glasslog_host.errors import refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.arrow_pieces import Batches, ColumnsFile, import_arrow
 from glasslog_lab.datasets.arrow_rows import ArrowObject, Rows
 from glasslog_lab.datasets.options import Notes, ReadOptions

@@ -17,7 +17,7 @@ from typing import Any, NoReturn, TypeAlias, cast
 from uuid import UUID
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.canonical_json import (
     Json,
     JsonError,

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NoReturn, Protocol, TypeAlias
 
 from glasslog_host.errors import OperatingError, lacks_package, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.signatures import HEAD_BYTES, is_text, tell_content, tell_page
 
 CHUNK_BYTES = 1 << 20

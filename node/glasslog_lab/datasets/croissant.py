@@ -16,7 +16,7 @@ from unicodedata import normalize
 
 from glasslog_host.errors import refuse
 from glasslog_host.files import read_small
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.names import Spellings
 
 if TYPE_CHECKING:

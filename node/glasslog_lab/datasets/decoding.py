@@ -12,7 +12,7 @@ from itertools import chain
 from unicodedata import name as name_character
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import MARKS, quote
+from glasslog_host.text_files import MARKS, quote
 from glasslog_lab.datasets.options import Notes, ReadOptions
 from glasslog_lab.datasets.sources import Expanded
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from glasslog_host.errors import refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.compressions import SHORT_TARS
 from glasslog_lab.datasets.options import BY_SUFFIX, SUFFIXES, Planned, RecordFormat
 from glasslog_lab.datasets.sources import FoundFile, find_suffix, split_compression

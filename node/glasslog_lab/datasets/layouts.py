@@ -10,7 +10,7 @@ from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple, NoReturn
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.columns import (
     Columns,
     Likeness,

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Literal, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.canonical_json import JsonError, parse
 from glasslog_lab.datasets.content_kinds import ContentKind, classify_file
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX, Record, read_bytes, read_sample, read_value

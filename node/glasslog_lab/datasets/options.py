@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Literal, TypeAlias
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.sources import EXPANSION_MAX, FoundFile
 
 READING = 3  # of the rules that files are read by (D16): 1 is that of release 0.1.0, 2 that of 0.2.0

@@ -9,7 +9,7 @@ from typing import NamedTuple, TypeAlias
 from glasslog.detection.overlap.sequences import read_text
 from glasslog.records import record_digest, sample_content, start_record
 from glasslog_host.errors import OperatingError
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.canonical_json import Json, JsonError, order_members, write
 
 RECORD_BYTES_MAX = 16 << 20  # of a record that has to be parsed whole

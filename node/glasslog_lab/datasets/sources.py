@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, BinaryIO, NamedTuple, Protocol, TypeAlias, cas
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import cannot_read, cannot_write
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.compressions import CHUNK_BYTES, SHORT_TARS, UNPACKERS, ByteSource, detect_compression
 from glasslog_lab.datasets.folders import is_left
 from glasslog_lab.datasets.signatures import HEAD_BYTES, is_text, tell_page

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from itertools import chain, islice
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.canonical_json import JsonError
 from glasslog_lab.datasets.columns import Columns, RowMaking, is_blank, is_total
 from glasslog_lab.datasets.decoding import TEXT_HEAD_BYTES, read_utf8, refuse_encoding

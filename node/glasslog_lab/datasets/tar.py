@@ -14,7 +14,7 @@ from typing import NoReturn, TypeVar, cast
 from zlib import adler32
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.compressions import CHUNK_BYTES
 from glasslog_lab.datasets.content_kinds import classify_file
 from glasslog_lab.datasets.contents import CONTENT_BYTES_MAX, Files, Samples

@@ -13,7 +13,7 @@ from importlib import import_module
 from typing import Any, NoReturn
 
 from glasslog_host.errors import OperatingError, lacks_package
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.content_kinds import classify_file
 from glasslog_lab.datasets.contents import CONTENT_BYTES_MAX, Files
 from glasslog_lab.datasets.options import Notes, ReadOptions

@@ -16,7 +16,7 @@ from typing import BinaryIO
 from zipfile import ZIP_BZIP2, ZIP_DEFLATED, ZIP_LZMA, ZIP_STORED, BadZipFile, ZipFile, ZipInfo
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.compressions import CHUNK_BYTES
 from glasslog_lab.datasets.options import ReadOptions
 from glasslog_lab.datasets.signatures import HEAD_BYTES, tell_content, tell_page

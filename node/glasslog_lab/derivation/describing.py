@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from glasslog.predicates.model import Operation
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.derivation.names import find_common_prefix, find_shift, has_adapter, is_adapter, parse_lora, plain
 from glasslog_lab.derivation.recipe import Node, Recipe, key_of
 from glasslog_lab.derivation.verifier import Verdict

@@ -11,7 +11,7 @@ from blake3 import blake3
 
 from glasslog.tensors import Tensor
 from glasslog_host.errors import OperatingError
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.derivation.recipe import Key, Node, key_of
 from glasslog_lab.derivation.weights import Weights
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.derivation.describing import describe, list_operations
 from glasslog_lab.derivation.evaluation import Evaluator, MismatchError
 from glasslog_lab.derivation.guessing import read_ties

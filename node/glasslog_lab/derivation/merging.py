@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from typing import cast as as_type
 
 from glasslog.tensors import Tensor
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.derivation.evaluation import Evaluator, MismatchError
 from glasslog_lab.derivation.matching import Pool, find_expert, list_fused, list_pieces
 from glasslog_lab.derivation.names import LoraName, find_layer, parse_lora, plain

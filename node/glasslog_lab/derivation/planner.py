@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from glasslog.tensors import Tensor
 from glasslog_host.errors import OperatingError
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.derivation.evaluation import Evaluator, MismatchError
 from glasslog_lab.derivation.matching import Digests, Matcher, Pool, list_namesakes, make_pool, pair_by_name
 from glasslog_lab.derivation.merging import AdapterConfig, Merges, list_adapted

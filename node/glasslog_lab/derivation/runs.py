@@ -12,7 +12,7 @@ from glasslog.predicates.model import RecordedState
 from glasslog.predicates.values import HEAD, TENSORS, Commitment
 from glasslog.tensors import Tensor, sort_tensors
 from glasslog_host.errors import refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.derivation import guessing
 from glasslog_lab.derivation.matching import Matcher, list_namesakes, make_pool, pair_by_name
 from glasslog_lab.derivation.names import has_lora, is_adapter, parse_lora

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from glasslog.tensors import Tensor
 from glasslog_host.errors import OperatingError
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.derivation.evaluation import MismatchError
 from glasslog_lab.derivation.matching import list_namesakes
 from glasslog_lab.derivation.merging import RELEASE_ADAPTER

@@ -13,7 +13,7 @@ from glasslog.predicates.values import TENSORS, Commitment
 from glasslog.statement import Statement
 from glasslog.tensors import Tensor, sort_tensors
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.derivation.describing import describe, list_operations
 from glasslog_lab.derivation.guessing import compute_root, guess_parents
 from glasslog_lab.derivation.matching import list_namesakes

@@ -15,7 +15,7 @@ from glasslog.predicates.model import Derivation
 from glasslog.predicates.values import TENSORS, Commitment
 from glasslog.tensors import Tensor
 from glasslog_host.errors import refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.derivation.evaluation import VIEWS, Evaluator, MismatchError
 from glasslog_lab.derivation.names import parse_lora
 from glasslog_lab.derivation.recipe import Key, Node, Recipe, cast, key_of, refuse_recipe

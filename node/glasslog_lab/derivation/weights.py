@@ -9,7 +9,7 @@ from blake3 import blake3
 
 from glasslog.tensors import Tensor
 from glasslog_host.errors import refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.derivation.recipe import TensorSet
 from glasslog_lab.locations import Where, as_location
 from glasslog_lab.weights.contents import Held, find_tensors

@@ -25,7 +25,7 @@ from cryptography.x509.verification import (
 )
 
 from glasslog_host.files import read_small
-from glasslog_host.texts import on_one_line
+from glasslog_host.text_files import on_one_line
 from glasslog_lab.formats.reading import refusal
 
 _ROOTS_BYTES_MAX = 16 << 20

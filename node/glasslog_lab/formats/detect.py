@@ -11,7 +11,7 @@ from pathlib import Path
 from glasslog.rule_versions import FIRST, Rules
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small
-from glasslog_host.texts import in_utf8
+from glasslog_host.text_files import in_utf8
 from glasslog_lab.formats import mlflow, wandb
 from glasslog_lab.formats.cards import import_card, import_pointer, read_pointer
 from glasslog_lab.formats.croissant import import_croissant

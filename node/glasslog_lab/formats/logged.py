@@ -13,7 +13,7 @@ from glasslog.statement import Statement
 from glasslog.timestamps import day_of
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small
-from glasslog_host.texts import plain_lines
+from glasslog_host.text_files import plain_lines
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,7 +22,7 @@ from typing import TypeAlias
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small
-from glasslog_host.texts import in_utf8
+from glasslog_host.text_files import in_utf8
 from glasslog_lab.locations import list_link_targets
 from glasslog_lab.names import is_name, leads_out
 

@@ -12,7 +12,7 @@ from collections.abc import Hashable
 from functools import cache
 from typing import TYPE_CHECKING, Any, cast
 
-from glasslog_host.texts import in_utf8
+from glasslog_host.text_files import in_utf8
 from glasslog_lab.formats.reading import DEPTH_MAX, Json, check_tree, read_number, refusal
 
 if TYPE_CHECKING:

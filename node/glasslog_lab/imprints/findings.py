@@ -12,7 +12,7 @@ from glasslog.predicates.examination import GradedFinding, Method, NullCalibrati
 from glasslog.predicates.values import TENSORS, Organisation, Resource
 from glasslog.sentences import say
 from glasslog.statement import Statement
-from glasslog_host.version import NAME, read_version
+from glasslog_host.installation import NAME, read_version
 from glasslog_lab.imprints.chance import MATCH
 from glasslog_lab.imprints.judging import Outcome, Traced
 from glasslog_lab.imprints.statements import METHOD

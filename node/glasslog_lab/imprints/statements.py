@@ -14,7 +14,7 @@ from glasslog.predicates.fingerprint import MatricesLeftOut, MatrixSize, WeightF
 from glasslog.predicates.values import TENSORS
 from glasslog.statement import Statement
 from glasslog_host.errors import refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.imprints.signs import EPOCH, SIDE_MAX, TAKEN, count_signs
 from glasslog_lab.imprints.taking import MATRICES_MAX, Imprinted, TakenImprint
 from glasslog_lab.weights.numbers import Array

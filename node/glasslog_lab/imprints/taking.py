@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from glasslog_host.errors import refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.imprints.chance import MATCH, compare_signs
 from glasslog_lab.imprints.formulas import name_formula
 from glasslog_lab.imprints.matrices import Matrix, Rows, Sample, flatten, list_matrices, spread

@@ -12,7 +12,7 @@ from glasslog.custody import RunStart
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import HEAD
 from glasslog_host.errors import refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.imprints.comparing import Compared, Match, compare_weights
 from glasslog_lab.imprints.judging import Public, Traced, Tracing
 from glasslog_lab.imprints.statements import LoggedImprints

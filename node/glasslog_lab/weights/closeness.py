@@ -10,7 +10,7 @@ from statistics import median
 
 import numpy as np
 
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.weights.contents import Held
 from glasslog_lab.weights.numbers import PACKINGS
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from glasslog.tensors import Tensor
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 
 CODE = "WEIGHTS-04"
 _NAMED_MAX = 3

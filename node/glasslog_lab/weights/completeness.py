@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from glasslog.tensors import Tensor
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.locations import Location
 from glasslog_lab.names import split_suffix
 from glasslog_lab.weights.containers import UNFINISHED, is_looked_into, is_unread_checkpoint, is_weights, name_unread

@@ -12,7 +12,7 @@ from math import prod
 from typing import Any, NoReturn, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.weights.checkpoints import AVERAGE, TRAINING, TensorPlace, arrange, find_model
 from glasslog_lab.weights.dtypes import BITS, TORCH_DTYPES
 from glasslog_lab.weights.layout import DISTRIBUTED, Chunk, Chunked, Container, Placed, check_shape, is_below

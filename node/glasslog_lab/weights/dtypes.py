@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import NoReturn
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 
 # Bits of one element. The sub-byte types pack elements.
 SAFETENSORS_BITS = {

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 from glasslog.tensors import Tensor
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import cannot_read, read_at, read_into
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.locations import Location, Skip, Where, as_location, is_download_metadata, list_link_targets
 from glasslog_lab.names import is_name, locate
 from glasslog_lab.unfetched import HEAD_BYTES, Readable, recognise, recognise_pointer

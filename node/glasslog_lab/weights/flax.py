@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.weights.checkpoints import AVERAGE, TRAINING, TensorPlace, arrange, find_model
 from glasslog_lab.weights.dtypes import TORCH_DTYPES, byte_count
 from glasslog_lab.weights.layout import TENSORS_MAX, ByteRun, Container, Pieces, Placed, Span, TensorBytes, check_shape

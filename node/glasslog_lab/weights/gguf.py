@@ -11,7 +11,7 @@ import struct
 from typing import Any
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.weights.dtypes import GGML_TYPES, refuse_type
 from glasslog_lab.weights.layout import TENSORS_MAX, Container, Placed, Span, check_shape
 from glasslog_lab.weights.windows import Cursor, Window

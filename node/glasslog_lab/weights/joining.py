@@ -18,7 +18,7 @@ from typing import NoReturn, cast
 
 from glasslog.tensors import Tensor, content_root
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import on_one_line, quote
+from glasslog_host.text_files import on_one_line, quote
 from glasslog_lab.locations import STANDARD_WEIGHTS, Location, Skip, Where, as_location
 from glasslog_lab.names import Spellings
 from glasslog_lab.walking import Place, find_size

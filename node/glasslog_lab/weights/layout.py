@@ -14,7 +14,7 @@ from pathlib import PurePosixPath
 from typing import NamedTuple, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.weights.dtypes import BITS
 
 TENSORS_MAX = 250_000  # of one artifact; each costs about a kilobyte of memory

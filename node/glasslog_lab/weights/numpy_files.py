@@ -12,7 +12,7 @@ from pathlib import PurePosixPath
 from typing import NamedTuple
 
 from glasslog_host.errors import refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.weights.dtypes import BITS, NUMPY_DTYPES, SWAP, byte_count
 from glasslog_lab.weights.layout import (
     DIMENSIONS_MAX,

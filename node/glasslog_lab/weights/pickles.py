@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, TypeAlias, TypeGuard
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.weights.windows import Cursor
 
 MEMORY_MAX = 192 << 20  # bytes that the values of one pickle may take, by our own reckoning

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from math import prod
 
 from glasslog_host.errors import refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.weights.checkpoints import list_tensors
 from glasslog_lab.weights.dtypes import BITS, SWAP
 from glasslog_lab.weights.layout import NO_HINTS, Container, Deflated, Owner, Placed, Span, Strided, TensorBytes

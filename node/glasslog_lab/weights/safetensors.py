@@ -14,7 +14,7 @@ from collections import Counter
 from typing import NoReturn, cast
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.weights.dtypes import SAFETENSORS_BITS
 from glasslog_lab.weights.layout import DIMENSIONS_MAX, TENSORS_MAX, Container, Placed, Span
 from glasslog_lab.weights.windows import Window

@@ -17,7 +17,7 @@ from glasslog.predicates.values import Commitment, File, Resource
 from glasslog.statement import Statement
 from glasslog.tensors import CONTENT_ROOT
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.weights.containers import is_looked_into
 from glasslog_lab.weights.measuring import ModelMeasured
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.weights.dtypes import BITS, TORCH_DTYPES, TORCH_STORAGES
 from glasslog_lab.weights.layout import AbsentWeightsError, check_shape
 from glasslog_lab.weights.pickles import Global, Made, Persistent, is_list, is_tuple

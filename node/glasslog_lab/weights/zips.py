@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.weights.windows import Window
 
 STORED, DEFLATED = 0, 8

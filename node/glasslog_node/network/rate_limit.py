@@ -84,7 +84,7 @@ class PeerRateLimiter:
         bucket.units -= cost
         return True
 
-    def note_asked(self, effect: Effect) -> None:
+    def record_request(self, effect: Effect) -> None:
         """Count an outgoing request, so that its response is never dropped."""
         if not isinstance(effect, Send):
             return
@@ -96,7 +96,7 @@ class PeerRateLimiter:
             bucket.asked += request.last_seq - request.first_seq + 1
         bucket.asked = min(bucket.asked, ASKED_MAX)  # or a silent peer could save up credit for a flood
 
-    def forget_asked(self, peer: str) -> None:
+    def forget_requests(self, peer: str) -> None:
         """Forget a disconnected peer's outstanding responses, without refilling its bucket."""
         self._buckets[peer].asked = 0
 

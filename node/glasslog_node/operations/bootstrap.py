@@ -22,12 +22,10 @@ from glasslog.reconfiguration.bootstrap import NO_EPOCH, Card, founding_bytes
 from glasslog.reconfiguration.messages import NO_NETWORK, Candidate, candidate_bytes
 from glasslog.reconfiguration.validation import check_governed, list_new_keys
 from glasslog_explorer.page import COPIES_MAX, normalize_address
-from glasslog_host.candidates import KEYS_OF_ROLE, MEMBER_KEYS, read_owner, signing_key
-from glasslog_host.cards import Signature, check_addresses, check_signatures
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import destroy, make_private_folder, write_private, write_whole
 from glasslog_host.genesis import NetworkGenesis, found_network, print_genesis
-from glasslog_host.governance import Governance
+from glasslog_host.governance_key import Governance
 from glasslog_host.keys import (
     Purpose,
     SecretKey,
@@ -37,6 +35,8 @@ from glasslog_host.keys import (
     read_key,
     read_private_file,
 )
+from glasslog_host.member_candidates import KEYS_OF_ROLE, MEMBER_KEYS, read_owner, signing_key
+from glasslog_host.member_cards import Signature, check_addresses, check_signatures
 from glasslog_host.node_address import split_address
 from glasslog_node.config import InvalidConfigError, parse_config
 from glasslog_store.rollback_guard import NEW_KEYS, adopt_guard, create_guard, default_guard_path

@@ -21,7 +21,7 @@ from glasslog.consensus.messages import Participation, VoteKind
 from glasslog.consensus.replica import Replica
 from glasslog.entry import Member
 from glasslog_host.commands import spell_command
-from glasslog_host.version import read_version
+from glasslog_host.installation import read_version
 from glasslog_node.network.transport import PeerState
 from glasslog_node.operations.status import Accusation, Cause, NodeStatus, PeerStatus, RecoveryStatus, State
 from glasslog_node.runtime import Runtime, now

@@ -122,7 +122,7 @@ class ReconfigurationService:
         refusal, self._runtime.refusal = self._runtime.refusal, None
         if refusal is not None:
             if refusal.code == "CLOSING-04" and not self._runtime.replica.transition.is_draining:
-                self._requests.take_back()
+                self._requests.cancel_close()
             refuse(refusal.code, refusal.fact)
         standing = self._runtime.replica.status().standing
         return EpochProgress(self._epoch, standing, self._runtime.closing, self._requests.change())
@@ -134,12 +134,12 @@ class ReconfigurationService:
             OperatingError: CLOSING-nn, the epoch cannot be closed; FILE-08.
         """
         is_new = not self._requests.is_closing(self._epoch)
-        token = self._requests.ask_to_close(self._epoch)
+        token = self._requests.request_close(self._epoch)
         try:
             self._runtime.ask(CloseNow(token) if at_once else Drain(token))
         except OperatingError:
             if is_new:
-                self._requests.take_back()
+                self._requests.cancel_close()
             raise
 
     def reopen(self) -> None:
@@ -151,7 +151,7 @@ class ReconfigurationService:
         if self._runtime.closing is not None:
             refuse("CLOSING-03", f"this validator has already closed epoch {self._runtime.closing.epoch}")
         self._runtime.ask(Undrain())
-        self._requests.take_back()
+        self._requests.cancel_close()
 
     def apply(self, change: ChangeFile) -> None:
         """Apply an approved reconfiguration as soon as this node reaches its epoch and last height (Y9).
@@ -168,7 +168,7 @@ class ReconfigurationService:
         if change.present.epoch < self._epoch:
             check_past(self._runtime.store, change)
             return
-        self._requests.ask_to_apply(change)
+        self._requests.request_apply(change)
         if change.present.epoch > self._epoch:
             return
         try:

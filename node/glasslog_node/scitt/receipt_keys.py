@@ -14,7 +14,7 @@ from glasslog_host.keys import (
     SecretKey,
     create_keys_folder,
     encode_key,
-    find_lock,
+    find_encryption,
     key_path,
     read_key,
 )
@@ -51,6 +51,6 @@ def replace_key(folder: Path, key: SecretKey) -> None:
         OperatingError: KEY-03 others can access the folder, PASS-nn the passphrase is missing, FILE-08 not writable.
     """
     create_keys_folder(folder)
-    write_whole(key_path(folder, key.purpose), encode_key(key, find_lock(folder)).encode("ascii"), mode=0o600)
+    write_whole(key_path(folder, key.purpose), encode_key(key, find_encryption(folder)).encode("ascii"), mode=0o600)
     for other in _KINDS.keys() - {key.purpose}:
         key_path(folder, other).unlink(missing_ok=True)

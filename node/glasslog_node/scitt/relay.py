@@ -18,7 +18,7 @@ from glasslog.scitt.keys import ReceiptKey, decode_key_set
 from glasslog.scitt.receipt import CoseReceipt
 from glasslog_host.errors import RequestError
 from glasslog_host.node_address import UNIX_PREFIX
-from glasslog_host.plain_http import NO_TLS
+from glasslog_host.web import NO_TLS
 from glasslog_node.scitt.service import Registration, TransparencyService
 from glasslog_store.ledger import Ledger
 

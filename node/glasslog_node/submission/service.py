@@ -293,7 +293,7 @@ class Author(SubmissionService):
                 self._took = trio.current_time() - self._closed_at if self._is_gathering else 0.0
                 self._wake()
 
-    def take_up(self) -> None:
+    def resume_after_recovery(self) -> None:
         """Resume after lost state, from the tip that n-f validators reported (A10)."""
         self._lost = self._surveyed = False
         self._wake()

@@ -27,7 +27,7 @@ from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.files import give_reason, hold_lock, write_whole
 from glasslog_host.genesis import load_genesis
-from glasslog_host.texts import plain_lines
+from glasslog_host.text_files import plain_lines
 from glasslog_reader.files import read_note_file
 from glasslog_reader.sources import Upstream, open_source
 from glasslog_reader.sources.entry_reader import SourceReader

@@ -17,7 +17,7 @@ from numpy.typing import NDArray
 
 from glasslog_host.errors import refuse
 from glasslog_host.files import read_small
-from glasslog_host.texts import in_utf8
+from glasslog_host.text_files import in_utf8
 
 tokenizers: Any = import_module("tokenizers")  # optional: only calibration needs it
 

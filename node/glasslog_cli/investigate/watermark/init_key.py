@@ -28,7 +28,7 @@ from glasslog_cli.publish.destination import Destination, NodeAddress, TokenFile
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import refuse
 from glasslog_host.node_address import UNIX_PREFIX
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.client import Client
 from glasslog_lab.coins.beacons import PERIOD_MS, Drawn, find_drawn
 from glasslog_lab.coins.key import ServingKey, Use

@@ -27,7 +27,7 @@ from glasslog_host.commands import spell_command
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files import read_small, write_whole
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 
 if TYPE_CHECKING:
     from glasslog.detection.draws import Drawn, Judged

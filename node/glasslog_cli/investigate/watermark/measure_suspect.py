@@ -202,7 +202,7 @@ def _make_pending_finding(table: Table, data: bytes, name: str, watermark_id: st
     """Return the pending finding that commits to a table before the secret is revealed."""
     from glasslog.detection.finding import make_pending
     from glasslog.predicates.values import Organisation, Resource
-    from glasslog_host.version import NAME, read_version
+    from glasslog_host.installation import NAME, read_version
 
     program, by = Resource(name=f"{NAME} {read_version()}"), Organisation(name=examiner)
     with as_operating():

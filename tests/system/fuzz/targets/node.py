@@ -17,7 +17,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.genesis import NetworkGenesis, load_genesis, print_genesis
 from glasslog_host.keys import Purpose, SecretKey, decode_key, decode_token, encode_key
 from glasslog_host.node_address import is_loopback
-from glasslog_host.texts import plain_lines
+from glasslog_host.text_files import plain_lines
 from glasslog_node.config import load_config
 from glasslog_reader.files import read_note_file
 from glasslog_reader.sources.tlog import TlogSource

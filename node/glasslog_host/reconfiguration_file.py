@@ -8,7 +8,7 @@ from glasslog.consensus.reconfiguration_file import FILE_BYTES_MAX, ChangeFile
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small, write_whole
-from glasslog_host.texts import TextError, decode_text
+from glasslog_host.text_files import TextError, decode_text
 
 _TEXT_BYTES_MAX = 2 * FILE_BYTES_MAX
 _AGAIN = "ask the sender to send the file again, as an attachment"

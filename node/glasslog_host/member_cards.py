@@ -34,7 +34,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small
 from glasslog_host.genesis import GENESIS_FILE_BYTES_MAX, NetworkGenesis, parse_genesis
 from glasslog_host.node_address import split_address
-from glasslog_host.texts import plain_lines
+from glasslog_host.text_files import plain_lines
 
 _CARD, _SIGNATURE, _GENESIS, _KEY = "glasslog-card/", "glasslog-signature/", "glasslog-genesis/", "glasslog-key/"
 _VERSION = "v1"
@@ -52,7 +52,7 @@ class Signature:
 
 
 @dataclass(frozen=True, slots=True)
-class Exchanged:
+class BootstrapFiles:
     """The cards, genesis and signatures read from a set of files."""
 
     cards: dict[str, Card] = field(default_factory=dict[str, Card])
@@ -164,7 +164,7 @@ def _is_signed_by(founder: Member, message: bytes, signed: Signature) -> bool:
 # --- reading files --------------------------------------------------------------------------------
 
 
-def read_exchanged(paths: Iterable[Path]) -> Exchanged:
+def read_bootstrap_files(paths: Iterable[Path]) -> BootstrapFiles:
     """Read cards, signatures and a genesis, in any order. Duplicates count once.
 
     Raises:
@@ -189,7 +189,7 @@ def read_exchanged(paths: Iterable[Path]) -> Exchanged:
                 if genesis is not None and genesis.hash != found.hash:
                     refuse("FOUND-02", f"{path} and another file are two different genesis files")
                 genesis = found
-    return Exchanged(cards, genesis, tuple(signatures))
+    return BootstrapFiles(cards, genesis, tuple(signatures))
 
 
 def _read(path: Path) -> Card | Signature | NetworkGenesis:

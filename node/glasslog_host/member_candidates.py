@@ -20,7 +20,7 @@ from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
 from glasslog.membership import Membership
 from glasslog.reconfiguration.messages import Candidate, candidate_bytes
 from glasslog_host.errors import refuse
-from glasslog_host.governance import Governance
+from glasslog_host.governance_key import Governance
 from glasslog_host.keys import Purpose, SecretKey, create_key, decode_key, key_path, read_key, read_private_file
 
 if TYPE_CHECKING:
@@ -90,7 +90,7 @@ def _take_key(place: Governance, purpose: Purpose, owner: str, present: Membersh
 
 
 @dataclass(frozen=True, slots=True)
-class Wish:
+class MemberRequest:
     """The changes that a member requests for the next epoch. None keeps the current value or the default."""
 
     role: Role | None = None
@@ -99,7 +99,9 @@ class Wish:
     new_keys: Collection[Purpose] | None = None
 
 
-def ask_for(name: str, request: Wish, present: Membership, places: Mapping[Purpose, Governance]) -> Candidate:
+def create_candidate(
+    name: str, request: MemberRequest, present: Membership, places: Mapping[Purpose, Governance]
+) -> Candidate:
     """Return a member's candidate for the next epoch, signed by each of its new keys.
 
     New keys are read from ``places`` or created there; an existing member's go in the next epoch's subfolder. An empty
@@ -114,7 +116,7 @@ def ask_for(name: str, request: Wish, present: Membership, places: Mapping[Purpo
     if jurisdiction is None:
         refuse("CHANGE-12", f"{name} is not a member yet, so its jurisdiction is unknown")
     role = (before.role if before else Role.VALIDATOR) if request.role is None else request.role
-    renewed = _ON_NODE if request == Wish() else request.new_keys or ()
+    renewed = _ON_NODE if request == MemberRequest() else request.new_keys or ()
     current_keys = dict[Purpose, bytes | None](
         zip(MEMBER_KEYS, _NO_KEYS if before is None else before.key_fields, strict=True)
     )
