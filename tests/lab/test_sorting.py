@@ -14,10 +14,10 @@ import pytest
 
 from glasslog import merkle
 from glasslog.records import Inclusion, fold, hash_entry
+from glasslog_host.executors import InlineExecutor
 from glasslog_lab.datasets import folding, sorting
 from glasslog_lab.datasets.keys import IndexPart, Keys, KeysWriter
 from glasslog_lab.datasets.sorting import ENTRY_BYTES, Runs, sort_keys
-from glasslog_lab.datasets.workers import Alone
 from support.native_switch import needs_kernel, without_kernel
 
 
@@ -78,7 +78,7 @@ def test_no_shard_is_larger_than_a_run_however_keys_begin(kind: str, monkeypatch
     keys, runs = make_keys(kind, 3_000), Runs(None)
     for at in range(0, len(keys), 100):
         runs.add(sort_keys(b"".join(keys[at : at + 100])))
-    sizes = [len(shard.entries) // ENTRY_BYTES for shard in runs.shards(Alone())]
+    sizes = [len(shard.entries) // ENTRY_BYTES for shard in runs.shards(InlineExecutor())]
     runs.close()
     assert max(sizes) <= 2 * 100  # a run that is merged of others may have up to twice as many
     assert sum(sizes) >= len(set(keys))

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import nullcontext
+from contextlib import closing, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from unittest.mock import Mock
@@ -16,12 +16,12 @@ from unittest.mock import Mock
 import psutil  # type: ignore[import-untyped]  # publishes no types
 import pytest
 
-from glasslog_host import processors
+from glasslog_host import process_pool, processors
+from glasslog_host.executors import ThreadExecutor
 from glasslog_lab import progress
-from glasslog_lab.datasets import spreading, stretches, workers
+from glasslog_lab.datasets import spreading, stretches
 from glasslog_lab.datasets.measure import Means, measure_dataset, open_blinding
 from glasslog_lab.datasets.options import ReadOptions
-from glasslog_lab.datasets.workers import in_order, open_machine
 from support.chunked_datasets import make_lines, measure_all, shrink, write_folder
 from support.native_switch import needs_kernel, without_kernel
 
@@ -29,13 +29,19 @@ from support.native_switch import needs_kernel, without_kernel
 @pytest.fixture(params=["python", pytest.param("kernel", marks=needs_kernel)])
 def folder(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     shrink(monkeypatch)
-    monkeypatch.setattr(workers, "can_fork", lambda: False)  # as in a test's process it may be anyhow
+    monkeypatch.setattr(process_pool, "can_fork", lambda: False)  # as in a test's process it may be anyhow
     with without_kernel() if request.param == "python" else nullcontext():
         yield write_folder(tmp_path / "data")
 
 
 def list_children() -> set[int]:
-    return {child.pid for child in psutil.Process().children()}
+    return {child.pid for child in list_workers(os.getpid())}
+
+
+def list_workers(parent: int) -> list[psutil.Process]:
+    """Return a process's children, except the resource tracker that ``multiprocessing`` starts beside spawned ones."""
+    children = filter(_is_working, psutil.Process(parent).children())
+    return [child for child in children if "resource_tracker" not in " ".join(child.cmdline())]
 
 
 def test_spawned_processes_make_the_indexes_and_notes_of_one(folder: Path) -> None:
@@ -48,7 +54,9 @@ def test_spawned_processes_make_the_indexes_and_notes_of_one(folder: Path) -> No
 
 
 def test_first_fault_is_that_of_one_processor(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(workers, "_Processes", lambda count, _shared: workers._Threads(count))  # which start at once
+    monkeypatch.setattr(
+        process_pool, "open_process_pool", lambda count, **_: closing(ThreadExecutor(count))
+    )  # which start at once
     good = {name: (folder / name).read_bytes() for name in ("a05.jsonl", "a06.jsonl", "b.jsonl", "c.csv", "d.jsonl.gz")}
     lines = good["b.jsonl"].splitlines(keepends=True)
     faults = [
@@ -82,8 +90,8 @@ def test_batch_of_too_many_keys_is_gone_on_with_piece_by_piece(folder: Path, mon
 
 
 def test_small_data_set_starts_nobody(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr(workers, "_Processes")
-    monkeypatch.delattr(workers, "_Threads")
+    monkeypatch.delattr(process_pool, "open_process_pool")
+    monkeypatch.delattr(spreading, "ThreadExecutor")
     assert not isinstance(measure_all(write_folder(tmp_path / "data"), Means(jobs=8), secret=None, normal=False), str)
 
 
@@ -109,33 +117,35 @@ def test_processors_are_those_of_affinity_and_quota(
     assert processors.count_processors() == count
 
 
-def test_task_of_a_lost_process_is_done_here_and_the_others_work_on() -> None:
-    before = list_children()
-    with open_machine(2, 2, None, is_native=False) as machine:
-        processes, (lost, left) = machine.processes, list_children() - before
-        os.kill(lost, signal.SIGKILL)
-        done_by = list(in_order((processes.start(os.getpid) for _ in range(20)), processes))
-        assert sorted(done_by) == sorted([os.getpid(), *[left] * 19])
-        os.kill(left, signal.SIGKILL)
-        assert {*in_order((processes.start(os.getpid) for _ in range(9)), processes)} == {os.getpid()}
+def test_killed_worker_is_reported_and_changes_no_index(folder: Path) -> None:
+    before, lines = list_children(), list[str]()
+
+    def kill_workers(*_: object) -> None:
+        for worker in list_children() - before:
+            with suppress(ProcessLookupError):
+                os.kill(worker, signal.SIGKILL)
+
+    measured = measure_all(folder, Means(jobs=2, on_steps=kill_workers, tell=lines.append), secret=None)
+    assert measured == measure_all(folder, Means(jobs=1), secret=None)
+    assert lines == ["a worker process died or could not start; continuing in a single process"]
 
 
-def test_work_is_done_here_where_no_process_starts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(workers, "can_fork", lambda: False)
-    monkeypatch.setattr(sys, "executable", "/nowhere/python")
-    with open_machine(2, 2, None, is_native=False) as machine:
-        assert machine.processes.start(os.getpid)() == os.getpid()
+def test_work_is_done_here_where_no_process_starts(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(process_pool._SpawnProcess, "start", start := Mock(side_effect=BlockingIOError))
+    assert measure_all(folder, Means(jobs=2), secret=None) == measure_all(folder, Means(jobs=1), secret=None)
+    assert start.called
 
 
 # No guard around it, as in a notebook's cell. It stops at a known place, with one worker in a task that never ends.
 _SCRIPT = """
 import os, signal, sys, time
 from glasslog_cli.__main__ import main
-from glasslog_lab.datasets import measure, resuming, spreading, workers
+from glasslog_lab.datasets import measure, resuming, spreading
+from glasslog_host import process_pool
 
 signal.signal(signal.SIGINT, signal.default_int_handler)
 spreading.WORTH_BYTES, resuming.SAVE_SECONDS, take, read = 1 << 20, 0, resuming.Work.take, spreading.Pass.read
-workers.can_fork = lambda how=sys.argv.pop(1): how == "fork"
+process_pool.can_fork = lambda how=sys.argv.pop(1): how == "fork"
 
 def read_beside_a_long_task(self, *given):
     self.machine.processes.start(time.sleep, 600)
@@ -170,7 +180,7 @@ def test_killed_command_leaves_nobody_and_the_same_goes_on(tmp_path: Path, how: 
     ):
         try:
             assert command.stdout is not None
-            keyed, children = int(command.stdout.readline()), psutil.Process(command.pid).children()
+            keyed, children = int(command.stdout.readline()), list_workers(command.pid)
             (os.kill if sent == signal.SIGKILL else os.killpg)(command.pid, sent)  # Ctrl-C reaches them all
             said = command.communicate(timeout=60)[1]
         finally:

@@ -1,4 +1,4 @@
-"""Many small files are digested and refused as few are, and the cache knows them by one record (K7, K9)."""
+"""Many small files are digested and refused as few are; the cache knows only the large ones (K7, K9)."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from glasslog_lab import cache as cache_module
 from glasslog_lab import walking
 from glasslog_lab.cache import Cache
 from glasslog_lab.walking import SMALL_BYTES, read_small_file
-from glasslog_lab.weights import known, measuring, small_files
+from glasslog_lab.weights import measuring, small_files
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.statement import check_room, make_model, state_model, write_manifest
 from support.weights_files import Given, make_npy, make_safetensors
@@ -93,37 +93,7 @@ def test_files_that_make_wait_are_read_by_threads(model: Path, monkeypatch: pyte
     assert (len(files), sum(counts)) == (COUNT, sum(map(len, contents)))
 
 
-def test_only_what_changed_is_read_again(model: Path, cache: Cache) -> None:
-    (model / "m.safetensors").write_bytes(make_safetensors({"w": Given("U8", (2,), b"12")}))
-    first, second = measure(model, cache=cache), measure(model, cache=cache)
-    assert (first.reused, second.reused, second.tensors) == (0, COUNT + 1, first.tensors)
-    assert make_model(second).digests_reused is True
-    path = model / "2.txt"
-    before = path.stat()
-    while path.stat().st_ctime_ns == before.st_ctime_ns:
-        path.write_bytes(b"yy")
-        os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
-    assert measure(model, cache=cache).reused == COUNT
-    assert find(model, cache=cache) == find(model)
-    assert [record.stat().st_mode & 0o777 for record in cache.folder.iterdir()] == [0o600]
-
-
-def test_model_of_more_files_than_the_cache_has_records_is_known_and_pushes_no_other_out(
-    model: Path, cache: Cache, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(cache_module, "RECORDS_MAX", 4)
-    other = model.parent / "other"
-    other.write_bytes(bytes(SMALL_BYTES))
-    for number in range(10):
-        (model / f"{number}.npy").write_bytes(make_npy(Given("U8", (SMALL_BYTES,), bytes([number]) * SMALL_BYTES)))
-    assert [measure(one, cache=cache).reused for one in (other, model, model, other)] == [0, 0, COUNT + 10, 1]
-    assert find(model, cache=cache) == find(model)
-
-
-def test_large_file_among_many_is_known_after_a_reading_that_failed(
-    model: Path, cache: Cache, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(known, "APART_BYTES_MIN", 2 * SMALL_BYTES)
+def test_large_file_among_many_is_known_after_a_reading_that_failed(model: Path, cache: Cache) -> None:
     (model / "large").write_bytes(bytes(2 * SMALL_BYTES))
     (model / "z.safetensors").write_bytes(b"123")
     with pytest.raises(OperatingError, match="TENSOR-"):
@@ -133,8 +103,10 @@ def test_large_file_among_many_is_known_after_a_reading_that_failed(
 
 
 def test_file_of_the_future_is_never_known(model: Path, cache: Cache) -> None:
-    os.utime(model / "2.txt", ns=(4 * 10**18, 4 * 10**18))
-    assert [measure(model, cache=cache).reused for _ in range(3)] == [0, COUNT - 1, COUNT - 1]
+    for name in ("past", "future"):
+        (model / name).write_bytes(bytes(SMALL_BYTES))
+    os.utime(model / "future", ns=(4 * 10**18, 4 * 10**18))
+    assert [measure(model, cache=cache).reused for _ in range(3)] == [0, 1, 1]
 
 
 @pytest.mark.parametrize("change", ["grow", "replace", "remove"])

@@ -30,7 +30,6 @@ from glasslog.records import (
     hash_entry,
     order_root,
     record_digest,
-    record_digests,
     records_root,
     sample_content,
     start_record,
@@ -126,10 +125,9 @@ def test_key_of_a_blinded_record_is_an_hmac_of_a_bucket_of_its_own() -> None:
 
 
 @pytest.mark.parametrize("count", [0, 1, 300])
-def test_many_records_are_digested_and_blinded_as_each_alone(count: int) -> None:
+def test_many_records_are_blinded_as_each_alone(count: int) -> None:
     contents = [b"%d" % number * number for number in range(count)]
-    digests = record_digests("json", contents)
-    assert digests == [record_digest("json", content) for content in contents]
+    digests = [record_digest("json", content) for content in contents]
     assert BLINDING.blind_all(digests) == b"".join(map(BLINDING.blind, digests))
 
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from itertools import accumulate
 
 from glasslog_host.errors import OperatingError, lacks_package
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.arrow_rows import ArrowObject, Rows
 from glasslog_lab.datasets.native_rows import complete_rows, want_rows
 from glasslog_lab.datasets.options import ReadOptions
@@ -64,9 +64,10 @@ class Batches:
     rows: Rows
     batches: Sequence[ArrowObject]
 
-    def records(self) -> list[Record]:
+    def records(self, limit: int | None = None) -> list[Record]:
         """Return its records; raises as ``Rows.read``, and DATA-23 for what pyarrow cannot make a value of."""
-        return [record for batch in self.batches for record in self._read(batch)]
+        batches = self.batches if limit is None else [batch.slice(0, limit) for batch in self.batches[:limit]]
+        return [record for batch in batches for record in self._read(batch)][:limit]
 
     def keys(self, keying: Keying) -> Keyed:
         """Return their keys."""

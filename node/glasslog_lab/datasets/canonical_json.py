@@ -81,12 +81,6 @@ def parse_usual(texts: Sequence[bytes]) -> Sequence[Json] | None:
     return values if ends == tuple(map(len, decoded)) else None
 
 
-def parse_written(texts: Sequence[bytes]) -> list[Json]:
-    """Return the values of texts that are canonical, at less cost: nothing in them is faulty or out of order."""
-    values: list[Json] = _WRITTEN_DECODER.decode((b"[%s]" % b",".join(texts)).decode())
-    return values
-
-
 def parse_next(text: str, at: int) -> tuple[Json, int]:
     """Return the JSON value that begins at a place in a text, and where it ends.
 
@@ -229,7 +223,6 @@ def _refuse_constant(word: str) -> Json:
 _DECODER = json.JSONDecoder(
     object_pairs_hook=order_members, parse_float=_read_float, parse_int=_read_integer, parse_constant=_refuse_constant
 )
-_WRITTEN_DECODER = json.JSONDecoder(parse_float=_read_float, parse_int=_read_integer)
 
 
 _ENCODER = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), allow_nan=False, check_circular=False)

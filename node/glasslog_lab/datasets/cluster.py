@@ -7,25 +7,20 @@ This machine hashes every file too, and takes nothing from a worker that has rea
 from __future__ import annotations
 
 import pickle
-import time
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from concurrent import futures
-from concurrent.futures import Executor, Future
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from functools import partial
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, NamedTuple, NoReturn, TypeVar, TypeVarTuple
 
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.executors import Executor, Task, open_cluster
 from glasslog_host.files import cannot_read, open_plain
-from glasslog_host.processors import open_cluster
-from glasslog_host.texts import quote
-from glasslog_lab.datasets.job import Job
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.options import Planned, RecordFormat
-from glasslog_lab.datasets.pieces import Keyed, Piece, join_keyed
+from glasslog_lab.datasets.pieces import Job, Keyed, Piece, join_keyed
 from glasslog_lab.datasets.rows import Lines
 from glasslog_lab.datasets.software import KERNEL, describe_software
 from glasslog_lab.datasets.sorting import cut
@@ -36,79 +31,43 @@ from glasslog_lab.datasets.spreading import (
     find_sizes,
     is_plain_text,
     make_batches,
-    open_machine_for,
+    open_local_executors,
 )
 from glasslog_lab.datasets.stretches import Stretch, digest_files, read_batch
 from glasslog_lab.datasets.table_pieces import RegularRows
-from glasslog_lab.datasets.workers import Started, Workers
 
 _T = TypeVar("_T")
 _Arguments = TypeVarTuple("_Arguments")
 
 TASK_BYTES = 8 << 20  # a task costs the scheduler milliseconds
-DESERTED_SECONDS = 60.0  # without any worker: a cluster may be about to replace its last
-AGAIN_SECONDS = 600.0  # then a task is given out once more: a worker may hang, and Dask may lose an answer
-ASK_SECONDS = 5.0  # between two questions how many there are
-_AHEAD_MAX = 512
 _BEHIND_BYTES = 4 << 20  # a reader is not further ahead of its piece
 _BLIND_BYTES = 32 << 13
 
 
+@dataclass(frozen=True)
 class Cluster:
-    """Implements ``Workers``. Each task first holds its worker's software against ours: workers come and go."""
+    """An executor whose tasks first check that the worker runs the same software; workers can join at any time."""
 
-    def __init__(self, executor: Executor, count_threads: Callable[[], int], software: dict[str, str]) -> None:
-        self._executor, self._count_threads, self._software = executor, count_threads, software
-        self._threads, self._asked_at = count_threads(), time.monotonic()
+    executor: Executor
+    software: dict[str, str]
 
     @property
-    def ahead(self) -> int:
-        """Two tasks for each thread of the workers that are there by now."""
-        if time.monotonic() - self._asked_at > ASK_SECONDS:
-            self._ask()
-        return min(_AHEAD_MAX, 2 * self._threads + 2)
+    def prefetch(self) -> int:
+        """The number of tasks to keep in flight."""
+        return self.executor.prefetch
 
-    def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Started[_T]:
-        """Begin a task. It raises OperatingError CLUSTER-02 nobody is left, CLUSTER-03 a worker cannot do it."""
-        task = pickle.dumps((function, arguments), pickle.HIGHEST_PROTOCOL)
-        return partial(self._wait, task, self._submit(task))
+    def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Task[_T]:
+        """Start a task; it raises OperatingError CLUSTER-02 if no worker is left, CLUSTER-03 if its worker fails."""
+        task = self.executor.start(
+            _do_task, self.software, pickle.dumps((function, arguments), pickle.HIGHEST_PROTOCOL)
+        )
 
-    def _submit(self, task: bytes) -> Future[bytes | str]:
-        try:
-            return self._executor.submit(_do_task, self._software, task)
-        except Exception:  # noqa: BLE001  Dask has many ways to say that it is no more
-            _refuse_deserted()
+        def wait() -> Any:  # noqa: ANN401  the function's result
+            if isinstance(answer := task(), str):
+                refuse("CLUSTER-03", answer)
+            return pickle.loads(answer)  # noqa: S301  all of Dask's messages are pickles
 
-    def _ask(self) -> None:
-        try:
-            self._threads = self._count_threads()
-        except Exception:  # noqa: BLE001  who cannot even be asked is not there
-            self._threads = 0
-        self._asked_at = time.monotonic()
-
-    def _wait(self, task: bytes, first: Future[bytes | str]) -> Any:  # noqa: ANN401  what the task returns
-        tries, began = [first], time.monotonic()
-        seen_at = began
-        while not (done := futures.wait(tries, ASK_SECONDS, futures.FIRST_COMPLETED).done):
-            self._ask()
-            seen_at = self._asked_at if self._threads else seen_at
-            if self._asked_at - seen_at > DESERTED_SECONDS:
-                _refuse_deserted()
-            if self._asked_at - began > AGAIN_SECONDS * 2 ** (len(tries) - 1):
-                tries.append(self._submit(task))
-        if (future := done.pop()).cancelled():
-            _refuse_deserted()
-        error = future.exception()
-        if error is not None:
-            refuse("CLUSTER-03", f"a task failed on the cluster: {type(error).__name__}: {str(error)[:300]}")
-        if isinstance(answer := future.result(), str):
-            refuse("CLUSTER-03", answer)
-        return pickle.loads(answer)  # noqa: S301  as all of Dask's messages are
-
-
-def _refuse_deserted() -> NoReturn:
-    step = "start workers, and run the same command again; it also goes on without --scheduler"
-    refuse("CLUSTER-02", "the cluster is gone, or has no worker left", step)
+        return wait
 
 
 def _do_task(theirs: dict[str, str], task: bytes) -> bytes | str:
@@ -190,16 +149,16 @@ class ClusterPass(Pass):
         self._sent = replace(self.job, options=options, keying=keying)  # all that workers are told of the job
 
     @property
-    def ahead(self) -> int:
+    def prefetch(self) -> int:
         """How many tasks are under way at most."""
-        return max(self.cluster.ahead, self.machine.threads.ahead)
+        return max(self.cluster.prefetch, self.machine.threads.prefetch)
 
     @property
-    def sorters(self) -> Workers:
+    def sorters(self) -> Executor:
         """Who sorts and folds keys: the kernel does that faster than they travel."""
         return self.machine.keying if has_kernel() else self.cluster
 
-    def start_batch(self, files: Planned) -> Started[Stretch]:
+    def start_batch(self, files: Planned) -> Task[Stretch]:
         """Have whole files read, and hash them meanwhile."""
         task, digests = (
             self.cluster.start(read_batch, self._sent, files),
@@ -222,7 +181,7 @@ class ClusterPass(Pass):
 
     def start_pieces(
         self, source: FoundFile, form: RecordFormat | None, pieces: Iterable[tuple[Piece | None, Stretch]]
-    ) -> Iterator[Started[Stretch]]:
+    ) -> Iterator[Task[Stretch]]:
         """Have pieces keyed: by the cluster those that stand in the file as they are, some at a time."""
         held, end, sent, kept = list[tuple[_Range, bytes, Stretch]](), 0, 0, 0
         try:
@@ -246,7 +205,7 @@ class ClusterPass(Pass):
         if kept > sent:
             self.tell(f"{quote(source.name)} was keyed on this machine: workers can read no range of it by itself")
 
-    def _start_ranges(self, source: FoundFile, held: Sequence[tuple[_Range, bytes, Stretch]]) -> Started[Stretch]:
+    def _start_ranges(self, source: FoundFile, held: Sequence[tuple[_Range, bytes, Stretch]]) -> Task[Stretch]:
         task = self.cluster.start(_key_ranges, self._sent, source, [one for one, _, _ in held])
         digest = self.machine.threads.start(_digest, [data for _, data, _ in held])
         stretch = Stretch(mark=held[-1][2].mark)
@@ -297,6 +256,6 @@ def open_cluster_pass(
     batches = make_batches(planned, sizes, TASK_BYTES, WHOLE_BYTES_MAX)
     software = describe_software(with_arrow=any(form in {"parquet", "arrow"} for _, form in planned))
     here = [batch._replace(whole=False) for batch in batches]  # this machine reads no batch
-    with open_machine_for(job, here, jobs) as machine, open_cluster(scheduler) as (executor, count_threads):
-        cluster = Cluster(executor, count_threads, software)
+    with open_local_executors(job, here, jobs, tell) as machine, open_cluster(scheduler) as executor:
+        cluster = Cluster(executor, software)
         yield ClusterPass(job, planned, sizes, batches, machine, cluster=cluster, tell=tell)

@@ -20,9 +20,9 @@ class Files:
     contents: list[bytes]
     texts: bool
 
-    def records(self) -> list[Record]:
+    def records(self, limit: int | None = None) -> list[Record]:
         """Return its records."""
-        return [self.record(at) for at in range(len(self.contents))]
+        return [self.record(at) for at in range(len(self.contents))[:limit]]
 
     def keys(self, keying: Keying) -> Keyed:
         """Return their keys."""
@@ -41,9 +41,9 @@ class Samples:
     samples: list[dict[str, bytes]]
     texts: bool
 
-    def records(self) -> list[Record]:
+    def records(self, limit: int | None = None) -> list[Record]:
         """Return its records."""
-        return [self.record(at) for at in range(len(self.samples))]
+        return [self.record(at) for at in range(len(self.samples))[:limit]]
 
     def keys(self, keying: Keying) -> Keyed:
         """Return their keys; raises as ``key_records``."""

@@ -31,6 +31,8 @@ from glasslog_lab.datasets.keys import IndexPart, Keys, KeysWriter, RecordRoots
 from glasslog_lab.datasets.shapes import RecordShape, RecordShapes
 
 MAGIC = b"glasslog-records-index/v2\n"
+LEVELS = ("exact", "normal", "sequences")
+KEPT_NAMES = (*LEVELS, "journal", "index", "lock")
 _DOMAIN = "glasslog/records-index/v2"
 _ABOUT_BYTES_MAX = 1 << 20
 _FILE_BYTES_MAX = 8_192
@@ -60,6 +62,16 @@ class MeasuredAs:
     normal_fields: tuple[str, ...] = ()
     shapes: RecordShapes = field(default_factory=RecordShapes)
     contents: tuple[str, ...] = ()
+
+
+def find_folder(index: Path) -> Path:
+    """Return where the work for an index is kept until it is done."""
+    return index.with_name(index.name + ".partial")
+
+
+def list_leftovers(index: Path) -> list[Path]:
+    """Return all that a pass may have left beside an index."""
+    return [find_folder(index) / name for name in KEPT_NAMES]
 
 
 def write_index(

@@ -9,8 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, NoReturn
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
-from glasslog_lab.datasets.alike_lines import Written, write_alike
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.canonical_json import Json, JsonError, order_members, parse, parse_next, parse_usual, write
 from glasslog_lab.datasets.decoding import TEXT_HEAD_BYTES, read_utf8, refuse_encoding
 from glasslog_lab.datasets.options import Above, Notes, ReadOptions
@@ -84,9 +83,6 @@ class _JsonReader:
             return None if (values := parse_usual(lines)) is None else [*map(make, values)]
         except JsonError:
             return None
-
-    def write_alike(self, lines: Sequence[bytes]) -> Written | None:
-        return write_alike(lines) if self.field is None and not self.above else None
 
     def key_natively(self, data: bytes, wanted: Wanted) -> KeyedLines | None:
         from glasslog_kernel.lines import key_json_lines

@@ -38,10 +38,10 @@ from glasslog.records import (
     walk,
 )
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.executors import Executor, InlineExecutor, Task, in_order
 from glasslog_lab.datasets import sorting
 from glasslog_lab.datasets.folding import SUBTREE, TILE, fold_entries, hash_tiles
 from glasslog_lab.datasets.sorting import ENTRY_BYTES, Runs, merge_entries, sort_keys
-from glasslog_lab.datasets.workers import Alone, Started, Workers, in_order
 
 MAGIC = b"glasslog-records-index/v1\n"
 _DOMAIN = "glasslog/records-index/v1"
@@ -115,7 +115,7 @@ class KeysWriter:
 
     keys_root: bytes | None
     tmp: Path | None = None
-    workers: Workers = field(default_factory=Alone)
+    workers: Executor = field(default_factory=InlineExecutor)
     on_sorted: Callable[[int], None] = lambda _count: None
 
     def write(self, file: BinaryIO, keys: BinaryIO, *, order: bool) -> RecordRoots:
@@ -129,14 +129,14 @@ class KeysWriter:
         keys.seek(0)
         file.write(MAGIC)
 
-        def start_runs() -> Iterator[Started[tuple[bytes, bytes]]]:
+        def start_runs() -> Iterator[Task[tuple[bytes, bytes]]]:
             while some := keys.read(sorting.RUN_KEYS * _KEY):
                 yield workers.start(_sort_run, some, order)
                 file.write(some if order else b"")
                 self.on_sorted(len(some) // _KEY)
 
         with closing(Runs(self.tmp)) as runs:
-            for run, hashes in in_order(start_runs(), workers):
+            for run, hashes in in_order(start_runs(), lambda: workers.prefetch):
                 runs.add(run)
                 tiles += hashes
             table, tree, distinct = _fold_tops(self._write_entries(file, runs, bits, total), bits)
@@ -149,7 +149,7 @@ class KeysWriter:
         """Write the entries of all shards, and yield their subtrees, none of which is above a top."""
         workers = self.workers
         tasks = (workers.start(_fold_shard, one.entries, max(bits, one.bits)) for one in runs.shards(workers))
-        for entries, subtrees in in_order(tasks, workers):
+        for entries, subtrees in in_order(tasks, lambda: workers.prefetch):
             file.write(entries)
             left -= len(entries) // ENTRY_BYTES
             self.on_sorted(len(entries) // ENTRY_BYTES)

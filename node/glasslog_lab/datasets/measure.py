@@ -13,16 +13,15 @@ from typing import TYPE_CHECKING, BinaryIO, Protocol
 from glasslog.records import SECRET_BYTES, Blinding
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import HAS_MODES, read_small, write_whole
-from glasslog_host.texts import in_utf8, quote
+from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab.cache import Cache
 from glasslog_lab.datasets.croissant import Croissant, DeclaredFile, DigestCheck, open_croissant
 from glasslog_lab.datasets.folding import hash_bucket_keys
-from glasslog_lab.datasets.index import DatasetFile, MeasuredAs, RecordsIndex, write_index
-from glasslog_lab.datasets.job import Job, list_leftovers
+from glasslog_lab.datasets.index import DatasetFile, MeasuredAs, RecordsIndex, list_leftovers, write_index
 from glasslog_lab.datasets.keys import KeysWriter
 from glasslog_lab.datasets.manifest import total_files
 from glasslog_lab.datasets.options import Notes, Planned, ReadOptions
-from glasslog_lab.datasets.pieces import Keying
+from glasslog_lab.datasets.pieces import Job, Keying
 from glasslog_lab.datasets.sources import OnRead, find_files, find_objects, name_sources
 from glasslog_lab.datasets.unchanged import Indexed, LastPass
 from glasslog_lab.locations import Location, Where, as_location
@@ -216,7 +215,7 @@ def _open_pass(
     if means.scheduler is None or on_records is not None:
         from glasslog_lab.datasets.spreading import open_pass
 
-        return open_pass(job, planned, means.jobs, on_records, sizes)
+        return open_pass(job, planned, means.jobs, on_records, sizes, means.tell)
     from glasslog_lab.datasets.cluster import open_cluster_pass
 
     return open_cluster_pass(job, planned, means.jobs, means.scheduler, means.tell)

@@ -2,24 +2,29 @@
 
 from __future__ import annotations
 
+import hmac
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
-from itertools import pairwise, repeat
+from dataclasses import dataclass, replace
+from hashlib import sha256
+from itertools import pairwise
 from typing import TYPE_CHECKING, Protocol
 
-from glasslog.records import Blinding, record_digests
+from glasslog.records import Blinding
 from glasslog.records.unicode import PINNED_READING, is_newer
 from glasslog_host.errors import OperatingError
-from glasslog_host.texts import quote
-from glasslog_lab.datasets.alike_lines import Written
-from glasslog_lab.datasets.canonical_json import JsonError, parse_written
+from glasslog_host.text_files import quote
+from glasslog_lab.datasets.canonical_json import JsonError
 from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.normal import digest_normal
+from glasslog_lab.datasets.options import ReadOptions
 from glasslog_lab.datasets.record import Record
 from glasslog_lab.datasets.shapes import SeenShapes
+from glasslog_lab.datasets.software import describe_software
 
 if TYPE_CHECKING:
     from glasslog_lab.overlap.texts import SequenceKeying, SequenceKeys
+
+_SECRET = b"glasslog/partial-index/v1\0"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,6 +44,25 @@ class Keying:
 
 
 @dataclass(frozen=True, slots=True)
+class Job:
+    """What all tasks of one pass have in common."""
+
+    options: ReadOptions
+    keying: Keying
+    wants_md5: frozenset[str] = frozenset()
+
+
+def identify(job: Job) -> bytes:
+    """Return a digest of all that keys depend on, but for the files."""
+    keying = job.keying
+    secret = None if keying.blinding is None else hmac.digest(keying.blinding.secret, _SECRET, "sha256")
+    sequences = None if keying.sequences is None else (keying.sequences.epoch, keying.sequences.one_in)
+    software = describe_software(with_arrow=True)
+    told = replace(job.options, tmp=None), sorted(job.wants_md5), sequences, secret, software
+    return sha256(ascii(told).encode()).digest()
+
+
+@dataclass(frozen=True, slots=True)
 class Keyed:
     """What an index needs of a piece. Keys are 32 bytes each, one after another in the records' order."""
 
@@ -51,7 +75,7 @@ class Keyed:
 class Piece(Protocol):
     """Records that can be read apart from all others. A piece can be pickled, and holds no open file."""
 
-    def records(self) -> list[Record]:
+    def records(self, limit: int | None = None) -> list[Record]:
         """Return its records; raises OperatingError DATA-nn."""
         ...
 
@@ -67,9 +91,9 @@ class ReadPiece:
     name: str
     read: list[Record]
 
-    def records(self) -> list[Record]:
+    def records(self, limit: int | None = None) -> list[Record]:
         """Return its records."""
-        return self.read
+        return self.read[:limit]
 
     def keys(self, keying: Keying) -> Keyed:
         """Return their keys."""
@@ -91,15 +115,6 @@ def key_records(name: str, records: Sequence[Record], keying: Keying) -> Keyed:
             raise OperatingError(error.code, f"{quote(name)} has a record that {error.fact}") from error
     sequences = None if keying.sequences is None else keying.sequences.key_records(records)
     return Keyed(_blind(exact, keying.blinding), _blind(normal, keying.blinding), shapes, sequences)
-
-
-def key_written(name: str, written: Written, keying: Keying) -> Keyed:
-    """Return what ``key_records`` makes of JSON values that are in canonical form already, and raise as that."""
-    digests, shapes = record_digests("json", written.lines), SeenShapes()
-    if keying.normal or keying.sequences is not None:
-        return key_records(name, [*map(Record, digests, repeat("json"), parse_written(written.lines))], keying)
-    shapes.add(Record(b"", "json", example) for example in written.examples)
-    return Keyed(_blind(digests, keying.blinding), b"", shapes)
 
 
 def _blind(digests: Sequence[bytes], blinding: Blinding | None) -> bytes:

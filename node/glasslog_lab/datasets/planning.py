@@ -7,12 +7,11 @@ import re
 from codecs import BOM_UTF8
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import TypeAlias, cast
+from typing import TYPE_CHECKING, TypeAlias, cast
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets import first_release
-from glasslog_lab.datasets.croissant import Croissant
 from glasslog_lab.datasets.decoding import TEXT_HEAD_BYTES
 from glasslog_lab.datasets.folders import FileRole, describes_files, find_versioned, is_beside_rows, tell_parts
 from glasslog_lab.datasets.json_texts import hold_json, holds_values
@@ -28,7 +27,10 @@ from glasslog_lab.datasets.sources import (
     find_suffix,
     open_source,
 )
-from glasslog_lab.datasets.zips import ZipArchive, open_archive
+
+if TYPE_CHECKING:
+    from glasslog_lab.datasets.croissant import Croissant
+    from glasslog_lab.datasets.zips import ZipArchive
 
 Forms: TypeAlias = dict[str, RecordFormat | None]
 
@@ -270,6 +272,8 @@ class _Planner:
 
     def _look_into(self, source: FoundFile) -> RecordFormat | None:
         """Return what the files of a ZIP archive are read as: all as one thing."""
+        from glasslog_lab.datasets.zips import open_archive
+
         with (
             open_source(source) as reading,
             reading.borrow() as stream,

@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import io
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
-from itertools import islice
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets import first_release
-from glasslog_lab.datasets.arrow import read_arrow, read_parquet
-from glasslog_lab.datasets.arrow_pieces import Batches
 from glasslog_lab.datasets.content_kinds import (
     SAMPLE_RECORDS,
     choose_field,
@@ -37,12 +33,7 @@ from glasslog_lab.datasets.sources import (
     find_compression,
     refuse_pointer,
 )
-from glasslog_lab.datasets.table_pieces import RegularRows
-from glasslog_lab.datasets.tables import read_table
-from glasslog_lab.datasets.tar import read_members, read_samples
-from glasslog_lab.datasets.warc import read_warc
 from glasslog_lab.datasets.whole_files import note_whole
-from glasslog_lab.datasets.zips import open_archive
 
 _IN_COLUMNS = {"json", "csv", "tsv", "parquet", "arrow"}
 
@@ -68,6 +59,8 @@ def read_pieces(
 
 
 def _read_archive(name: str, reading: Reading, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
+    from glasslog_lab.datasets.zips import open_archive
+
     with reading.borrow() as stream, open_archive(name, stream, options) as archive:
         for source, form in plan_members(archive, options, Notes()):  # what there is to note was, when planned
             if form is not None:
@@ -98,7 +91,7 @@ def _classify_first(
     for piece in pieces:
         if (wanted := SAMPLE_RECORDS - len(values)) > 0:
             with suppress(OperatingError):  # whoever keys the piece reports it
-                values += [choose_field(record.meaning, options.normal_fields) for record in _first(piece, wanted)]
+                values += [choose_field(record.meaning, options.normal_fields) for record in piece.records(wanted)]
             if len(values) == SAMPLE_RECORDS:
                 notes.contents |= classify_lines(name, values) if form == "lines" else classify_values(values)
         if form == "lines" and isinstance(piece, Lines):
@@ -107,21 +100,10 @@ def _classify_first(
     notes.contents |= classify_lines(name, values) if form == "lines" else classify_values(values)
 
 
-def _first(piece: Piece, count: int) -> list[Record]:
-    """Return a piece's first records, without parsing all of it where it is easy to cut."""
-    if isinstance(piece, Lines):
-        filled = (line for line in io.BytesIO(piece.data) if line.strip(b" \t\r\n"))
-        piece = replace(piece, data=b"".join(islice(filled, count)))
-    elif isinstance(piece, Batches):
-        piece = replace(piece, batches=[batch.slice(0, count) for batch in piece.batches[:count]])
-    elif isinstance(piece, RegularRows):
-        return [*map(piece.making.choose_maker(), islice(piece.read_rows(), count))]
-    return piece.records()[:count]
-
-
 def _read_container(
     name: str, form: RecordFormat, reading: Input, options: ReadOptions, notes: Notes
 ) -> Iterator[Piece]:
+    """Pass a file to the reader of its format, which is imported only now."""
     if options.reading != 1 and form in _IN_COLUMNS and (above := read_partition(name)):
         options = replace(options, above=tuple(above.items()))
         notes.add(f"its folders give its rows the columns {', '.join(above)}", name, read_otherwise=True)
@@ -130,6 +112,8 @@ def _read_container(
         compression = first_release.find_compression(name)
     stream = expand(name, compression, reading, options.expansion_max, options.tmp)
     if form in {"parquet", "arrow"}:
+        from glasslog_lab.datasets.arrow import read_arrow, read_parquet
+
         read = read_arrow if form == "arrow" else read_parquet
         return read(name, stream if compression and options.reading != 1 else reading, options, notes)
     if options.reading != 1:
@@ -138,10 +122,18 @@ def _read_container(
             notes.add("empty, so there are no records in it", name)
             return iter(())
     if form in {"csv", "tsv"}:
+        from glasslog_lab.datasets.tables import read_table
+
         return read_table(name, stream, "," if form == "csv" else "\t", options, notes)
     if form in {"json", "lines"}:
         return (read_json if form == "json" else read_text_lines)(name, stream, options, notes)
-    return {"samples": read_samples, "members": read_members, "warc": read_warc}[form](name, stream, options, notes)
+    if form == "warc":
+        from glasslog_lab.datasets.warc import read_warc
+
+        return read_warc(name, stream, options, notes)
+    from glasslog_lab.datasets.tar import read_members, read_samples
+
+    return (read_samples if form == "samples" else read_members)(name, stream, options, notes)
 
 
 def _check_content(name: str, form: RecordFormat, head: bytes) -> None:

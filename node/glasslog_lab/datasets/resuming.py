@@ -23,10 +23,10 @@ from typing import Any, BinaryIO, Protocol, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import HAS_MODES, NOFOLLOW, PLAIN, cannot_write, hold_lock
-from glasslog_host.texts import quote
-from glasslog_lab.datasets.index import DatasetFile
-from glasslog_lab.datasets.job import KEPT_NAMES, LEVELS, Job, find_folder, identify
+from glasslog_host.text_files import quote
+from glasslog_lab.datasets.index import KEPT_NAMES, LEVELS, DatasetFile, find_folder
 from glasslog_lab.datasets.options import Notes, Planned
+from glasslog_lab.datasets.pieces import Job, identify
 from glasslog_lab.datasets.shapes import SeenShapes
 from glasslog_lab.datasets.sources import OnRead
 from glasslog_lab.datasets.stretches import Mark, Stretch, digest_file

@@ -5,18 +5,17 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from itertools import chain
+from itertools import chain, islice
 from typing import TYPE_CHECKING, NoReturn, Protocol
 
 from glasslog.records import record_digest
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
-from glasslog_lab.datasets.alike_lines import Written
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.canonical_json import JsonError, parse
 from glasslog_lab.datasets.decoding import TEXT_HEAD_BYTES, read_utf8, refuse_encoding
 from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.options import Notes, ReadOptions
-from glasslog_lab.datasets.pieces import Keyed, Keying, insert_keyed, key_records, key_written
+from glasslog_lab.datasets.pieces import Keyed, Keying, insert_keyed, key_records
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX, TEXT_BYTES_MAX, Record, read_bytes
 from glasslog_lab.datasets.shapes import SHAPES_MAX, SeenShapes
 from glasslog_lab.datasets.sources import Expanded
@@ -44,10 +43,6 @@ class LineReader(Protocol):
         """Return what ``read`` makes of each line, at less cost; None where one is not as lines usually are."""
         ...
 
-    def write_alike(self, lines: Sequence[bytes]) -> Written | None:
-        """Return the canonical JSON of what ``read`` makes of each line, at the least cost; None as ``read_usual``."""
-        ...
-
     def key_natively(self, data: bytes, wanted: Wanted) -> KeyedLines | None:
         """Return what the kernel makes of lines; None where they are not for it."""
         ...
@@ -62,38 +57,30 @@ class Lines:
     data: bytes
     reader: LineReader
 
-    def records(self) -> list[Record]:
+    def records(self, limit: int | None = None) -> list[Record]:
         """Return the records that its lines are, without those that are blank.
 
         Raises:
             OperatingError: DATA-13 to DATA-17 and DATA-27, with the line.
         """
-        return self._read_all(self._list_filled())
+        lines = self.data.split(self.reader.end)
+        if limit is not None:
+            lines = [*islice((line for line in lines if line.strip(_BLANK)), limit)]
+        if records := self.reader.read_usual([line.removesuffix(b"\r") for line in lines if line.strip(_BLANK)]):
+            return records
+        return [self._read(number, line) for number, line in enumerate(lines, self.first) if line.strip(_BLANK)]
 
     def keys(self, keying: Keying) -> Keyed:
         """Return their keys: by the kernel where it is, but for the lines that it leaves."""
         made = self.reader.key_natively(self.data, _want(keying)) if has_kernel() else None
         if made is None:
-            lines = self._list_filled()
-            if (written := self.reader.write_alike(lines)) is not None:
-                return key_written(self.name, written, keying)
-            return key_records(self.name, self._read_all(lines), keying)
+            return key_records(self.name, self.records(), keying)
         left = [self._read(self.first + one.lines, self.data[one.start : one.end]) for one in made.left]
         keyed, places = key_records(self.name, left, keying), [one.keys for one in made.left]
         shapes = SeenShapes()
         shapes.add(map(_read_outline, made.outlines))
         sequences = None if keying.sequences is None else keying.sequences.key_packed(made.texts, made.without_text)
         return insert_keyed(Keyed(made.exact, made.normal, shapes, sequences), places, keyed)
-
-    def _list_filled(self) -> list[bytes]:
-        """Return the lines that are not blank, each without its end."""
-        return [line.removesuffix(b"\r") for line in self.data.split(self.reader.end) if line.strip(_BLANK)]
-
-    def _read_all(self, filled: Sequence[bytes]) -> list[Record]:
-        if usual := self.reader.read_usual(filled):
-            return usual
-        lines = enumerate(self.data.split(self.reader.end), self.first)
-        return [self._read(at, line) for at, line in lines if line.strip(_BLANK)]
 
     def _read(self, number: int, line: bytes) -> Record:
         data = line.removesuffix(b"\r")
@@ -138,9 +125,6 @@ class _TextReader:
             return [Record(record_digest("bytes", line), "bytes", line.decode()) for line in lines]
         except UnicodeDecodeError:
             return None
-
-    def write_alike(self, lines: Sequence[bytes]) -> None:
-        del lines
 
     def key_natively(self, data: bytes, wanted: Wanted) -> KeyedLines | None:
         from glasslog_kernel.lines import key_text_lines

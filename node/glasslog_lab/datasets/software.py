@@ -53,6 +53,6 @@ def _digest_files(*packages: str) -> str:
     """Return a digest of the modules in these packages: between releases, a version says little."""
     state = sha256()
     for package in packages:
-        for path in sorted(Path(import_module(package).__path__[0]).glob("*.py")):
+        for path in sorted(Path(import_module(package).__path__[0]).rglob("*.py")):
             state.update(sha256(path.read_bytes().replace(b"\r\n", b"\n")).digest())
     return state.hexdigest()[:16]

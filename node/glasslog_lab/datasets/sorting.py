@@ -21,10 +21,10 @@ from struct import iter_unpack
 from typing import BinaryIO, NamedTuple
 
 from glasslog.records.tree import KEY_BYTES
+from glasslog_host.executors import Executor, in_order
 from glasslog_host.files import cannot_read, cannot_write
 from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.sources import MAKE_ROOM
-from glasslog_lab.datasets.workers import Workers, in_order
 
 ENTRY_BYTES = 40
 RUN_KEYS = 1 << 17  # whole tiles of the order tree; also the most entries of a shard
@@ -107,7 +107,7 @@ class Runs:
         self._runs.append((self._end, fences))
         self._end += len(entries)
 
-    def shards(self, workers: Workers) -> Iterator[Shard]:
+    def shards(self, workers: Executor) -> Iterator[Shard]:
         """Yield all shards in ascending order; raises OperatingError FILE-01 or FILE-08 for a temporary file."""
         if self._file is None:
             yield Shard(self._first, 8 * self._depth)
@@ -129,10 +129,12 @@ class Runs:
             with suppress(OSError):  # a full disk says so here again
                 self._file.close()
 
-    def _cut_further(self, parts: Iterable[bytes], workers: Workers) -> Iterator[Shard]:
+    def _cut_further(self, parts: Iterable[bytes], workers: Executor) -> Iterator[Shard]:
         deeper = Runs(self._tmp, self._depth + 1)
         try:
-            for run in in_order((workers.start(merge_entries, some) for some in _gather(parts)), workers):
+            for run in in_order(
+                (workers.start(merge_entries, some) for some in _gather(parts)), lambda: workers.prefetch
+            ):
                 deeper.add(run)
             yield from deeper.shards(workers)
         finally:

@@ -7,21 +7,20 @@ the first byte on, and the workers key its pieces.
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from itertools import islice
 from typing import NamedTuple, TypeAlias
 
+from glasslog_host.executors import Executor, InlineExecutor, Task, ThreadExecutor, in_order
 from glasslog_host.processors import count_processors
-from glasslog_lab.datasets.job import Job
 from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.options import Planned, RecordFormat
-from glasslog_lab.datasets.pieces import Keyed, Piece, ReadPiece, key_records
+from glasslog_lab.datasets.pieces import Job, Keyed, Piece, ReadPiece, key_records
 from glasslog_lab.datasets.record import Record
 from glasslog_lab.datasets.sources import FoundFile, OnRead, split_compression
 from glasslog_lab.datasets.stretches import Listed, Mark, Stretch, cut_file, digest_files, key_piece, read_listed
-from glasslog_lab.datasets.workers import Machine, Started, Workers, in_order, open_machine
 from glasslog_lab.walking import find_size
 
 OnRecords: TypeAlias = Callable[[Sequence[Record]], None]
@@ -77,6 +76,17 @@ def make_batches(planned: Planned, sizes: Sequence[int], batch_bytes: int, whole
     return [*batches, Batch(planned[first:], whole=True, work=held)] if held else batches
 
 
+class LocalExecutors(NamedTuple):
+    """The local executors: ``threads`` for tasks that release the GIL, ``processes`` for tasks that hold it.
+
+    ``keying`` is whichever of the two digests records and sorts keys.
+    """
+
+    threads: Executor
+    processes: Executor
+    keying: Executor
+
+
 @dataclass
 class Pass:
     """Reads files with the processors of this machine. Who wants ``on_records`` has them all made in this thread."""
@@ -85,16 +95,16 @@ class Pass:
     planned: Planned
     sizes: Sequence[int]
     batches: Sequence[Batch]
-    machine: Machine
+    machine: LocalExecutors
     on_records: OnRecords | None = None
 
     @property
-    def ahead(self) -> int:
+    def prefetch(self) -> int:
         """How many tasks are under way at most."""
-        return self.machine.threads.ahead
+        return self.machine.threads.prefetch
 
     @property
-    def sorters(self) -> Workers:
+    def sorters(self) -> Executor:
         """Who sorts and folds keys."""
         return self.machine.keying
 
@@ -110,7 +120,7 @@ class Pass:
         """Yield the SHA-256 of the first ``count`` files, None for one that cannot be read."""
         threads = self.machine.threads
 
-        def start(batch: Batch, size: int) -> Started[tuple[list[bytes | None], int]]:
+        def start(batch: Batch, size: int) -> Task[tuple[list[bytes | None], int]]:
             if not batch.whole:  # in this thread, which Ctrl-C reaches: it may take hours
                 return lambda: (digest_files(batch.files, on_read), 0)
             task = threads.start(digest_files, batch.files)
@@ -118,23 +128,23 @@ class Pass:
 
         sizes = iter(self.sizes)
         tasks = (start(batch, sum(islice(sizes, len(batch.files)))) for batch in _slice(self.batches, 0, count))
-        for digests, size in in_order(tasks, threads):
+        for digests, size in in_order(tasks, lambda: threads.prefetch):
             on_read(size)
             yield from digests
 
-    def start_batch(self, files: Planned) -> Started[Stretch]:
+    def start_batch(self, files: Planned) -> Task[Stretch]:
         """Have whole files read."""
         listed: Listed = [(name, place, form) for (name, place), form in files]
         return self.machine.processes.start(read_listed, self.job, listed)
 
     def start_pieces(
         self, source: FoundFile, form: RecordFormat | None, pieces: Iterable[tuple[Piece | None, Stretch]]
-    ) -> Iterator[Started[Stretch]]:
+    ) -> Iterator[Task[Stretch]]:
         """Have the pieces of a file keyed."""
         del form
         return (self._start_piece(source, piece, stretch) for piece, stretch in pieces)
 
-    def _start_piece(self, source: FoundFile, piece: Piece | None, stretch: Stretch) -> Started[Stretch]:
+    def _start_piece(self, source: FoundFile, piece: Piece | None, stretch: Stretch) -> Task[Stretch]:
         if piece is None:
             return lambda: stretch
         if self.on_records is not None:
@@ -152,14 +162,14 @@ class Pass:
 
     def _read(self, batches: Iterable[Batch], behind: Mark | None, on_read: OnRead) -> Generator[Stretch]:
         with closing(self._start_all(batches, behind, on_read)) as tasks:
-            for stretch, left in in_order(tasks, self):
+            for stretch, left in in_order(tasks, lambda: self.prefetch):
                 yield stretch
                 if left:
                     yield from self._read([Batch(left, whole=False, work=0)], stretch.mark, on_read)
 
     def _start_all(
         self, batches: Iterable[Batch], behind: Mark | None, on_read: OnRead
-    ) -> Generator[Started[tuple[Stretch, Planned]]]:
+    ) -> Generator[Task[tuple[Stretch, Planned]]]:
         """Yield tasks that each return a stretch, and the files of its batch that are left to be cut."""
         for files, whole, _ in batches:
             if whole and behind is None and self.on_records is None:
@@ -171,24 +181,43 @@ class Pass:
                 behind = None
 
 
-def open_machine_for(job: Job, batches: Sequence[Batch], jobs: int | None) -> AbstractContextManager[Machine]:
-    """Give as many of ``jobs`` processors as these batches are worth. With the kernel, threads key pieces."""
+@contextmanager
+def open_local_executors(
+    job: Job, batches: Sequence[Batch], jobs: int | None, report: Callable[[str], object]
+) -> Generator[LocalExecutors]:
+    """Start as many of ``jobs`` workers as the batches are worth. With the native extension, threads digest chunks."""
+    bytes(1 << 24)  # raises glibc's trim threshold, so that memory is not returned to the system after each task
     width = 1 if sum(batch.work for batch in batches) < WORTH_BYTES else jobs or count_processors()
+    processes: Executor = InlineExecutor()
+    if width == 1:
+        yield LocalExecutors(processes, processes, processes)
+        return
     is_native = has_kernel()
     work = sum(batch.work for batch in batches if batch.whole or not is_native)
-    processes = 0 if work < WORTH_BYTES else min(width, 2 * work // WORTH_BYTES)
-    return open_machine(width, processes, job, is_native=is_native)
+    with ExitStack() as stack:
+        if work >= WORTH_BYTES:  # before any thread starts, so that the workers can be forked
+            from glasslog_host.process_pool import open_process_pool
+
+            pool = open_process_pool(min(width, 2 * work // WORTH_BYTES), shared=job, report=report)
+            processes = stack.enter_context(pool) or processes
+        threads = stack.enter_context(closing(ThreadExecutor(width)))
+        yield LocalExecutors(threads, processes, threads if is_native else processes)
 
 
 @contextmanager
 def open_pass(
-    job: Job, planned: Planned, jobs: int | None, on_records: OnRecords | None, sizes: Sequence[int] | None = None
+    job: Job,
+    planned: Planned,
+    jobs: int | None,
+    on_records: OnRecords | None,
+    sizes: Sequence[int] | None,
+    report: Callable[[str], object],
 ) -> Generator[Pass]:
     """Give a pass with ``jobs`` processors. Files stay whole where there are enough for all to work."""
     sizes, width = sizes or find_sizes(planned), 1 if on_records is not None else jobs or count_processors()
     share = min(WHOLE_BYTES_MAX, 3 * sum(sizes) // (2 * min(width, _FED))) if width > 1 else 0
     batches = make_batches(planned, sizes, BATCH_BYTES, share)
-    with open_machine_for(job, batches, width) as machine:
+    with open_local_executors(job, batches, width, report) as machine:
         yield Pass(job, planned, sizes, batches, machine, on_records)
 
 
@@ -201,7 +230,7 @@ def _slice(batches: Iterable[Batch], first: int, end: int) -> Iterator[Batch]:
         at += len(batch.files)
 
 
-def _take_batch(files: Planned, task: Started[Stretch], on_read: OnRead) -> tuple[Stretch, Planned]:
+def _take_batch(files: Planned, task: Task[Stretch], on_read: OnRead) -> tuple[Stretch, Planned]:
     stretch = task()
     if stretch.fault is not None:
         raise stretch.fault
@@ -209,10 +238,10 @@ def _take_batch(files: Planned, task: Started[Stretch], on_read: OnRead) -> tupl
     return stretch, files[len(stretch.ends) :]
 
 
-def _complete(stretch: Stretch, task: Started[Keyed]) -> Stretch:
+def _complete(stretch: Stretch, task: Task[Keyed]) -> Stretch:
     stretch.add(task())
     return stretch
 
 
-def _leave_none(task: Started[Stretch]) -> tuple[Stretch, Planned]:
+def _leave_none(task: Task[Stretch]) -> tuple[Stretch, Planned]:
     return task(), []

@@ -9,11 +9,10 @@ from pathlib import Path
 from typing import NamedTuple, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.datasets.contents import Files
-from glasslog_lab.datasets.job import Job
 from glasslog_lab.datasets.options import Notes, Planned, RecordFormat
-from glasslog_lab.datasets.pieces import Keyed, Piece
+from glasslog_lab.datasets.pieces import Job, Keyed, Piece
 from glasslog_lab.datasets.reading import read_pieces
 from glasslog_lab.datasets.shapes import SeenShapes
 from glasslog_lab.datasets.sources import FoundFile, OnRead, open_source, preload_objects, read_source

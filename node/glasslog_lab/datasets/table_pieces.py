@@ -6,6 +6,7 @@ import csv
 import io
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import islice
 
 from glasslog_lab.datasets.columns import RowMaking
 from glasslog_lab.datasets.layouts import Quoting
@@ -28,9 +29,9 @@ class ParsedRows:
     making: RowMaking
     rows: list[list[str]]
 
-    def records(self) -> list[Record]:
+    def records(self, limit: int | None = None) -> list[Record]:
         """Return its records."""
-        return [*map(self.making.choose_maker(), self.rows)]
+        return [*map(self.making.choose_maker(), self.rows[:limit])]
 
     def keys(self, keying: Keying) -> Keyed:
         """Return their keys."""
@@ -46,9 +47,9 @@ class RegularRows:
     regular: Regular
     data: bytes
 
-    def records(self) -> list[Record]:
+    def records(self, limit: int | None = None) -> list[Record]:
         """Return its records."""
-        return [*map(self.making.choose_maker(), self.read_rows())]
+        return [*map(self.making.choose_maker(), islice(self.read_rows(), limit))]
 
     def keys(self, keying: Keying) -> Keyed:
         """Return their keys."""

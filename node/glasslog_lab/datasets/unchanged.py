@@ -20,10 +20,10 @@ from blake3 import blake3
 from glasslog_host.errors import OperatingError
 from glasslog_lab.cache import Cache, flush_writes, is_reusable
 from glasslog_lab.datasets.index import DatasetFile, MeasuredAs, RecordsIndex
-from glasslog_lab.datasets.job import Job, identify
 from glasslog_lab.datasets.keys import RecordRoots
 from glasslog_lab.datasets.manifest import FileTotals
 from glasslog_lab.datasets.options import Planned
+from glasslog_lab.datasets.pieces import Job, identify
 from glasslog_lab.walking import Listing, PlainKey, glance_at_all, list_trusted_devices, look_at, look_at_all
 
 KEPT_BYTES_MIN = 4 << 20  # less is read anew in less time than it takes to tell the software apart

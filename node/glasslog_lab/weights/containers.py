@@ -6,17 +6,25 @@ A file whose name promises a format and whose content is of none is refused.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from importlib import import_module
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import on_one_line, quote
+from glasslog_host.text_files import on_one_line, quote
 from glasslog_lab.names import split_suffix
-from glasslog_lab.weights.layout import DISTRIBUTED, AbsentWeightsError, Container, Hints, check_names
-from glasslog_lab.weights.windows import Window
+from glasslog_lab.weights.layout import (
+    DISTRIBUTED,
+    AbsentWeightsError,
+    Chunked,
+    Container,
+    Hints,
+    TensorBytes,
+    check_names,
+)
+from glasslog_lab.weights.windows import Opener, Window
 
 if TYPE_CHECKING:
     from glasslog_lab.weights.onnx import FindSize
@@ -133,6 +141,17 @@ def _read_by_content(reader: _Reader, name: str, window: Window, find_size: Find
             return None
         return as_unread(error, DISTRIBUTED if reader == _DISTRIBUTED else reader[0])
     return container and replace(container, hints=container.hints._replace(by_content=True))
+
+
+def read_tensor_bytes(source: TensorBytes, window: Window, open_shard: Opener) -> Iterator[bytes]:
+    """Yield a tensor's canonical bytes from ``window``, or from the shards of a distributed checkpoint."""
+    if isinstance(source, Chunked):
+        from glasslog_lab.weights.distributed import read_chunked
+
+        return read_chunked(source, open_shard)
+    from glasslog_lab.weights.sources import read_source
+
+    return read_source(source, window)
 
 
 def is_transient(error: OperatingError) -> bool:

@@ -8,16 +8,15 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from glasslog.tensors import Tensor
 from glasslog_host.errors import refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.locations import Skip, Where, as_location
 from glasslog_lab.names import Spellings, split_suffix
 from glasslog_lab.walking import FileKey, Place, find_size
-from glasslog_lab.weights.containers import read_container
+from glasslog_lab.weights.containers import read_container, read_tensor_bytes
 from glasslog_lab.weights.files import HashedFile, HashedTensor, open_file
 from glasslog_lab.weights.joining import is_index, list_model, read_index, set_aside
 from glasslog_lab.weights.layout import Placed
 from glasslog_lab.weights.selecting import Selection, narrow
-from glasslog_lab.weights.sources import read_source
 
 if TYPE_CHECKING:
     from glasslog_lab.weights.numbers import Array
@@ -40,7 +39,7 @@ class Held(NamedTuple):
         """
         source = self.placed.source
         with open_file(source.file, self.find_place(source.file)) as file:
-            yield from read_source(source, file, lambda name: open_file(name, self.find_place(name)))
+            yield from read_tensor_bytes(source, file, lambda name: open_file(name, self.find_place(name)))
 
     def read_numbers(self) -> Iterator[Array]:
         """Yield the numbers in order, as many at once whatever their type, which is one of ``PACKINGS``. Needs NumPy.

@@ -9,20 +9,16 @@ from __future__ import annotations
 
 import mmap
 from collections import deque
-from collections.abc import Callable, Collection, Generator, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from hashlib import sha256
 from itertools import cycle
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Literal, NamedTuple, TypeAlias
 
 from blake3 import blake3
 
 from glasslog_lab.weights.files import OpenFile, Progress
 from glasslog_lab.weights.layout import ByteRun
 
-if TYPE_CHECKING:
-    from glasslog_kernel.files import Lane
-
-_T = TypeVar("_T")
 Digest: TypeAlias = Literal["sha256", "blake3", "tensors"]
 DIGESTS: frozenset[Digest] = frozenset({"sha256", "blake3", "tensors"})
 
@@ -92,55 +88,26 @@ def hash_file(
 ) -> Digests:
     """Read a file once and return its digests, and those of the runs where ``tensors`` are among ``digests``.
 
-    Once it ``has_spare_core``, one of the digests is computed in another thread. ``watchers`` are fed the bytes of
+    Once ``has_spare_core`` is true, one digest moves to another thread; before that the hand-over would only cost a
+    fifth more. ``watchers`` are fed the bytes of
     their runs on the way.
 
     Raises:
         OSError: it cannot be read. Bytes that are missing at the end are noticed when it is closed.
     """
-    return take_steps(hash_in_steps(file, runs, digests, on_read, has_spare_core, watchers or {}, None))
-
-
-def take_steps(steps: Generator[memoryview, None, _T]) -> _T:
-    """Return what comes of a reading that has no lane."""
-    try:
-        while True:
-            next(steps)
-    except StopIteration as end:
-        found: _T = end.value
-        return found
-
-
-def hash_in_steps(
-    file: OpenFile,
-    runs: Iterable[ByteRun],
-    digests: Collection[Digest],
-    on_read: Progress,
-    has_spare_core: Callable[[], bool],
-    watchers: Mapping[ByteRun, Sink],
-    lane: Lane | None,
-) -> Generator[memoryview, None, Digests]:
-    """Do what ``hash_file`` does. With a ``lane``, that is the SHA-256, and has to be fed each window that is yielded.
-
-    All is done in this thread while all cores work, since handing over costs a fifth more.
-    """
     whole: dict[str, Any] = {name: make() for name, make in _WHOLE.items() if name in digests}
-    if lane is not None:
-        whole["sha256"] = lane
     by_run = RunHasher(runs, watchers)
     sinks: list[Sink] = [state.update for state in whole.values()]
     if "tensors" in digests:
         sinks.append(by_run.update)
-    size = WINDOW_BYTES if lane is None else 2 * WINDOW_BYTES  # each call of the kernel costs more
-    if file.size > size:
+    if file.size > WINDOW_BYTES:
         file.expect_sequential()
-    window, at = _make_window(min(size, max(file.size, 1))), 0
+    window, at = _make_window(min(WINDOW_BYTES, max(file.size, 1))), 0
     while not (sinks and file.size - at > SLOT_BYTES and has_spare_core()):
         if not (count := file.read_into(window, at)):
             break
-        for sink in sinks if lane is None else sinks[1:]:
+        for sink in sinks:
             sink(window[:count])
-        yield window[:count]
         at += count
         on_read(count)
     else:

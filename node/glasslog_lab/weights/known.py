@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -11,12 +11,11 @@ from typing import Any, cast
 
 from glasslog.tensors import Tensor
 from glasslog_lab.cache import Cache, flush_writes, is_reusable
-from glasslog_lab.walking import SMALL_BYTES, FileKey, Place, PlainKey, glance_at_all, list_trusted_devices, look_at_all
+from glasslog_lab.walking import SMALL_BYTES, FileKey, Place, PlainKey, glance_at_all, list_trusted_devices
 from glasslog_lab.weights.files import HashedFile, HashedTensor
 from glasslog_lab.weights.layout import Hints, Owner
 
 KEPT_BYTES_MIN = SMALL_BYTES  # a smaller file is read anew in less time than a record of its own
-APART_BYTES_MIN = 64 << 20  # among many files, such a one has its own too: a reading that is stopped keeps it
 _NOT_OURS = (ValueError, KeyError, TypeError)  # a record of our digest, but not of our making
 
 
@@ -48,72 +47,11 @@ class FileCache:
                 return _load(name, key, record, digests)
         return None
 
-    def keep(self, file: HashedFile, digests: Iterable[str], *, among_many: bool) -> None:
+    def keep(self, file: HashedFile, digests: Iterable[str]) -> None:
         """Record what was found in a file."""
-        least = APART_BYTES_MIN if among_many and _stands_alone(file) else KEPT_BYTES_MIN
         size = file.size + sum(key.size for _, key in file.beside if file.name.endswith(".metadata"))
-        if size >= least and self.may_keep(file):
+        if size >= KEPT_BYTES_MIN and self.may_keep(file):
             self.cache.store(_name_record(file.key), _dump(file) | {"digests": sorted(digests)})
-
-
-class KnownFiles:
-    """The many files of the model at a path, as one record has them.
-
-    Files that were taken ``as_files`` were not held to what they are, so they serve no other reading.
-    """
-
-    def __init__(self, files: FileCache, path: Path, digests: frozenset[str], *, as_files: bool) -> None:
-        self.files, self._digests, self._as_files = files, digests, as_files
-        self._name: str | None = None
-        self._rows, self._found = dict[str, list[Any]](), set[str]()
-        with suppress(OSError, *_NOT_OURS):
-            self._name = f"{_name_record(FileKey.of(path.stat()))}.many"
-            record = files.cache.load(self._name)
-            if record and digests <= set(record["digests"]) and (as_files or not record["as files"]):
-                self._rows = dict(record["files"])
-
-    def find(self, places: Mapping[str, Place]) -> dict[str, HashedFile]:
-        """Return what is known of those files that have not changed, by name."""
-        names = [name for name in places if name in self._rows]
-        wants_sha256, wants_blake3 = "sha256" in self._digests, "blake3" in self._digests
-        found = dict[str, HashedFile]()
-        with suppress(*_NOT_OURS):
-            keys = look_at_all([str(places[name]) for name in names], self.files.trusted)
-            for name, key in zip(names, keys, strict=True):
-                *known, sha256, blake3, rest = self._rows[name]
-                if key is None or key != tuple(known) or key[0] not in self.files.trusted:
-                    continue
-                found[name] = (
-                    HashedFile(
-                        name,
-                        FileKey(*key),
-                        sha256 if wants_sha256 else None,
-                        blake3 if wants_blake3 else None,
-                        reused=True,
-                    )
-                    if rest is None
-                    else _load(name, FileKey(*key), rest, self._digests)
-                )
-        self._found.update(found)
-        return found
-
-    def keep(self, files: Collection[HashedFile]) -> None:
-        """Record all files that stand alone, unless the record has them already."""
-        new = (file for file in files if file.name not in self._found)
-        if self._name is None or not any(_stands_alone(file) and self.files.may_keep(file) for file in new):
-            return
-        rows = {
-            file.name: (*file.key, file.sha256, file.blake3, None if file.format is None else _dump(file))
-            for file in files
-            if _stands_alone(file) and self.files.may_keep(file)
-        }
-        record = {"digests": sorted(self._digests), "as files": self._as_files, "files": rows}
-        self.files.cache.store(self._name, record)
-
-
-def _stands_alone(file: HashedFile) -> bool:
-    """Whether what was found in a file holds whatever becomes of the others."""
-    return file.index is None and not file.beside
 
 
 def _name_record(key: FileKey) -> str:

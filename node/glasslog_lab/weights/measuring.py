@@ -7,11 +7,10 @@ knows of an unchanged one is used again and said to be (K9).
 from __future__ import annotations
 
 import os
-from collections import deque
 from collections.abc import Callable, Collection, Generator, Iterable, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, nullcontext, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
-from functools import cached_property, partial
+from functools import cached_property
 from pathlib import Path
 from threading import Event
 from typing import TYPE_CHECKING
@@ -20,16 +19,16 @@ from blake3 import blake3
 
 from glasslog.tensors import Tensor, content_root, sort_tensors
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.text_files import quote
 from glasslog_lab.cache import Cache
 from glasslog_lab.locations import Location, Skip, Where, as_location
 from glasslog_lab.names import Spellings
 from glasslog_lab.walking import SMALL_BYTES, FileKey, Place, find_size
 from glasslog_lab.weights.archives import check_members
 from glasslog_lab.weights.completeness import describe_packing
-from glasslog_lab.weights.containers import as_unread, describe_unread, read_container
+from glasslog_lab.weights.containers import as_unread, describe_unread, read_container, read_tensor_bytes
 from glasslog_lab.weights.files import HashedFile, HashedTensor, OpenFile, Progress, open_file
-from glasslog_lab.weights.hashing import DIGESTS, Digest, Sink, hash_in_steps, take_steps
+from glasslog_lab.weights.hashing import DIGESTS, Digest, Sink, hash_file
 from glasslog_lab.weights.joining import (
     READING,
     FoundModel,
@@ -42,13 +41,12 @@ from glasslog_lab.weights.joining import (
     set_aside,
     take_weights,
 )
-from glasslog_lab.weights.known import FileCache, KnownFiles
+from glasslog_lab.weights.known import FileCache
 from glasslog_lab.weights.layout import DISTRIBUTED, ByteRun, Chunked, Container, Span, TensorBytes
 from glasslog_lab.weights.selecting import ONLY_STATE, Selection, narrow
 from glasslog_lab.weights.small_files import BATCH_FILES, hash_small_files
 
 if TYPE_CHECKING:
-    from glasslog_kernel.files import Lane
     from glasslog_lab.weights.windows import Opener
 
 CONTENT_FREE_BYTES = 1 << 30  # so much may tensors come to, whatever the size of their file
@@ -220,41 +218,29 @@ class _Job:
     watchers: Mapping[TensorBytes, Sink]
     stop: Event = field(default_factory=Event)
     unfinished: set[str] = field(default_factory=set[str])  # of the files that threads read
-    early: set[str] = field(default_factory=set[str])  # of these, who may be read in a lane before their turn
 
     @cached_property
     def spellings(self) -> Spellings:
         """The names of the files, as others may spell them."""
         return Spellings(self.places)
 
-    @property
-    def _shares_record(self) -> bool:
-        return len(self.places) >= BATCH_FILES and not self.watchers
-
     def run(self, location: Location, threads: int | None) -> tuple[HashedFile, ...]:
         """Digest all files of the model at ``location``; return them in the order of their names."""
-        found, known = dict[str, HashedFile](), None
+        found = dict[str, HashedFile]()
         workers = min(threads or self.cores, _WORKERS_MAX)
         if not isinstance(path := location.storage, Path):
             workers = min(workers, path.store.connections)
             small = [name for name, place in self.places.items() if find_size(place) < _SMALL_OBJECT_BYTES]
             found = self._hash_small_objects(small, min(threads or path.store.connections, path.store.connections))
         elif len(self.places) >= BATCH_FILES:
-            if self.cache is not None and self._shares_record:
-                known = KnownFiles(self.cache, path, self.digests, as_files=self.as_files)
-            found = hash_small_files(
-                self.places, self.digests, known, self.tell, as_files=self.as_files, workers=workers
-            )
+            found = hash_small_files(self.places, self.digests, self.tell, as_files=self.as_files, workers=workers)
         rest = [name for name in self.places if name not in found]
         if workers > 1 and len(rest) > 1:
             sizes = {name: self._find_size(name) for name in rest}
             rest.sort(key=lambda name: -sizes[name])
             found |= self._hash_at_once({name: sizes[name] for name in rest if sizes[name] >= SMALL_BYTES}, workers)
         found |= {name: self._hash(name) for name in rest if name not in found}
-        files = self._check([found[name] for name in self.places])
-        if known is not None:
-            known.keep(files)
-        return files
+        return self._check([found[name] for name in self.places])
 
     def _hash_small_objects(self, names: Sequence[str], connections: int) -> dict[str, HashedFile]:
         """Digest objects whose cost is a request's latency, so many more at once than there are cores."""
@@ -268,17 +254,15 @@ class _Job:
             return {}
         from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 
-        def hash_one(name: str, task: Callable[[], HashedFile]) -> HashedFile:
-            self.early.discard(name)
-            hashed = task()
+        def hash_one(name: str) -> HashedFile:
+            hashed = self._hash(name)
             self.unfinished.remove(name)
             return hashed
 
         self.unfinished.update(sizes)
-        with ExitStack() as stack, ThreadPoolExecutor(workers) as pool:
+        with ThreadPoolExecutor(workers) as pool:
             try:
-                tasks = self._make_tasks(sizes, workers, stack)
-                futures = {name: pool.submit(hash_one, name, task) for name, task in tasks.items()}
+                futures = {name: pool.submit(hash_one, name) for name in sizes}
                 done, _ = wait(futures.values(), return_when=FIRST_EXCEPTION)
                 for future in done:
                     future.result()
@@ -288,28 +272,8 @@ class _Job:
                 pool.shutdown(cancel_futures=True)
                 raise
 
-    def _make_tasks(
-        self, sizes: Mapping[str, int], workers: int, stack: ExitStack
-    ) -> dict[str, Callable[[], HashedFile]]:
-        """Return what digests each file. Where files have to wait for a core, they are taken along in lanes."""
-        from glasslog_lab.weights.lanes import Reading, find_lanes
-
-        has_to_wait = len(sizes) > workers and not self._has_spare_core()
-        if not has_to_wait or "sha256" not in self.digests or (make_lane := find_lanes()) is None:
-            return {name: partial(self._hash, name) for name in sizes}
-        readings = {name: Reading(make_lane(), partial(self._hash_in_steps, name)) for name in sizes}
-        for reading in readings.values():
-            stack.callback(reading.close)
-        self.early.update(sizes)
-        waiting = deque([*readings.values()][workers:])
-        share = sum(sizes.values()) / workers  # all wait for a file that is larger, so it takes none along
-        return {
-            name: partial(reading.finish, waiting if sizes[name] <= share else deque())
-            for name, reading in readings.items()
-        }
-
     def _has_spare_core(self) -> bool:
-        return not self.early and max(1, min(len(self.unfinished), _WORKERS_MAX)) < self.cores
+        return max(1, min(len(self.unfinished), _WORKERS_MAX)) < self.cores
 
     def _on_read(self, count: int) -> None:
         if self.stop.is_set():
@@ -323,9 +287,6 @@ class _Job:
         return find_size(place)
 
     def _hash(self, name: str) -> HashedFile:
-        return take_steps(self._hash_in_steps(name, None))
-
-    def _hash_in_steps(self, name: str, lane: Lane | None) -> Generator[memoryview, None, HashedFile]:
         with open_file(name, self.places[name], as_file=self.as_files) as file:
             known = self._recall(file)
             if known is not None:
@@ -334,11 +295,11 @@ class _Job:
             if self.cache is not None:
                 self.cache.prepare(self.places[name])
             wants_tensors = "tensors" in self.digests
-            hashed = yield from self._read(file, self._look_into(name, file) if wants_tensors else None, lane)
+            hashed = self._read(file, self._look_into(name, file) if wants_tensors else None)
             if wants_tensors and is_index(name):
                 return replace(hashed, index=read_index(name, file))
         if self.cache is not None:
-            self.cache.keep(hashed, self.digests, among_many=self._shares_record)
+            self.cache.keep(hashed, self.digests)
         return hashed
 
     def _look_into(self, name: str, file: OpenFile) -> Container | None:
@@ -367,16 +328,16 @@ class _Job:
                     return None
         return known
 
-    def _read(
-        self, file: OpenFile, container: Container | None, lane: Lane | None
-    ) -> Generator[memoryview, None, HashedFile]:
+    def _read(self, file: OpenFile, container: Container | None) -> HashedFile:
         placed = () if container is None else container.tensors
         sources = {one.source for one in placed}
         self._check_length(file, sources)
         spans = [one for one in sources if isinstance(one, Span) and one.file == file.name]
         watchers = {(one.begin, one.end): self.watchers[one] for one in spans if one in self.watchers}
         runs = [(one.begin, one.end) for one in spans]
-        found = yield from hash_in_steps(file, runs, self.digests, self._on_read, self._has_spare_core, watchers, lane)
+        found = hash_file(
+            file, runs, self.digests, self._on_read, has_spare_core=self._has_spare_core, watchers=watchers
+        )
         hashed = HashedFile(file.name, file.key, found.sha256, found.blake3)
         if container is None:
             return hashed
@@ -427,10 +388,8 @@ class _Job:
         return contents
 
     def _digest(self, source: TensorBytes, file: OpenFile, open_other: Opener) -> bytes:
-        from glasslog_lab.weights.sources import read_source
-
         state, watcher = blake3(), self.watchers.get(source)
-        for piece in read_source(source, file, open_other):
+        for piece in read_tensor_bytes(source, file, open_other):
             if self.stop.is_set():
                 raise _StoppedError
             state.update(piece)

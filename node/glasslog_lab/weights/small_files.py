@@ -18,20 +18,13 @@ from glasslog_lab.weights.archives import is_archive
 from glasslog_lab.weights.containers import HEAD_BYTES, is_looked_into, is_weights, recognise_format
 from glasslog_lab.weights.files import HashedFile, Progress
 from glasslog_lab.weights.joining import is_index
-from glasslog_lab.weights.known import KnownFiles
 from glasslog_lab.weights.windows import MemoryWindow
 
 BATCH_FILES = 256  # a model with fewer gains nothing here
 
 
 def hash_small_files(
-    places: Mapping[str, Place],
-    digests: Collection[str],
-    known: KnownFiles | None,
-    on_read: Progress,
-    *,
-    as_files: bool,
-    workers: int,
+    places: Mapping[str, Place], digests: Collection[str], on_read: Progress, *, as_files: bool, workers: int
 ) -> dict[str, HashedFile]:
     """Return the files that are known, or small and plain, by name.
 
@@ -40,7 +33,7 @@ def hash_small_files(
     """
     listed = list(places.items())
     batches = (listed[at : at + BATCH_FILES] for at in range(0, len(listed), BATCH_FILES))
-    work = partial(_hash_batch, digests, known, on_read, as_files=as_files)
+    work = partial(_hash_batch, digests, on_read, as_files=as_files)
     found = dict[str, HashedFile]()
     for batch in batches:
         waits = _count_waits()
@@ -55,20 +48,13 @@ def hash_small_files(
 
 
 def _hash_batch(
-    digests: Collection[str],
-    known: KnownFiles | None,
-    on_read: Progress,
-    batch: Sequence[tuple[str, Place]],
-    *,
-    as_files: bool,
+    digests: Collection[str], on_read: Progress, batch: Sequence[tuple[str, Place]], *, as_files: bool
 ) -> dict[str, HashedFile]:
     wants_sha256, wants_blake3, wants_tensors = (one in digests for one in ("sha256", "blake3", "tensors"))
-    found = {} if known is None else known.find(dict(batch))
+    found = dict[str, HashedFile]()
     for name, place in batch:
-        if name in found or (wants_tensors and (is_looked_into(name) or is_index(name))):
+        if wants_tensors and (is_looked_into(name) or is_index(name)):
             continue
-        if known is not None:
-            known.files.prepare(place)
         if (read := read_small_file(place)) is None:
             continue
         key, data = read

@@ -9,7 +9,7 @@ from typing import Literal
 from glasslog_host.errors import refuse
 from glasslog_lab.weights.layout import Chunked, Deflated, Pieces, Span, Strided, TensorBytes, Varints
 from glasslog_lab.weights.protobuf import CODE, read_varint
-from glasslog_lab.weights.windows import Cursor, Opener, Window
+from glasslog_lab.weights.windows import Cursor, Window
 from glasslog_lab.weights.zips import inflate_raw
 
 CHUNK_BYTES = 1 << 20
@@ -17,10 +17,8 @@ GATHERED_BYTES_MAX = 64 << 20  # of a file, held at once to pick the elements of
 _FORMATS: dict[int, Literal["B", "H", "I", "Q"]] = {1: "B", 2: "H", 4: "I", 8: "Q"}
 
 
-def read_source(source: TensorBytes, window: Window, open_shard: Opener | None = None) -> Iterator[bytes]:
+def read_source(source: TensorBytes, window: Window) -> Iterator[bytes]:
     """Yield the canonical bytes of a tensor, in pieces. ``window`` is the file that the source names.
-
-    A ``Chunked`` tensor needs ``open_shard``.
 
     Raises:
         OperatingError: WEIGHTS-16 a strided view too wide to gather, WEIGHTS-25 a zip entry that does not unpack,
@@ -43,10 +41,7 @@ def read_source(source: TensorBytes, window: Window, open_shard: Opener | None =
         case Varints():
             yield from _read_varints(source, window)
         case Chunked():
-            from glasslog_lab.weights.distributed import read_chunked
-
-            assert open_shard is not None, "only a file of a model lists chunks"
-            yield from read_chunked(source, open_shard)
+            raise AssertionError("a chunked tensor spans several files")
 
 
 def _read_run(window: Window, begin: int, end: int) -> Iterator[bytes]:

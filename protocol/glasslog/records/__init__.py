@@ -7,7 +7,6 @@ from glasslog.records.digests import (
     Blinding,
     BucketOpening,
     record_digest,
-    record_digests,
     sample_content,
     start_record,
 )
@@ -45,7 +44,6 @@ __all__ = [
     "hash_entry",
     "order_root",
     "record_digest",
-    "record_digests",
     "records_root",
     "sample_content",
     "start_record",

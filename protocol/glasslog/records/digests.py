@@ -8,7 +8,7 @@ change a key afterwards nor has to hand over more than one to prove one record.
 from __future__ import annotations
 
 import hmac
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
 from struct import iter_unpack
@@ -50,16 +50,6 @@ def record_digest(kind: str, content: bytes) -> bytes:
     state = start_record(kind)
     state.update(content)
     return state.digest()
-
-
-def record_digests(kind: str, contents: Iterable[bytes]) -> list[bytes]:
-    """Return ``record_digest`` of each, at less cost."""
-    start, digests = start_record(kind).copy, list[bytes]()
-    for content in contents:
-        state = start()
-        state.update(content)
-        digests.append(state.digest())
-    return digests
 
 
 def sample_content(members: Mapping[str, bytes]) -> bytes:

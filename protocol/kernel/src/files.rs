@@ -1,42 +1,9 @@
-//! What is wanted of files beside their records: their SHA-256, two at a time, and whether they begin as text.
+//! The SHA-256 of small files, and whether each begins as text.
 
 use crate::boundary::{Arguments, Misuse, Parts};
 use crate::scan::find;
-use crate::sha256::{to_digest, Batch, Engine, State, BLOCK, START};
+use crate::sha256::Batch;
 use crate::utf8;
-
-/// Takes one or two messages: of each its state, or nothing at its start, and its next whole blocks.
-///
-/// Answers with their states. Behind a message's padding, its state is its digest.
-pub fn continue_messages(arguments: &mut Arguments) -> Result<Parts, Misuse> {
-    let engine = Engine::best();
-    let mut lanes = vec![read_lane(arguments)?];
-    if !arguments.is_empty() {
-        lanes.push(read_lane(arguments)?);
-    }
-    if let [(first, some), (second, others)] = &mut lanes[..] {
-        let (size, mut states) = (some.len().min(others.len()), [*first, *second]);
-        engine.compress(&mut states, [&some[..size], &others[..size]]);
-        (*first, *some, *second, *others) = (states[0], &some[size..], states[1], &others[size..]);
-    }
-    let finish = |(state, rest)| {
-        let mut alone = [state];
-        engine.compress(&mut alone, [rest]);
-        to_digest(&alone[0]).to_vec()
-    };
-    Ok(lanes.into_iter().map(finish).collect())
-}
-
-fn read_lane<'a>(arguments: &mut Arguments<'a>) -> Result<(State, &'a [u8]), Misuse> {
-    let (written, blocks, mut state) = (arguments.bytes()?, arguments.bytes()?, START);
-    if ![0, 32].contains(&written.len()) || blocks.len() % BLOCK != 0 {
-        return Err("that is no state with whole blocks");
-    }
-    for (word, bytes) in state.iter_mut().zip(written.chunks_exact(4)) {
-        *word = u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]);
-    }
-    Ok((state, blocks))
-}
 
 /// Takes the files' bytes, one after another; their sizes; and how many bytes of each are its head.
 ///

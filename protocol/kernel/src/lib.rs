@@ -32,7 +32,6 @@ fn find(name: &str) -> Option<boundary::Function> {
     Some(match name {
         "blind" => records::blind,
         "list_bucket_keys" => records::list_bucket_keys,
-        "continue_messages" => files::continue_messages,
         "describe_files" => files::describe_files,
         "fold_entries" => folding::fold_entries,
         "hash_tiles" => folding::hash_tiles,

@@ -1,0 +1,194 @@
+"""One interface for running tasks in parallel: inline, on threads, or on a Dask cluster.
+
+``process_pool`` implements the same interface for local processes.
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from collections import deque
+from collections.abc import Callable, Generator, Iterable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from importlib import import_module
+from typing import TYPE_CHECKING, Any, NoReturn, Protocol, TypeAlias, TypeVar, TypeVarTuple
+
+from glasslog_host.errors import OperatingError, refuse
+
+if TYPE_CHECKING:
+    from concurrent import futures
+
+CONNECT_SECONDS = 10.0  # timeout for reaching a Dask scheduler
+POLL_SECONDS = 5.0  # interval at which a cluster's workers are counted
+NO_WORKERS_SECONDS = 60.0  # a cluster without workers may be about to replace its last one
+RESUBMIT_SECONDS = 600.0  # a worker may hang, and Dask may lose a result
+_PREFETCH_MAX = 512
+_SCHEDULER = re.compile(r"(?:tcp|tls|ws|wss)://[^\s/]+:[0-9]{1,5}")
+
+_T = TypeVar("_T")
+_Arguments = TypeVarTuple("_Arguments")
+
+Task: TypeAlias = Callable[[], _T]
+"""A started task. Calling it waits for the task's result, or raises the task's exception."""
+
+
+class Executor(Protocol):
+    """A runner of tasks. Tasks must be idempotent, because a lost task is run again."""
+
+    @property
+    def prefetch(self) -> int:
+        """The number of tasks to keep in flight so that no worker is idle: about two per worker."""
+        ...
+
+    def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Task[_T]:
+        """Start a task."""
+        ...
+
+
+def in_order(tasks: Iterable[Task[_T]], prefetch: Callable[[], int]) -> Iterator[_T]:
+    """Yield the results of tasks in order, while keeping ``prefetch()`` more tasks in flight.
+
+    An error in creating a task is raised in its turn, so the first error does not depend on the number of workers.
+    """
+    in_flight, upcoming = deque[Task[_T]](), iter(tasks)
+    failure: Exception | None = None
+    while failure is None:
+        try:
+            in_flight.append(next(upcoming))
+        except StopIteration:
+            break
+        except Exception as error:  # noqa: BLE001  raised below
+            failure = error
+        while len(in_flight) > prefetch():
+            yield in_flight.popleft()()
+    while in_flight:
+        yield in_flight.popleft()()
+    if failure is not None:
+        raise failure
+
+
+class InlineExecutor:
+    """An executor that runs each task in the thread that asks for its result."""
+
+    prefetch = 0
+
+    def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Task[_T]:
+        """Defer a task until its result is needed."""
+        return partial(function, *arguments)
+
+
+class ThreadExecutor:
+    """A thread pool, for tasks that release the GIL."""
+
+    def __init__(self, count: int) -> None:
+        from concurrent.futures import ThreadPoolExecutor  # imported late: it loads `logging`
+
+        self.prefetch = 2 * count
+        self._pool = ThreadPoolExecutor(count, "glasslog")
+
+    def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Task[_T]:
+        """Start a task on a thread, or run it inline if the system allows no more threads."""
+        try:
+            return self._pool.submit(function, *arguments).result
+        except RuntimeError:
+            return partial(function, *arguments)
+
+    def close(self) -> None:
+        """Cancel the queued tasks and wait for the running ones."""
+        self._pool.shutdown(cancel_futures=True)
+
+
+class ClusterExecutor:
+    """The workers of a Dask cluster, which may join and leave. ``patience`` is how long to wait while none is there."""
+
+    def __init__(
+        self, dask: futures.Executor, count_threads: Callable[[], int], patience: float = NO_WORKERS_SECONDS
+    ) -> None:
+        self._dask, self._count_threads, self._patience = dask, count_threads, patience
+        self._threads, self._polled_at = count_threads(), time.monotonic()
+
+    @property
+    def prefetch(self) -> int:
+        """Two tasks for each worker thread that the cluster has now."""
+        if time.monotonic() - self._polled_at > POLL_SECONDS:
+            self._poll()
+        return min(_PREFETCH_MAX, 2 * self._threads + 2)
+
+    def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Task[_T]:
+        """Start a task on the cluster. It is submitted again if its result takes very long.
+
+        Raises:
+            OperatingError: here or from the task, CLUSTER-02 if the cluster is gone or has no workers; from the task,
+                CLUSTER-03 if it raised an exception or killed its workers.
+        """
+
+        def submit() -> futures.Future[_T]:
+            try:
+                return self._dask.submit(function, *arguments)
+            except Exception:  # noqa: BLE001  Dask raises many types once it has shut down
+                _refuse_lost_cluster()
+
+        return partial(self._wait, submit, submit())
+
+    def _poll(self) -> None:
+        try:
+            self._threads = self._count_threads()
+        except Exception:  # noqa: BLE001  an unreachable cluster has no workers
+            self._threads = 0
+        self._polled_at = time.monotonic()
+
+    def _wait(self, submit: Callable[[], futures.Future[_T]], first: futures.Future[_T]) -> _T:
+        from concurrent.futures import FIRST_COMPLETED, wait
+
+        attempts, began = [first], time.monotonic()
+        workers_seen_at = began
+        while not (done := wait(attempts, POLL_SECONDS, FIRST_COMPLETED).done):
+            self._poll()
+            workers_seen_at = self._polled_at if self._threads else workers_seen_at
+            if self._polled_at - workers_seen_at > self._patience:
+                _refuse_lost_cluster()
+            if self._polled_at - began > RESUBMIT_SECONDS * 2 ** (len(attempts) - 1):
+                attempts.append(submit())
+        if (future := done.pop()).cancelled():
+            _refuse_lost_cluster()
+        if (error := future.exception()) is not None:
+            refuse("CLUSTER-03", f"a task failed on the cluster: {type(error).__name__}: {str(error)[:300]}")
+        return future.result()
+
+
+def _refuse_lost_cluster() -> NoReturn:
+    step = "start workers and run the same command again; it also resumes without --scheduler"
+    refuse("CLUSTER-02", "the cluster is gone, or has no worker left", step)
+
+
+@contextmanager
+def open_cluster(address: str, *, patience: float | None = None) -> Generator[ClusterExecutor]:
+    """Connect to a Dask scheduler. ``patience`` is how long to wait without any worker; the default is a minute.
+
+    Raises:
+        OperatingError: EXTRA-01 if dask.distributed is not installed; CLUSTER-02 if the scheduler does not answer or
+            has no workers.
+    """
+    try:
+        distributed: Any = import_module("distributed")  # only partly typed
+    except ImportError as error:
+        from glasslog_host.installation import advise_extra
+
+        fact = "a cluster needs dask.distributed, which is not installed"
+        raise OperatingError("EXTRA-01", fact, advise_extra("cluster")) from error
+    if not _SCHEDULER.fullmatch(address):  # the client would print a traceback
+        refuse("CLUSTER-02", f"{address!r} is not a scheduler address")
+    try:
+        client = distributed.Client(address, timeout=CONNECT_SECONDS, set_as_default=False)
+    except (OSError, TimeoutError, ValueError) as error:
+        raise OperatingError("CLUSTER-02", f"no Dask scheduler answers at {address}", "check --scheduler") from error
+    with client:
+
+        def count_threads() -> int:
+            return sum(client.nthreads().values())
+
+        if not count_threads():
+            refuse("CLUSTER-02", f"the cluster at {address} has no workers", "start some: dask worker")
+        dask = client.get_executor(pure=False, retries=2)
+        yield ClusterExecutor(dask, count_threads, NO_WORKERS_SECONDS if patience is None else patience)
