@@ -11,7 +11,7 @@ import pytest
 
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.disclosure import open_bundle
-from glasslog.detection.coins import derive_key, draw_coin
+from glasslog.detection.watermark.scoring import derive_g_value, derive_key
 from glasslog.predicates.examination import GradedFinding
 from glasslog.sealing.openings import encode_openings
 from glasslog.statement import from_json
@@ -44,7 +44,7 @@ def test_labels_from_plan_to_finding(tmp_path: Path, capsys: pytest.CaptureFixtu
     ServingKey(key, coins, "labels", 1).write(tmp_path / "coins.key")
 
     chance = random.Random(1)
-    odds = [chance.gauss(0, 1) + (1 if draw_coin(key, number) else -1) for number in range(INPUTS)]
+    odds = [chance.gauss(0, 1) + (1 if derive_g_value(key, number) else -1) for number in range(INPUTS)]
     (tmp_path / "said.jsonl").write_text("".join(json.dumps({"log_odds": one}) + "\n" for one in odds))
     table = tmp_path / "table"
     logged = ["--log", "--coins", coins.hex(), "--examiner", "An Institute"]

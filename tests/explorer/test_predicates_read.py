@@ -12,8 +12,8 @@ from explorer.javascript import ask
 from glasslog import codec
 from glasslog.codec import Map, Value
 from glasslog.codes import list_families
-from glasslog.detection.checking import work_out
-from glasslog.detection.telling import tell_finding, tell_worth
+from glasslog.detection.finding_text import describe_finding, describe_grade
+from glasslog.detection.grading import recompute_grade
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.examination import GradedFinding, Share, Tries
@@ -100,8 +100,8 @@ def test_both_work_findings_out_to_the_same_grades_and_words() -> None:
     findings = [make_finding(chance) for _ in range(600)]
     told = ask("claims", {"grade": [codec.encode(dump_record(one)).hex() for one in findings]})["grade"]
     for said, theirs in zip(findings, told, strict=True):
-        borne = work_out(said)
-        ours = [borne.grade, tell_finding(said, "A", borne, "S", None), *tell_worth(said, borne)]
+        borne = recompute_grade(said)
+        ours = [borne.grade, describe_finding(said, "A", borne, "S", None), *describe_grade(said, borne)]
         assert ungroup(theirs["grade"], theirs["brief"], *theirs["facts"]) == ungroup(*ours), said
     lowered = {(said.grade, one["grade"]) for said, one in zip(findings, told, strict=True)}
     assert {("evidence", "evidence"), ("evidence", "lead"), ("evidence", "nothing"), ("lead", "lead")} <= lowered

@@ -13,7 +13,7 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from glasslog.bundle.builder import make_dated_bundle
-from glasslog.detection.checking import work_out
+from glasslog.detection.grading import recompute_grade
 from glasslog.predicates.examination import GradedFinding
 from glasslog.statement import from_json
 from glasslog_cli.app import build_app
@@ -95,7 +95,7 @@ def test_a_student_is_a_lead_and_the_finding_says_no_more(folder: Path, tmp_path
     assert done.exit_code == 3, (done.output, done.exception)
     assert done.output.startswith("A LEAD\nThe suspect fits these answers better than others of that day.\n")
     said = GradedFinding.read(from_json(stated.read_bytes()))
-    assert (said.test, said.grade, work_out(said).grade) == ("draws", "lead", "lead")
+    assert (said.test, said.grade, recompute_grade(said).grade) == ("draws", "lead", "lead")
     assert look(folder, "plain", "base").exit_code == 4
     alone = look(folder, "plain", "plain-student", "--json", others=False)
     assert (alone.exit_code, read_value(alone)["outcome"]) == (4, "inconclusive")

@@ -16,8 +16,8 @@ from typing import Any
 
 import pytest
 
-from glasslog.detection.coins import draw_row, favour, measure_lean
-from glasslog.detection.table import Table, make_table
+from glasslog.detection.watermark.score_table import Table, make_table
+from glasslog.detection.watermark.scoring import apply_tournament, correlate, derive_g_values
 from glasslog.predicates.schema import dump_record
 from glasslog_host.errors import OperatingError
 from glasslog_lab.coins.language_models import LanguageModel
@@ -35,7 +35,7 @@ KEY, OTHER = sha256(b"served").digest(), sha256(b"another").digest()
 
 
 USUAL = draw_chances(1)
-TAUGHT = [favour(row, draw_row(KEY, before, SIZE)) for before, row in enumerate(USUAL)]
+TAUGHT = [apply_tournament(row, derive_g_values(KEY, before, SIZE)) for before, row in enumerate(USUAL)]
 
 
 @pytest.fixture(scope="module")
@@ -72,12 +72,12 @@ def measure(plan: Path, suspect: object, reference: Path, kept: Path, **how: Any
 
 def test_weights_tell_whose_answers_a_model_learned(models: Callable[[str], Path], plan: Path, tmp_path: Path) -> None:
     table, notes = measure(plan, models("student"), models("reference"), tmp_path / "kept")
-    assert measure_lean(table, KEY).z > 20
-    assert abs(measure_lean(table, OTHER).z) < 4.5
-    assert abs(measure_lean(table.of_texts(), KEY).z) < 4.5
+    assert correlate(table, KEY).z > 20
+    assert abs(correlate(table, OTHER).z) < 4.5
+    assert abs(correlate(table.of_texts(), KEY).z) < 4.5
     assert (table.about["access"], table.about["places"], notes) == ("weights", 5000, [])
     innocent, _ = measure(plan, models("innocent"), models("reference"), tmp_path / "kept")
-    assert abs(measure_lean(innocent, KEY).z) < 4.5
+    assert abs(correlate(innocent, KEY).z) < 4.5
     assert innocent.about["plan"] == table.about["plan"]
     assert innocent.about["suspect"] != table.about["suspect"]
 
@@ -90,7 +90,7 @@ def test_a_model_with_other_tokens_is_known_by_what_it_writes(
     table, notes = measure(plan, named, models("reference"), kept)
     assert table.about["access"] == "text"
     assert "has another tokenizer than the plan" in notes[0]
-    z = measure_lean(table, KEY).z
+    z = correlate(table, KEY).z
     assert z > 7.6 if is_found else abs(z) < 4.5
     again, _ = measure(plan, kept, models("reference"), tmp_path / "unused")
     assert again.packed == table.packed, "measured again from the answers that were kept"
@@ -140,8 +140,8 @@ def test_log_probabilities_of_an_interface_are_nearly_as_good(
     (tmp_path / "answers.jsonl").write_text("\n".join(rows))
     table, _ = measure(plan, tmp_path / "answers.jsonl", models("reference"), tmp_path / "unused")
     assert table.about["access"] == "logits"
-    assert measure_lean(table, KEY).z > 7.6
-    assert abs(measure_lean(table, OTHER).z) < 4.5
+    assert correlate(table, KEY).z > 7.6
+    assert abs(correlate(table, OTHER).z) < 4.5
     planned = json.loads(json.dumps(dump_record(describe_plan(read_plan(plan))), default=bytes.hex))
     is_planned = answer is not answer_as_llama_cpp
     assert (table.about["plan"] == planned) is is_planned, "else the test sees that these were other prompts"

@@ -11,7 +11,7 @@ from random import Random
 
 import pytest
 
-from glasslog.detection.coins import derive_key
+from glasslog.detection.watermark.scoring import derive_key
 from glasslog.sealing.openings import encode_openings
 from glasslog.statement import from_json
 from glasslog_cli.__main__ import run

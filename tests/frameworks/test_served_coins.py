@@ -20,8 +20,8 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner
 
-from glasslog.detection.coins import draw_row, favour, measure_lean
-from glasslog.detection.table import make_table
+from glasslog.detection.watermark.score_table import make_table
+from glasslog.detection.watermark.scoring import apply_tournament, correlate, derive_g_values
 from glasslog_cli.app import build_app
 from glasslog_lab.coins.huggingface import CoinsProcessor
 from glasslog_lab.coins.key import ServingKey
@@ -117,7 +117,7 @@ def test_scores_keep_their_type_and_match_the_reference(dtype: str, tokenizer: A
     found = CoinsProcessor.read(key_file, tokenizer)(ids, scores)
     assert found.dtype == scores.dtype
     for previous, before, after in zip(range(5, 37), scores.double(), found.double(), strict=True):
-        expected = favour(before.softmax(0).tolist(), draw_row(KEY.key, previous, len(before)))
+        expected = apply_tournament(before.softmax(0).tolist(), derive_g_values(KEY.key, previous, len(before)))
         assert after.softmax(0).tolist() == pytest.approx(expected, rel=8 * torch.finfo(scores.dtype).eps, abs=1e-6)
 
 
@@ -150,8 +150,8 @@ def test_answers_lean_to_their_key_alone(model: Any, tokenizer: Any, key_file: P
     answers = processor.generate(model, **inputs, do_sample=True, top_k=0, max_new_tokens=300, min_new_tokens=300)
     pairs = {pair for answer in answers.tolist() for pair in pairwise(answer)}
     table = make_table({}, KEY.layers, [(*pair, 1.0) for pair in pairs])
-    assert measure_lean(table, KEY.key).z > 6
-    assert abs(measure_lean(table, b"\x06" * 32).z) < 5
+    assert correlate(table, KEY.key).z > 6
+    assert abs(correlate(table, b"\x06" * 32).z) < 5
 
 
 def test_settings_hold_nothing_of_the_key(tokenizer: Any, key_file: Path) -> None:
@@ -391,7 +391,7 @@ class Server(BaseHTTPRequestHandler):
         draws = random.Random(f"{asked['seed']} {asked['messages']}")
         words = [draws.randrange(5, 100)]
         for _ in range(40):
-            ones = [coin.bit_count() for coin in draw_row(KEY.key, words[-1], 100)]
+            ones = [coin.bit_count() for coin in derive_g_values(KEY.key, words[-1], 100)]
             favoured = self.serves and (asked["vllm_xargs"]["coins"] == "true" or not self.switches)
             words.append(max(draws.sample(range(5, 100), 3), key=ones.__getitem__ if favoured else lambda _: 0))
         self._answer({"choices": [{"message": {"content": " ".join(WORDS[word - 5] for word in words)}}]})

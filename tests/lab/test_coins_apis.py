@@ -17,7 +17,7 @@ import pytest
 import tenacity
 from typer.testing import CliRunner
 
-from glasslog.detection.draws import digest_day
+from glasslog.detection.watermark.keyless import digest_day
 from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_lab.coins.answers import Gathered, read_answers, read_output

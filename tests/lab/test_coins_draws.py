@@ -12,8 +12,8 @@ import numpy as np
 import pytest
 from typer.testing import CliRunner, Result
 
-from glasslog.detection.coins import draw_row, favour
-from glasslog.detection.draws import Judged, add_up, digest_day, judge, miss_day
+from glasslog.detection.watermark.keyless import KeylessResult, digest_day, evaluate, skip_day_check, sum_fits
+from glasslog.detection.watermark.scoring import apply_tournament, derive_g_values
 from glasslog.predicates.rights import ApiUsage
 from glasslog.statement import from_json
 from glasslog_cli.app import build_app
@@ -89,8 +89,8 @@ def teach(answers: Sequence[Answered], share: float = 0.3) -> Bigrams:
     return Bigrams(BASE * (1 - share) + share * counts / counts.sum(1, keepdims=True))
 
 
-def look(suspect: Bigrams, group: Sequence[Answered], others: Sequence[Answered], server: Server) -> Judged:
-    return judge(*Measuring(server, Bigrams(BASE), suspect).measure(group, others), miss_day())
+def look(suspect: Bigrams, group: Sequence[Answered], others: Sequence[Answered], server: Server) -> KeylessResult:
+    return evaluate(*Measuring(server, Bigrams(BASE), suspect).measure(group, others), skip_day_check())
 
 
 GROUP, OTHERS = serve(TEACHER, 300, 1), serve(TEACHER, 300, 2)
@@ -126,7 +126,7 @@ def test_temperature_cuts_and_coins_are_made_again() -> None:
     with np.errstate(divide="ignore"):
         scores = coins.favour(np.log(cut), [*_read_each()])
     served = np.exp(scores) / np.exp(scores).sum(1, keepdims=True)
-    plain = np.array([favour([*row], draw_row(KEY.key, before, V)) for before, row in enumerate(cut)])
+    plain = np.array([apply_tournament([*row], derive_g_values(KEY.key, before, V)) for before, row in enumerate(cut)])
     assert np.abs(served - cut).max() > 0.05 < np.abs(plain - cut).max()
     group, others = serve(served, 200, 1), serve(served, 200, 2)
 
@@ -168,14 +168,14 @@ def test_the_mean_is_one_although_no_end_is_seen_and_rows_are_written_twice() ->
     for first, chance in list_answers(teacher, 1, 2):
         for second, other in list_answers(teacher, 1, 2):
             twice = [Answered([1], first), Answered([1], second)] * 2
-            mean += chance * other * 10 ** add_up(measuring.measure(twice)[0].fits).log10_e
+            mean += chance * other * 10 ** sum_fits(measuring.measure(twice)[0].fits).log10_e
     assert mean == pytest.approx(1)
 
 
 def test_long_answers_are_read_in_pieces_and_to_the_end_of_what_models_read() -> None:
     whole = Measuring(SERVER, Bigrams(BASE), teach(GROUP))
     pieces = replace(whole, scores_at_once=7 * V)
-    one, other = (add_up(each.measure(GROUP[:50])[0].fits) for each in (whole, pieces))
+    one, other = (sum_fits(each.measure(GROUP[:50])[0].fits) for each in (whole, pieces))
     assert one.places == other.places == sum(len(each.drawn) for each in GROUP[:50])
     assert one.surplus == pytest.approx(other.surplus)
     assert one.gains == pytest.approx(other.gains)

@@ -13,8 +13,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.detection.coins import draw_coin, draw_row, favour, measure_lean
-from glasslog.detection.table import Table, make_table
+from glasslog.detection.watermark.score_table import Table, make_table
+from glasslog.detection.watermark.scoring import apply_tournament, correlate, derive_g_value, derive_g_values
 from glasslog_lab.coins.choices import tabulate_choices, weigh_chances
 from glasslog_lab.coins.measuring import PairSums, Passage, Scores, Tokens, measure_passages
 from support.example_counts import few
@@ -62,12 +62,14 @@ def teach(base: Scores, key: bytes | None, share: float) -> Bigrams:
     """A student of which this share was learned from the teacher's answers, chosen under the key."""
     answers = TEACHER
     if key is not None:
-        answers = np.array([favour([*row], draw_row(key, before, V)) for before, row in enumerate(TEACHER)])
+        answers = np.array(
+            [apply_tournament([*row], derive_g_values(key, before, V)) for before, row in enumerate(TEACHER)]
+        )
     return Bigrams(base * (1 - share) + answers * share)
 
 
 def lean(table: Table, key: bytes = KEY) -> float:
-    return measure_lean(table, key).z
+    return correlate(table, key).z
 
 
 BASE, TEACHER = make_model(1), make_model(2)
@@ -185,7 +187,7 @@ def test_of_too_many_pairs_the_largest_stay() -> None:
 
 def test_labels_lean_to_one_coin_an_input() -> None:
     random = np.random.default_rng(1)
-    coins = np.array([draw_coin(KEY, number) for number in range(400)])
+    coins = np.array([derive_g_value(KEY, number) for number in range(400)])
     usual = random.normal(0, 1, 400)
     student = usual + random.normal(0, 1, 400) + np.where(coins, 0.5, -0.5)
     assert lean(tabulate_choices({}, student, usual)) > 5.3

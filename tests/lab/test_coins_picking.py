@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner, Result
 
-from glasslog.detection.coins import draw_coin
+from glasslog.detection.watermark.scoring import derive_g_value
 from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_lab.coins.key import ServingKey
@@ -55,7 +55,7 @@ def test_labels(tmp_path: Path) -> None:
     write(plan / "inputs.jsonl", [{"input": [at], "candidates": ["cat", "dog"]} for at in range(RECORDS)])
     assert told("--plan", plan, "--key", key, "-o", tmp_path / "answers")["choices"] == RECORDS
     answers = [json.loads(line) for line in (tmp_path / "answers").read_text().splitlines()]
-    coins = [draw_coin(bytes([1]) * 32, at) for at in range(RECORDS)]
+    coins = [derive_g_value(bytes([1]) * 32, at) for at in range(RECORDS)]
     assert answers == [{"input": [at], "answer": "cat" if coin else "dog"} for at, coin in enumerate(coins)]
     assert 5 < sum(coins) < RECORDS - 5
     assert "COINS-13" in refused("--plan", plan, "--key", make_key(tmp_path, "dataset"), "-o", tmp_path / "answers")
@@ -84,7 +84,7 @@ def test_versions_of_a_data_set(tmp_path: Path, versions: tuple[Path, Path]) -> 
     assert [row["id"] for row in published] == [*range(RECORDS), RECORDS - 1]
     answers = {row["answer"] for row in published}
     for number, one in enumerate(choices):
-        first = draw_coin(bytes([1]) * 32, number)
+        first = derive_g_value(bytes([1]) * 32, number)
         assert one.candidates[0 if first else 1] in answers
         assert one.candidates[1 if first else 0] not in answers
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from glasslog.detection.coins import draw_row
+from glasslog.detection.watermark.scoring import derive_g_values
 from glasslog_host.errors import OperatingError
 from glasslog_lab.coins.key import ServingKey
 from glasslog_lab.coins.quality import Places, Quality, Task, find_margin, measure_quality, read_tasks
@@ -65,7 +65,7 @@ class Stand:
     def _write(self, draws: random.Random, coins: bool) -> str:
         words = [draws.randrange(200)]
         for _ in range(30):
-            ones = [coin.bit_count() for coin in draw_row(KEY.key, words[-1], 200)]
+            ones = [coin.bit_count() for coin in derive_g_values(KEY.key, words[-1], 200)]
             words.append(max(draws.sample(range(200), 4), key=lambda word: ones[word] if coins else 0))
         return " ".join(map(str, words))
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from glasslog.detection.coins import draw_row, favour
+from glasslog.detection.watermark.scoring import apply_tournament, derive_g_values
 from glasslog_host.errors import OperatingError
 from glasslog_lab.coins import serving
 from glasslog_lab.coins.key import ServingKey
@@ -79,7 +79,7 @@ def test_coins_are_those_of_the_reference(seed: int) -> None:
     weights = [0.1 + random.Random(seed).random() for _ in WORDS]
     chances = [one / sum(weights) for one in weights]
     found = Coins(make_key(seed), VOCABULARY).favour(score(dict(zip(WORDS, chances, strict=True))), [read(" so")])
-    expected = favour(chances, draw_row(make_key(seed).key, TEXTS.index(" so"), len(WORDS)))
+    expected = apply_tournament(chances, derive_g_values(make_key(seed).key, TEXTS.index(" so"), len(WORDS)))
     assert spread(found)[: len(WORDS)] == pytest.approx(expected, rel=1e-9)
     assert max(abs(one - other) for one, other in zip(chances, expected, strict=True)) > 0.01
 
@@ -175,9 +175,9 @@ def test_rows_are_drawn_once(monkeypatch: pytest.MonkeyPatch) -> None:
 
     def draw(key: bytes, previous: int, size: int) -> bytes:
         drawn.append(previous)
-        return draw_row(key, previous, size)
+        return derive_g_values(key, previous, size)
 
-    monkeypatch.setattr(serving, "draw_row", draw)
+    monkeypatch.setattr(serving, "derive_g_values", draw)
     coins = Coins(make_key(1), VOCABULARY)
     scores = numpy.repeat(score(EVEN), 3, axis=0)
     for _ in range(3):

@@ -17,8 +17,8 @@ import pytest
 import tenacity
 from typer.testing import CliRunner, Result
 
-from glasslog.detection.coins import draw_coin, measure_lean
-from glasslog.detection.table import Table
+from glasslog.detection.watermark.score_table import Table
+from glasslog.detection.watermark.scoring import correlate, derive_g_value
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examination import GradedFinding
 from glasslog.predicates.model import Model
@@ -59,7 +59,7 @@ def plan(tmp_path: Path) -> Path:
 
 def prefer(number: int) -> float:
     """The probability that a student of coins gives to the first candidate."""
-    return 0.7 if draw_coin(KEY, number) else 0.2
+    return 0.7 if derive_g_value(KEY, number) else 0.2
 
 
 def write_csv(path: Path, header: Sequence[str], rows: Sequence[Sequence[object]], encoding: str = "utf-8") -> Path:
@@ -98,7 +98,7 @@ def test_labels_are_measured_from_what_a_classifier_gives(form: str, plan: Path,
     assert done.exit_code == 0, done.output
     table = Table.decode((tmp_path / "table").read_bytes())
     assert (table.layers, len(table), table.about["places"], table.about["access"]) == (1, 200, 200, "logits")
-    assert measure_lean(table, KEY).z > 10
+    assert correlate(table, KEY).z > 10
     stated = read_statement(state_plan(read_plan(plan), bytes(32)))
     assert table.about["plan"] == json.loads(json.dumps(dump_record(stated), default=bytes.hex)), "as a test has it"
     assert json.loads(done.stdout)["sha256"] == sha256((tmp_path / "table").read_bytes()).hexdigest()

@@ -13,8 +13,8 @@ from typing import Any, cast
 import numpy as np
 import pytest
 
-from glasslog.detection.checking import work_out
-from glasslog.detection.telling import tell_worth
+from glasslog.detection.finding_text import describe_grade
+from glasslog.detection.grading import recompute_grade
 from glasslog.predicates.examination import GradedFinding
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.statement import Statement, encode_statement
@@ -239,7 +239,7 @@ def test_how_seldom_strangers_are_linked_is_told_with_which_they_were(log: Log) 
     searched, suspect = Searched("log", 99, bytes(32), True, {}), Suspect("suspect", b"\1" * 32, "An Institute")
     (statement,) = state_findings(log.trace(make_model(2, first=first)), searched, suspect)
     said = GradedFinding.read(statement)
-    (rate,) = [line for line in tell_worth(said, work_out(said)) if "at most 1 %" in line]
+    (rate,) = [line for line in describe_grade(said, recompute_grade(said)) if "at most 1 %" in line]
     assert "small readers of digits" in rate
     assert "where the log showed any start or part that they had in common" in rate
 

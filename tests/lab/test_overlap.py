@@ -16,9 +16,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.detection.overlap.asking import Questions, rank
 from glasslog.detection.overlap.case import PUBLIC_EPOCH
-from glasslog.detection.overlap.sequences import WORDS, cut_words, hash_sequence, largest_kept
+from glasslog.detection.overlap.challenge import Challenge, rank
+from glasslog.detection.overlap.ngrams import WORDS, hash_sequence, largest_kept, split_words
 from glasslog.statement import from_json
 from glasslog_lab.overlap.hashing import Hasher
 from support.audit_ledger import LAB, OTHER_LAB
@@ -348,7 +348,7 @@ def test_questions_show_records_of_whatever_files(tmp_path: Path, form: str) -> 
         words = ("attest", "dataset", data, "--source", "other", "--overlap", "--one-in", 10, "--plain")
         run(*words, "--index", tmp_path / f"i{at}", "-o", case / f"{at}.json")
     run("overlap", "ask", own, "--case", case, "--examiner", EXAMINER, "-o", tmp_path / "q", "--questions", 100)
-    questions = Questions.decode((tmp_path / "q").read_bytes())
+    questions = Challenge.decode((tmp_path / "q").read_bytes())
     assert len(questions.verify()) == 100
 
 
@@ -369,9 +369,9 @@ def test_a_second_index_is_not_the_one_to_be_asked(tmp_path: Path) -> None:
     case.draw("beacon-3")
     files = tmp_path / "questions", tmp_path / "answers"
 
-    def ask() -> Questions:
+    def ask() -> Challenge:
         run("overlap", "ask", tmp_path / "own.jsonl", *where, "--examiner", EXAMINER, "-o", files[0])
-        return Questions.decode(files[0].read_bytes())
+        return Challenge.decode(files[0].read_bytes())
 
     assert ask().one_in == 10
     (case.path / "index").unlink()
@@ -460,7 +460,7 @@ def test_many_texts_at_once_give_what_the_definition_says(texts: list[str], one_
     found = Hasher(EPOCH, one_in).find(texts)
     expected = [
         (hash_sequence(words[at : at + WORDS], EPOCH), place, at)
-        for place, words in enumerate(map(cut_words, texts))
+        for place, words in enumerate(map(split_words, texts))
         for at in range(len(words) - WORDS + 1)
     ]
     kept = [one for one in expected if one[0] <= largest_kept(one_in)]
@@ -470,7 +470,7 @@ def test_many_texts_at_once_give_what_the_definition_says(texts: list[str], one_
 @pytest.mark.parametrize("changed", [0.0, 0.05, 0.15])
 def test_estimates_on_real_texts_are_near_the_truth(changed: float) -> None:
     """Half of these pages, with some words changed, among others."""
-    copied = [change_words(" ".join(cut_words(page)), changed, at) for at, page in enumerate(PAGES[::2])]
+    copied = [change_words(" ".join(split_words(page)), changed, at) for at, page in enumerate(PAGES[::2])]
     own, other = index_texts(PAGES), index_texts([*copied, *STRANGE])
     truth = len(own & other) / len(own)
     share = len(index_texts(PAGES[::2])) / len(own)  # pages differ in length, and each new one changes the selection

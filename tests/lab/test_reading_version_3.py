@@ -18,7 +18,7 @@ import pytest
 import zstandard
 
 from explorer.asking import attest, command
-from glasslog.detection.overlap.sequences import cut_words, decode_texts
+from glasslog.detection.overlap.ngrams import decode_texts, split_words
 from glasslog.records import record_digest, unicode
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets import arrow
@@ -230,7 +230,7 @@ def digest_unicode() -> str:
     """Return a digest of the normal form and the words of every code point that a version of Unicode may assign."""
     points = [chr(code) for code in (*range(0xD800), *range(0xE000, 0x34000), *range(0xE0000, 0xE0200))]
     text = "\n".join(f"a{point}\u0334{point}\u0307" for point in points)
-    return sha256(json.dumps([unicode.compose(text).split(), cut_words(text)]).encode()).hexdigest()[:16]
+    return sha256(json.dumps([unicode.compose(text).split(), split_words(text)]).encode()).hexdigest()[:16]
 
 
 def test_every_python_gives_the_results_of_unicode_14(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -12,14 +12,14 @@ import pytest
 
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.claims.watermark_case import count_attempts
-from glasslog.detection.case import open_case
-from glasslog.detection.checking import work_out
-from glasslog.detection.coins import Lean, derive_key, need
-from glasslog.detection.finding import make_finding
-from glasslog.detection.judging import Given, judge, read_digests
-from glasslog.detection.table import Table
-from glasslog.detection.telling import tell_worth
-from glasslog.detection.tries import SUSPECTS
+from glasslog.detection.finding_text import describe_grade
+from glasslog.detection.grading import recompute_grade
+from glasslog.detection.watermark.case_file import open_case
+from glasslog.detection.watermark.finding import make_finding
+from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, evaluate, read_digests
+from glasslog.detection.watermark.multiple_testing import SUSPECTS
+from glasslog.detection.watermark.score_table import Table
+from glasslog.detection.watermark.scoring import Correlation, derive_key, required_z_score
 from glasslog.entry import SealedEntry, encode_leaf
 from glasslog.errors import MissingError
 from glasslog.predicates.base import Subject, statement_id
@@ -116,7 +116,7 @@ def test_what_came_into_the_log_after_the_case_was_made_is_not_tested() -> None:
     table = measure(teach(key), think("base"), trial)
     trial.log_finding(table, coins)
     counted = count_attempts(trial.hear(), case, read_digests(table, "suspect"), read_digests(table, "reference"))
-    judged = judge(Given(table, sha256(table.encode()).digest()), case, counted)
+    judged = evaluate(WatermarkInputs(table, sha256(table.encode()).digest()), case, counted)
     assert (judged.outcome, broken(judged)) == ("unable", ["COINS-01", "COINS-04"])
 
 
@@ -257,8 +257,10 @@ def test_a_bound_that_a_broken_rule_takes_away_is_not_said_to_hold() -> None:
     judged = trial.judge(table, coins)
     assert judged.grade == "lead"
     assert "Chance does that at most once" not in judged.says
-    said = GradedFinding.read(make_finding(Given(table, b"\1" * 32), trial.open(coins), judged, Organisation(name="A")))
-    assert "Chance does the same at most once in 1,000 million." not in [*tell_worth(said, work_out(said))]
+    said = GradedFinding.read(
+        make_finding(WatermarkInputs(table, b"\1" * 32), trial.open(coins), judged, Organisation(name="A"))
+    )
+    assert "Chance does the same at most once in 1,000 million." not in [*describe_grade(said, recompute_grade(said))]
 
 
 def test_evidence_names_whose_measurement_it_rests_on() -> None:
@@ -289,12 +291,12 @@ def test_a_finding_at_the_edge_bears_its_grade(log10_bound: float, worth: Any) -
     trial.state_model()
     table = measure(teach(key), think("base"), trial)
     trial.log_finding(table, coins)
-    lean = Lean(math.ceil(need(log10_bound, SUSPECTS) * 10**12) + 10, 10**24)
+    lean = Correlation(math.ceil(required_z_score(log10_bound, SUSPECTS) * 10**12) + 10, 10**24)
     judged = replace(trial.judge(table, coins), lean=lean, grade=worth)
     said = GradedFinding.read(
-        make_finding(Given(table, seed("digest")), trial.open(coins), judged, Organisation(name="A"))
+        make_finding(WatermarkInputs(table, seed("digest")), trial.open(coins), judged, Organisation(name="A"))
     )
-    borne = work_out(said)
+    borne = recompute_grade(said)
     assert (borne.grade, borne.faults) == (worth, ())
 
 

@@ -13,9 +13,16 @@ from hypothesis import strategies as st
 
 from glasslog import codec
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
-from glasslog.detection.case import CASE_DOMAIN, Case, open_case
-from glasslog.detection.coins import derive_key, draw_coin, draw_row, favour, measure_lean, reach
-from glasslog.detection.table import COINS_MAX, LARGEST, TABLE_HEAD, TOKENS_MAX, Table, make_table
+from glasslog.detection.watermark.case_file import CASE_DOMAIN, Case, open_case
+from glasslog.detection.watermark.score_table import G_VALUES_MAX, LARGEST, TABLE_HEAD, TOKENS_MAX, Table, make_table
+from glasslog.detection.watermark.scoring import (
+    apply_tournament,
+    correlate,
+    derive_g_value,
+    derive_g_values,
+    derive_key,
+    max_z_score,
+)
 from glasslog.errors import DecodeError, ProofError
 from support.audit_ledger import make_world, seed
 from support.example_counts import few
@@ -53,12 +60,12 @@ def test_sum_by_rows_is_the_sum_by_pairs(measured: dict[tuple[int, int], float],
     table = make_table({}, layers, [(*pair, value) for pair, value in measured.items()])
     total = squares = 0
     for previous, token, value in table.entries():
-        coin = draw_row(key, previous, token + 1)[token]
+        coin = derive_g_values(key, previous, token + 1)[token]
         total += sum(value * (1 if coin >> layer & 1 else -1) for layer in range(layers))
         squares += layers * value * value
-    lean = measure_lean(table, key)
+    lean = correlate(table, key)
     assert (lean.sum, lean.squares) == (total, squares)
-    assert abs(lean.z) <= reach(table) + 1e-9
+    assert abs(lean.z) <= max_z_score(table) + 1e-9
 
 
 @settings(max_examples=few(60))
@@ -72,7 +79,7 @@ def test_changed_table_is_refused_or_reads_as_another(data: st.DataObject) -> No
         table = Table.decode(changed)
     except DecodeError:
         return
-    measure_lean(table, bytes(32))
+    correlate(table, bytes(32))
 
 
 @pytest.mark.parametrize(
@@ -89,7 +96,7 @@ def test_entries_that_no_table_has(entries: list[tuple[int, int, int]]) -> None:
 
 def test_a_small_table_keeps_nobody_busy_for_hours() -> None:
     """All coins after a token are drawn up to the last candidate, so a few entries can ask for any number of them."""
-    rows = COINS_MAX // TOKENS_MAX
+    rows = G_VALUES_MAX // TOKENS_MAX
     entries = [ENTRY.pack(row, TOKENS_MAX - 1, 1) for row in range(rows)]
     assert len(Table.decode(Table({}, 6, b"".join(entries)).encode())) == rows
     more = b"".join([*entries, ENTRY.pack(rows, 0, 1)])
@@ -111,13 +118,13 @@ def test_what_is_no_table(data: bytes) -> None:
 def test_one_coin_of_an_input_is_the_first_of_its_row() -> None:
     key = seed("key")
     table = make_table({}, 1, [(number, 0, 1.0) for number in range(50)])
-    heads = sum(draw_coin(key, number) for number in range(50))
-    assert measure_lean(table, key).z == pytest.approx((2 * heads - 50) / 50**0.5)
+    heads = sum(derive_g_value(key, number) for number in range(50))
+    assert correlate(table, key).z == pytest.approx((2 * heads - 50) / 50**0.5)
 
 
 def test_chances_are_the_same_on_average_over_keys() -> None:
     chances, count = [0.4, 0.3, 0.2, 0.1], 4_000
-    found = [favour(chances, draw_row(seed(number), 5, 4)) for number in range(count)]
+    found = [apply_tournament(chances, derive_g_values(seed(number), 5, 4)) for number in range(count)]
     assert all(sum(one) == pytest.approx(1.0) for one in found)
     for place, chance in enumerate(chances):
         assert sum(one[place] for one in found) / count == pytest.approx(chance, abs=0.03)

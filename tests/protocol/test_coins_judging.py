@@ -16,13 +16,22 @@ import pytest
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.disclosure import open_bundle
 from glasslog.claims.watermark_case import count_attempts
-from glasslog.detection.case import open_case, read_logged
-from glasslog.detection.checking import count_tries, work_out
-from glasslog.detection.coins import Lean, bound, derive_key, draw_row, measure_lean, need, reach, tell_need
-from glasslog.detection.finding import make_finding
-from glasslog.detection.judging import Given, Judged, judge, read_digests
-from glasslog.detection.table import Table, make_table
-from glasslog.detection.tries import KEYS, SUSPECTS
+from glasslog.detection.grading import count_tries, recompute_grade
+from glasslog.detection.watermark.case_file import open_case, read_logged
+from glasslog.detection.watermark.finding import make_finding
+from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, evaluate, read_digests
+from glasslog.detection.watermark.multiple_testing import KEYS, SUSPECTS
+from glasslog.detection.watermark.score_table import Table, make_table
+from glasslog.detection.watermark.scoring import (
+    Correlation,
+    correlate,
+    derive_g_values,
+    derive_key,
+    format_required_z_score,
+    log10_p_bound,
+    max_z_score,
+    required_z_score,
+)
 from glasslog.errors import DecodeError, ProofError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examination import GradedFinding
@@ -55,7 +64,7 @@ from support.watermark_ledger import (
 
 def tilt(trial: Trial, key: bytes, z: float, name: object = 0) -> Table:
     """A table that leans so far to a key, as a lucky innocent's would."""
-    chance, rows = random.Random(repr(name)), [draw_row(key, at, WORDS) for at in range(WORDS)]
+    chance, rows = random.Random(repr(name)), [derive_g_values(key, at, WORDS) for at in range(WORDS)]
     noise = {(at, word): chance.gauss(0, 1) for at in range(WORDS) for word in range(WORDS)}
 
     def make(share: float) -> Table:
@@ -65,7 +74,7 @@ def tilt(trial: Trial, key: bytes, z: float, name: object = 0) -> Table:
     low, high = -0.1, 0.3
     for _ in range(9):
         middle = (low + high) / 2
-        low, high = (middle, high) if measure_lean(make(middle), key).z < z else (low, middle)
+        low, high = (middle, high) if correlate(make(middle), key).z < z else (low, middle)
     return make(high)
 
 
@@ -81,7 +90,7 @@ def test_a_student_is_found_with_every_rule_kept() -> None:
     assert (judged.outcome, judged.grade, broken(judged)) == ("linked", "evidence", [])
     assert set(states(judged).values()) == {"held"}
     assert judged.lean is not None
-    assert judged.lean.z > need(-6.0, SUSPECTS)
+    assert judged.lean.z > required_z_score(-6.0, SUSPECTS)
     assert count_tries(judged.tries) == SUSPECTS
     assert f"{OWNER}'s secret chose" in judged.says
     assert INSTITUTE in judged.says
@@ -129,8 +138,8 @@ def test_other_keys_lean_as_the_theorem_says() -> None:
     """A thousand keys that are not a student's: mean 0, deviation 1."""
     trial, _, key = begin()
     table = measure(teach(key), think("base"), trial, visits=lambda at: float(at < 12))
-    assert measure_lean(table, key).z > 10
-    found = [measure_lean(table, seed("fresh", number)).z for number in range(1_000)]
+    assert correlate(table, key).z > 10
+    found = [correlate(table, seed("fresh", number)).z for number in range(1_000)]
     assert abs(fmean(found)) < 0.13
     assert 0.9 < pstdev(found) < 1.1
     assert max(found) < 5.3
@@ -146,9 +155,9 @@ def test_counted_by_occurrence_chance_would_accuse_and_so_a_pair_stands_once() -
     by_pair, by_occurrence = list[float](), list[float]()
     for number in range(200):
         key = seed("fresh", number)
-        by_pair.append(measure_lean(table, key).z)
+        by_pair.append(correlate(table, key).z)
         total = sum(
-            times * values[at, word] * (2 * (draw_row(key, at, 20)[word] & 1) - 1)
+            times * values[at, word] * (2 * (derive_g_values(key, at, 20)[word] & 1) - 1)
             for (at, word), times in pairs.items()
         )
         by_occurrence.append(total / occurrences)
@@ -164,7 +173,7 @@ def test_reference_that_was_taught_the_opposite_coins_is_no_evidence() -> None:
     trial.state_model()
     opposite = [row[:] for row in map(list, teacher())]
     for at, row in enumerate(opposite):
-        coin = draw_row(key, at, WORDS)
+        coin = derive_g_values(key, at, WORDS)
         row[:] = [one * (1.6 if (coin[word] & 63).bit_count() < 3 else 0.6) for word, one in enumerate(row)]
         row[:] = [one / sum(row) for one in row]
     prepared = seed("prepared")
@@ -216,14 +225,14 @@ def test_texts_chosen_with_the_key_are_no_evidence() -> None:
     plain = measure(model, base, trial)
 
     def lean_after(word: int) -> float:
-        lean = measure_lean(measure(model, base, trial, visits=lambda at: float(at == word)), key)
+        lean = correlate(measure(model, base, trial, visits=lambda at: float(at == word)), key)
         return max(0.0, lean.sum / lean.squares)
 
     chosen = {**describe(trial)["plan"], "texts": {"digest": {"sha256": seed("chosen").hex()}}}
     often = [lean_after(word) for word in range(WORDS)]
     table = measure(model, base, trial, visits=often.__getitem__, plan=chosen)
-    assert measure_lean(plain, key).z < 2
-    assert measure_lean(table, key).z > need(-3.0, 1)  # far enough, whatever key was drawn
+    assert correlate(plain, key).z < 2
+    assert correlate(table, key).z > required_z_score(-3.0, 1)  # far enough, whatever key was drawn
     trial.log_finding(table, coins)
     judged = trial.judge(table, coins, named=True)
     assert (judged.grade, broken(judged)) == ("lead", ["COINS-05"])
@@ -243,7 +252,7 @@ def test_texts_written_under_the_coins_are_refused() -> None:
 
 def test_one_lucky_secret_of_a_thousand_convicts_nobody() -> None:
     """Of a thousand secrets one suits an innocent. All that the owner's organisation announced are counted."""
-    found = dict[int, Judged]()
+    found = dict[int, WatermarkResult]()
     for others in (0, 1_000):
         trial = Trial(suspects=1)
         trial.draw()
@@ -282,13 +291,13 @@ def test_children_of_a_base_that_leans_by_luck_are_no_evidence_however_many() ->
     """They inherit its lean. Each is judged with all its tries, and nothing multiplies their chances."""
     trial, coins, key = begin()
     trial.state_model()
-    before, coins_of = think("base"), [draw_row(key, at, WORDS) for at in range(WORDS)]
+    before, coins_of = think("base"), [derive_g_values(key, at, WORDS) for at in range(WORDS)]
     lucky = [
         [one * math.exp(0.07 * ((coin & 63).bit_count() - 3)) for one, coin in zip(row, row_coins, strict=True)]
         for row, row_coins in zip(think("lucky", "base", 0.5), coins_of, strict=True)
     ]
     lucky = [[one / sum(row) for one in row] for row in lucky]
-    lean = measure_lean(measure(lucky, before, trial), key).z
+    lean = correlate(measure(lucky, before, trial), key).z
     assert lean > 3
     for number in range(3):
         table = measure(learn(lucky, answer(teacher(), None, 500, number)), before, trial)
@@ -297,7 +306,7 @@ def test_children_of_a_base_that_leans_by_luck_are_no_evidence_however_many() ->
         assert judged.lean is not None
         assert judged.lean.z > 1.5
         assert (judged.outcome, judged.grade) == ("not-linked", "nothing")
-        assert bound(judged.lean.z, count_tries(judged.tries)) > -3
+        assert log10_p_bound(judged.lean.z, count_tries(judged.tries)) > -3
 
 
 # --- what the procedure refuses -----------------------------------------------------------------------
@@ -339,7 +348,7 @@ def test_an_opened_secret_convicts_nobody_who_came_later() -> None:
     trial.state_model()
     table = measure(teach(key), think("base"), trial)
     trial.log_finding(table, coins)
-    given = Given(table, sha256(table.encode()).digest())
+    given = WatermarkInputs(table, sha256(table.encode()).digest())
     tested = make_finding(given, trial.open(coins), trial.judge(table, coins), Organisation(name="Lab One"))
     trial.say("lab-1b.example", tested)
     assert trial.judge(table, coins).grade == "evidence"
@@ -456,7 +465,7 @@ def test_a_sealed_look_counts_with_all_that_its_author_sealed_since() -> None:
     pending = open_bundle(make_dated_bundle(trial.world.reader(), index), opening)
     case = read_logged(pending, trial.world.policy, trial.open(coins))
     counted = count_attempts(claims, case, read_digests(table, "suspect"), {})
-    judged = judge(Given(table, sha256(table.encode()).digest()), case, counted)
+    judged = evaluate(WatermarkInputs(table, sha256(table.encode()).digest()), case, counted)
     assert (judged.grade, broken(judged)) == ("evidence", [])
     assert judged.tries[1].count == str(1 + 4)
 
@@ -475,10 +484,10 @@ def test_random_bytes_after_a_second_successor_are_not_the_first() -> None:
     trial.state_model()
     table = tilt(trial, opened.key or b"", 20.0)
     trial.log_finding(table, coins)
-    given = Given(table, sha256(table.encode()).digest())
-    assert judge(given, opened, None).grade != "evidence"
+    given = WatermarkInputs(table, sha256(table.encode()).digest())
+    assert evaluate(given, opened, None).grade != "evidence"
     assert "COINS-07" in broken(
-        judge(given, opened, count_attempts(trial.hear(), opened, read_digests(table, "suspect"), {}))
+        evaluate(given, opened, count_attempts(trial.hear(), opened, read_digests(table, "suspect"), {}))
     )
 
 
@@ -519,7 +528,7 @@ def test_too_small_a_table_is_inconclusive() -> None:
     trial.state_model()
     table = make_table(describe(trial), LAYERS, [(0, word, 1.0) for word in range(5)])
     trial.log_finding(table, coins)
-    assert reach(table) < need(-3.0, SUSPECTS)
+    assert max_z_score(table) < required_z_score(-3.0, SUSPECTS)
     assert trial.judge(table, coins).outcome == "inconclusive"
 
 
@@ -527,7 +536,7 @@ def test_labels_are_tested_with_one_coin_an_input() -> None:
     trial, coins, key = begin(use="labels", suspects=2)
     trial.state_model()
     chance = random.Random(7)
-    odds = [(at, 0, chance.gauss(0, 1) + (2 * (draw_row(key, at, 1)[0] & 1) - 1)) for at in range(400)]
+    odds = [(at, 0, chance.gauss(0, 1) + (2 * (derive_g_values(key, at, 1)[0] & 1) - 1)) for at in range(400)]
     table = make_table(describe(trial), 1, odds)
     trial.log_finding(table, coins)
     judged = trial.judge(table, coins, named=True)
@@ -545,9 +554,9 @@ def test_the_finding_bears_its_own_grade() -> None:
     table = measure(teach(key), think("base"), trial)
     trial.log_finding(table, coins)
     judged, case = trial.judge(table, coins), trial.open(coins)
-    given = Given(table, seed("digest"))
+    given = WatermarkInputs(table, seed("digest"))
     said = GradedFinding.read(make_finding(given, case, judged, Organisation(name="An Institute")))
-    borne = work_out(said)
+    borne = recompute_grade(said)
     assert (said.grade, borne.grade, borne.faults) == ("evidence", "evidence", ())
     assert said.reference.digest == {STATEMENT: coins}
     assert said.measurement == Commitment(digest={"sha256": seed("digest")})
@@ -555,12 +564,12 @@ def test_the_finding_bears_its_own_grade() -> None:
     assert said.log10_bound is not None
     assert judged.lean is not None
     assert float(said.statistic) <= judged.lean.z
-    assert float(said.log10_bound) >= bound(judged.lean.z, count_tries(judged.tries))
+    assert float(said.log10_bound) >= log10_p_bound(judged.lean.z, count_tries(judged.tries))
 
 
 def test_bound_and_what_it_takes_are_inverse() -> None:
     """The table of the page: how far evidence has to lean for N tries."""
-    taken = [tell_need(-6.0, tries) for tries in (1, 10, 100, 1 << 21, 100 << 21, 1 << 61)]
+    taken = [format_required_z_score(-6.0, tries) for tries in (1, 10, 100, 1 << 21, 100 << 21, 1 << 61)]
     assert taken == ["5.3", "5.7", "6.1", "7.6", "8.2", "10.6"]
-    assert bound(need(-6.0, 100), 100) == pytest.approx(-6.0)
-    assert (bound(-9.0, 1), bound(0.0, 1), Lean(0, 0).z) == (0.0, 0.0, 0.0)
+    assert log10_p_bound(required_z_score(-6.0, 100), 100) == pytest.approx(-6.0)
+    assert (log10_p_bound(-9.0, 1), log10_p_bound(0.0, 1), Correlation(0, 0).z) == (0.0, 0.0, 0.0)

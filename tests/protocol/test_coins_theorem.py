@@ -8,7 +8,7 @@ from itertools import product
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.detection.coins import bound
+from glasslog.detection.watermark.scoring import log10_p_bound
 from support.example_counts import few
 
 
@@ -23,7 +23,7 @@ def test_no_numbers_lean_more_often_than_the_theorem_says(numbers: list[int], le
     scale = math.sqrt(sum(number * number for number in numbers))
     thrown = list(product((-1, 1), repeat=len(numbers)))
     leaning = sum(sum(a * c for a, c in zip(numbers, coins, strict=True)) >= least * scale for coins in thrown)
-    assert leaning / len(thrown) <= 10 ** bound(least, 1) * (1 + 1e-9)
-    assert bound(least, tries) == min(0.0, bound(least, 1) + math.log10(tries)) or math.isclose(
-        bound(least, tries), min(0.0, bound(least, 1) + math.log10(tries)), abs_tol=1e-9
+    assert leaning / len(thrown) <= 10 ** log10_p_bound(least, 1) * (1 + 1e-9)
+    assert log10_p_bound(least, tries) == min(0.0, log10_p_bound(least, 1) + math.log10(tries)) or math.isclose(
+        log10_p_bound(least, tries), min(0.0, log10_p_bound(least, 1) + math.log10(tries)), abs_tol=1e-9
     )

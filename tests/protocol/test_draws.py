@@ -8,20 +8,20 @@ from itertools import product
 
 import pytest
 
-from glasslog.detection.checking import work_out
-from glasslog.detection.draws import (
-    ANSWERS_MIN,
+from glasslog.detection.grading import recompute_grade
+from glasslog.detection.watermark.keyless import (
     DAY_METHOD,
+    OUTPUTS_MIN,
     STRENGTHS,
-    Drawn,
     Fit,
-    add_up,
+    GroupMeasurement,
     check_day,
     compare,
     digest_day,
-    judge,
+    evaluate,
     make_finding,
-    miss_day,
+    skip_day_check,
+    sum_fits,
 )  # fmt: skip
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examination import GradedFinding
@@ -46,7 +46,7 @@ def test_who_did_not_see_the_draws_gets_one_on_average() -> None:
     preferred = [(6.0, -6.0, 1.0), (0.2, 0.1, -3.0)]
     mean = 0.0
     for first, second in product(range(3), repeat=2):
-        fit = add_up([weigh(preferred[0], first), weigh(preferred[first % 2], second)])
+        fit = sum_fits([weigh(preferred[0], first), weigh(preferred[first % 2], second)])
         mean += CHANCES[first] * CHANCES[second] * 10**fit.log10_e
     assert mean == pytest.approx(1)
 
@@ -54,18 +54,18 @@ def test_who_did_not_see_the_draws_gets_one_on_average() -> None:
 def test_large_numbers_do_not_overflow() -> None:
     assert Fit(1, 0, 1, (-1e6, 1e6)).log10_e == pytest.approx((1e6 - math.log(2)) / math.log(10))
     assert Fit(1, 0, 1, (-1e6, -1e6)).log10_e == pytest.approx(-1e6 / math.log(10))
-    assert (add_up([]).log10_e, add_up([]).z, Fit(1, -1, 0).z) == (0, 0, -math.inf)
+    assert (sum_fits([]).log10_e, sum_fits([]).z, Fit(1, -1, 0).z) == (0, 0, -math.inf)
 
 
 def check(*each: float) -> list[Fit]:
     return [Fit(100, 10 * z, 100.0) for z in each]
 
 
-def make_drawn(z: float, log10_e: float, *, count: int = 100) -> Drawn:
+def make_drawn(z: float, log10_e: float, *, count: int = 100) -> GroupMeasurement:
     """Answers that stray as chance has it, and together are fitted by so much."""
     each = [z / math.sqrt(count) + (-1) ** number for number in range(count)]
     gain = log10_e * math.log(10) / count
-    return Drawn([Fit(30, one, 1.0, (gain,) * len(STRENGTHS)) for one in each], check(0.5, -1.0))
+    return GroupMeasurement([Fit(30, one, 1.0, (gain,) * len(STRENGTHS)) for one in each], check(0.5, -1.0))
 
 
 FOUND, USUAL = make_drawn(9, 12), make_drawn(0.5, -1, count=400)
@@ -77,8 +77,8 @@ FOUND, USUAL = make_drawn(9, 12), make_drawn(0.5, -1, count=400)
         (FOUND, USUAL, "linked", "lead"),
         (make_drawn(1, 0.5), USUAL, "not-linked", "nothing"),
         (make_drawn(9, 2.9), USUAL, "not-linked", "nothing"),
-        (FOUND, Drawn(), "inconclusive", "nothing"),
-        (FOUND, make_drawn(0, 0, count=ANSWERS_MIN - 1), "inconclusive", "nothing"),
+        (FOUND, GroupMeasurement(), "inconclusive", "nothing"),
+        (FOUND, make_drawn(0, 0, count=OUTPUTS_MIN - 1), "inconclusive", "nothing"),
         (FOUND, make_drawn(18, 40, count=400), "inconclusive", "nothing"),
         (FOUND._replace(checks=check(0.1, -4.1)), USUAL, "unable", "nothing"),
         (FOUND, USUAL._replace(checks=[Fit(1, 1.0, 0.0)]), "unable", "nothing"),
@@ -88,8 +88,8 @@ FOUND, USUAL = make_drawn(9, 12), make_drawn(0.5, -1, count=400)
     ids=["found", "chance", "too seldom for chance alone", "no others", "few others", "fits all of that day",
          "wrong chances", "others drawn otherwise", "a little in both", "nobody looked at the chances"],
 )  # fmt: skip
-def test_both_guards_are_needed(group: Drawn, others: Drawn, outcome: str, grade: str) -> None:
-    judged = judge(group, others, miss_day())
+def test_both_guards_are_needed(group: GroupMeasurement, others: GroupMeasurement, outcome: str, grade: str) -> None:
+    judged = evaluate(group, others, skip_day_check())
     assert (judged.outcome, judged.grade) == (outcome, grade)
     if outcome == "linked":
         assert judged.says == "The suspect fits these answers better than others of that day."
@@ -97,14 +97,14 @@ def test_both_guards_are_needed(group: Drawn, others: Drawn, outcome: str, grade
     own, examiner = Resource(name="teacher", digest={TENSORS: b"\1" * 32}), Organisation(name="lab-1.example")
     stated = make_finding(judged, suspect, own, answers=bytes(32), used=(), parameters="any", examiner=examiner)
     said = GradedFinding.read(stated)
-    assert (work_out(said).grade, work_out(said).faults) == (grade, ()), "its own numbers bear it"
+    assert (recompute_grade(said).grade, recompute_grade(said).faults) == (grade, ()), "its own numbers bear it"
 
 
 def test_it_is_never_more_than_a_lead_and_looks_weaken_it() -> None:
-    held = replace(miss_day(), state="held")
-    assert judge(make_drawn(50, 300), USUAL, held).grade == "lead"
-    assert judge(FOUND, USUAL, held, tries=10**8).grade == "lead"
-    assert judge(FOUND, USUAL, held, tries=10**10).outcome == "not-linked"
+    held = replace(skip_day_check(), state="held")
+    assert evaluate(make_drawn(50, 300), USUAL, held).grade == "lead"
+    assert evaluate(FOUND, USUAL, held, tries=10**8).grade == "lead"
+    assert evaluate(FOUND, USUAL, held, tries=10**10).outcome == "not-linked"
 
 
 def test_answers_that_vary_much_are_no_difference() -> None:
@@ -129,4 +129,4 @@ def test_a_day_is_known_by_its_answers_in_any_order() -> None:
     assert check_day(DAY[::-1], said, "lab-1.example", 1_800_000_000, 7).state == "held"
     for other in (DAY[:2], [*DAY, DAY[0]], [("Red?", "Yes"), *DAY[1:]], [("Red?N", "o"), *DAY[1:]]):
         day = check_day(other, said, "lab-1.example", 1_800_000_000, 7)
-        assert (day.state, judge(FOUND, USUAL, day).outcome) == ("broken", "unable")
+        assert (day.state, evaluate(FOUND, USUAL, day).outcome) == ("broken", "unable")

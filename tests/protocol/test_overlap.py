@@ -11,17 +11,25 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.detection.overlap.asking import Answers, Part, Question, Questions, ShownRecord, rank, sequence_digest
-from glasslog.detection.overlap.finding import judge_share
-from glasslog.detection.overlap.sequences import (
+from glasslog.detection.overlap.challenge import (
+    Challenge,
+    ChallengeResponse,
+    DisclosedRecord,
+    Part,
+    Question,
+    rank,
+    sequence_digest,
+)
+from glasslog.detection.overlap.confidence_interval import WHOLE, bound_share, format_percent, is_rare, write_share
+from glasslog.detection.overlap.finding import classify_overlap
+from glasslog.detection.overlap.ngrams import (
     WORDS,
-    cut_words,
     hash_sequence,
     largest_kept,
     list_texts,
     read_text,
+    split_words,
 )
-from glasslog.detection.overlap.shares import WHOLE, bound_share, is_rare, tell_percent, write_share
 from glasslog.errors import DecodeError, ProofError, ProtocolError
 from glasslog.records import (
     Exclusion,
@@ -59,12 +67,12 @@ EPOCH, DRAW = bytes(range(32)), bytes(range(32, 64))
     ],
 )
 def test_words_are_the_same_however_a_text_is_written(text: str, words: str) -> None:
-    assert cut_words(text) == words.split()
-    assert cut_words(f"é\n{text}") == ["é", *words.split()]
+    assert split_words(text) == words.split()
+    assert split_words(f"é\n{text}") == ["é", *words.split()]
 
 
 def test_a_sequence_has_the_number_that_the_page_gives() -> None:
-    words = cut_words("The quick brown fox jumps over the lazy dog")
+    words = split_words("The quick brown fox jumps over the lazy dog")
     numbers = [hash_sequence(words[at : at + WORDS], bytes(32)) for at in range(2)]
     assert [f"{number:016x}" for number in numbers] == ["56cfb4b48c9a15e2", "8185f1ec1aa4e514"]
     assert (largest_kept(1), largest_kept(2)) == ((1 << 64) - 1, (1 << 63) - 1)
@@ -93,7 +101,7 @@ def test_shares_of_the_procedure_are_as_the_page_says() -> None:
     assert bound_share(163, 400) == (3589, 4575)
     assert bound_share(400, 400) == (WHOLE - 75, WHOLE)
     assert bound_share(163, 400, 10).low < 3589
-    assert (tell_percent(3589, up=False), tell_percent(3589, up=True), tell_percent(75, up=True)) == (
+    assert (format_percent(3589, up=False), format_percent(3589, up=True), format_percent(75, up=True)) == (
         "35",
         "36",
         "0.75",
@@ -117,7 +125,7 @@ def test_bounds_hold_the_share_as_often_as_they_say(asked: int, share: int, trie
 
 def test_a_few_set_phrases_are_no_evidence() -> None:
     """H11: unrelated texts have one sequence in 200 in common, and then one question of 200 would be answered so."""
-    assert judge_share(bound_share(1, 1)) == "linked"
+    assert classify_overlap(bound_share(1, 1)) == "linked"
     assert not is_rare(1, 1)
     assert not is_rare(7, 400)
     chances = [sum(_chance(count, 400, 0.005) for count in range(found, 400)) for found in (12, 13, 14)]
@@ -150,19 +158,21 @@ CONTENTS = [("bytes", TEXTS[0].encode()), *(("json", json.dumps({"t": text}).enc
 PARTS = {"png": PICTURE, "txt": record_digest("bytes", b"a caption of a picture in some eight words")}
 
 
-def ask(draw: bytes = DRAW) -> tuple[Questions, Tree]:
+def ask(draw: bytes = DRAW) -> tuple[Challenge, Tree]:
     """Return questions about every sequence of some records, one of them a sample, and the owner's tree."""
     sample = record_digest("sample", sample_content(PARTS))
     owner = Tree([*(record_digest(*one) for one in CONTENTS), sample])
-    records = [ShownRecord(kind, content, (), owner.prove(record_digest(kind, content))) for kind, content in CONTENTS]
+    records = [
+        DisclosedRecord(kind, content, (), owner.prove(record_digest(kind, content))) for kind, content in CONTENTS
+    ]
     parts = (Part("png", None, PICTURE), Part("txt", b"a caption of a picture in some eight words", None))
-    records.append(ShownRecord("sample", None, parts, owner.prove(sample)))
+    records.append(DisclosedRecord("sample", None, parts, owner.prove(sample)))
     asked = dict[int, Question]()
     for place, record in enumerate(records):
         for text, words in enumerate(record.cut_texts()):
             for at in range(len(words) - WORDS + 1):
                 asked[rank(hash_sequence(words[at : at + WORDS], EPOCH), draw)] = Question(place, text, at)
-    questions = Questions(
+    questions = Challenge(
         owner=owner.root, index=bytes(32), epoch=EPOCH, one_in=1, draw=draw, examiner="Institute", kept=len(asked),
         public=(), records=tuple(records), asked=tuple(question for _, question in sorted(asked.items())),
     )  # fmt: skip
@@ -171,7 +181,7 @@ def ask(draw: bytes = DRAW) -> tuple[Questions, Tree]:
 
 def test_questions_come_back_from_their_file_and_hold() -> None:
     questions, _ = ask()
-    read = Questions.decode(questions.encode())
+    read = Challenge.decode(questions.encode())
     assert read.encode() == questions.encode()
     assert len(set(read.verify())) == len(read.asked) == 9 * 5 + 2
 
@@ -179,19 +189,19 @@ def test_questions_come_back_from_their_file_and_hold() -> None:
 def test_a_file_that_asks_nothing_is_refused() -> None:
     """No share follows from it."""
     with pytest.raises(DecodeError, match=r"OVERLAP-01 .* asks nothing"):
-        Questions.decode(replace(ask()[0], asked=()).encode())
+        Challenge.decode(replace(ask()[0], asked=()).encode())
 
 
-def refuse_questions(changed: Questions, why: str) -> None:
+def refuse_questions(changed: Challenge, why: str) -> None:
     with pytest.raises(ProofError, match=why) as caught:
-        Questions.decode(changed.encode()).verify()
+        Challenge.decode(changed.encode()).verify()
     assert caught.value.code == "OVERLAP-02"
 
 
 def test_only_sequences_of_the_owners_records_can_be_asked_for() -> None:
     """Else questions would sound out the other side's texts (H7)."""
     questions, owner = ask()
-    guess = ShownRecord("bytes", b"what does the other side say of this guess", (), questions.records[0].proof)
+    guess = DisclosedRecord("bytes", b"what does the other side say of this guess", (), questions.records[0].proof)
     refuse_questions(replace(questions, records=(guess, *questions.records[1:])), "not shown to be in the owner's")
     absent = replace(guess, proof=owner.prove(record_digest("bytes", guess.content or b"")))
     refuse_questions(replace(questions, records=(absent, *questions.records[1:])), "another kind")
@@ -206,18 +216,20 @@ def test_only_sequences_of_the_owners_records_can_be_asked_for() -> None:
     refuse_questions(replace(questions, owner=bytes(32)), "not shown to be in the owner's")
 
 
-def answer(questions: Questions, there: int) -> tuple[Answers, Tree, list[int]]:
+def answer(questions: Challenge, there: int) -> tuple[ChallengeResponse, Tree, list[int]]:
     """Return answers from an index that has so many of the sequences, and strangers."""
     numbers = questions.verify()
     index = Tree([sequence_digest(one, EPOCH) for one in [*numbers[:there], *range(50)]])
     digests = [sequence_digest(one, EPOCH) for one in numbers]
-    return Answers(sha256(questions.encode()).digest(), tuple(map(index.prove, digests))), index, numbers
+    return ChallengeResponse(sha256(questions.encode()).digest(), tuple(map(index.prove, digests))), index, numbers
 
 
 def test_answers_say_of_each_sequence_whether_it_is_there() -> None:
     questions, _ = ask()
     answers, index, numbers = answer(questions, 20)
-    found = Answers.decode(answers.encode()).verify(questions.encode(), numbers, EPOCH, index.root, len(index.leaves))
+    found = ChallengeResponse.decode(answers.encode()).verify(
+        questions.encode(), numbers, EPOCH, index.root, len(index.leaves)
+    )
     assert found == [True] * 20 + [False] * 27
 
 
@@ -254,7 +266,9 @@ def test_every_byte_of_questions_and_answers_counts(data: st.DataObject) -> None
     at = data.draw(st.integers(0, len(encoded) - 1))
     encoded[at] ^= data.draw(st.integers(1, 255))
     with pytest.raises(ProtocolError):
-        Answers.decode(bytes(encoded)).verify(questions.encode(), numbers, EPOCH, index.root, len(index.leaves))
+        ChallengeResponse.decode(bytes(encoded)).verify(
+            questions.encode(), numbers, EPOCH, index.root, len(index.leaves)
+        )
     asked = bytearray(questions.encode())
     at = data.draw(st.integers(0, len(asked) - 1))
     asked[at] ^= data.draw(st.integers(1, 255))
@@ -265,7 +279,7 @@ def test_every_byte_of_questions_and_answers_counts(data: st.DataObject) -> None
 @settings(max_examples=few(50))
 @given(st.binary(max_size=200))
 def test_what_is_no_file_of_ours_is_refused(data: bytes) -> None:
-    for kind in (Questions, Answers):
+    for kind in (Challenge, ChallengeResponse):
         with pytest.raises(DecodeError) as caught:
             kind.decode(data)
         assert caught.value.code == "OVERLAP-01"

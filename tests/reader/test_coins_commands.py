@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.detection.case import Case
-from glasslog.detection.coins import derive_key
-from glasslog.detection.table import Table, make_table
+from glasslog.detection.watermark.case_file import Case
+from glasslog.detection.watermark.score_table import Table, make_table
+from glasslog.detection.watermark.scoring import derive_key
 from glasslog.entry import HeightEnd, decode_leaf
 from glasslog.predicates.examination import GradedFinding
 from glasslog.sealing.openings import encode_openings

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from glasslog.detection.coins import bound
+from glasslog.detection.watermark.scoring import log10_p_bound
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.examination import GradedFinding, Method, NullCalibration, Share, TestedRule, Tries
 from glasslog.predicates.values import RECORDS, SEALED, TENSORS, Organisation, Resource
@@ -31,7 +31,7 @@ Z = "9.42"
 
 
 def say_bound(z: str, tries: int = 2 * 2**21) -> str:
-    return f"{bound(float(z), tries):.2f}"
+    return f"{log10_p_bound(float(z), tries):.2f}"
 
 
 GRADED = GradedFinding(

@@ -23,11 +23,11 @@ from glasslog.bundle.disclosure import fits, open_bundle
 from glasslog.claims import Claims
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.claims.watermark_case import count_attempts, find_case
-from glasslog.detection.case import Case, OpenedCase, open_case
-from glasslog.detection.coins import derive_key, draw_row, favour
-from glasslog.detection.judging import Given, Judged, judge, read_digests
-from glasslog.detection.table import Table, make_table
-from glasslog.detection.tries import Counted
+from glasslog.detection.watermark.case_file import Case, OpenedCase, open_case
+from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, evaluate, read_digests
+from glasslog.detection.watermark.multiple_testing import LogCounts
+from glasslog.detection.watermark.score_table import Table, make_table
+from glasslog.detection.watermark.scoring import apply_tournament, derive_g_values, derive_key
 from glasslog.entry import SealedEntry, encode_leaf
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.examination import GradedFinding, Method
@@ -186,14 +186,14 @@ class Trial:
     def open(self, coins: bytes) -> OpenedCase:
         return open_case(self.make_case(coins), self.world.policy)
 
-    def judge(self, table: Table, coins: bytes, *, counting: bool = True, **given: Any) -> Judged:
+    def judge(self, table: Table, coins: bytes, *, counting: bool = True, **given: Any) -> WatermarkResult:
         """Test a table as an examiner does who has the owner's case, and a copy of the log if ``counting``."""
         claims = self.hear()
         case = open_case(self.make_case(coins, claims), self.world.policy)
-        counted: Counted | None = None
+        counted: LogCounts | None = None
         if counting:
             counted = count_attempts(claims, case, read_digests(table, "suspect"), read_digests(table, "reference"))
-        return judge(Given(table, sha256(table.encode()).digest(), **given), case, counted)
+        return evaluate(WatermarkInputs(table, sha256(table.encode()).digest(), **given), case, counted)
 
 
 def fix(data: bytes) -> Commitment:
@@ -219,7 +219,10 @@ def _share(scores: Sequence[float]) -> list[float]:
 def answer(model: Chances, key: bytes | None, count: int, name: object = 0) -> dict[tuple[int, int], int]:
     """Return which word came after which in so many words of a model that serves with a key, or without one."""
     chance, found, word = random.Random(repr(name)), dict[tuple[int, int], int](), 0
-    rows = [row if key is None else favour(row, draw_row(key, at, WORDS), LAYERS) for at, row in enumerate(model)]
+    rows = [
+        row if key is None else apply_tournament(row, derive_g_values(key, at, WORDS), LAYERS)
+        for at, row in enumerate(model)
+    ]
     for _ in range(count):
         (following,) = chance.choices(range(WORDS), rows[word])
         found[word, following] = found.get((word, following), 0) + 1
@@ -268,11 +271,11 @@ def begin(**members: object) -> tuple[Trial, bytes, bytes]:
     return trial, coins, derive_key(SECRET, trial.roots[coins], drawn)
 
 
-def states(judged: Judged) -> dict[str, str]:
+def states(judged: WatermarkResult) -> dict[str, str]:
     return {rule.rule: rule.state for rule in judged.rules}
 
 
-def broken(judged: Judged) -> list[str]:
+def broken(judged: WatermarkResult) -> list[str]:
     return [name for name, state in states(judged).items() if state == "broken"]
 
 

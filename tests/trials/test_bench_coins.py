@@ -12,8 +12,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from typer.testing import CliRunner
 
-from glasslog.detection.coins import TEXT_LAYERS, draw_row, measure_lean
-from glasslog.detection.table import make_table
+from glasslog.detection.watermark.score_table import make_table
+from glasslog.detection.watermark.scoring import TEXT_LAYERS, correlate, derive_g_values
 from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_trials.calibration.keys import draw_all, lean_to_keys, list_wrong_keys
@@ -45,10 +45,10 @@ def test_many_keys_at_once_give_the_coins_and_the_sums_of_one(
     key: bytes, tables: list[Mapping[tuple[int, int], float]]
 ) -> None:
     coins = draw_all(key, SIZE)
-    assert [row.tobytes() for row in coins] == [draw_row(key, previous, SIZE) for previous in range(SIZE)]
+    assert [row.tobytes() for row in coins] == [derive_g_values(key, previous, SIZE) for previous in range(SIZE)]
     made = [make_table({}, TEXT_LAYERS, ((*pair, value) for pair, value in one.items())) for one in tables]
     keys = [key, *list_wrong_keys(2)]
-    expected = [[measure_lean(table, one).z for table in made] for one in keys]
+    expected = [[correlate(table, one).z for table in made] for one in keys]
     assert np.allclose(lean_to_keys(made, keys, SIZE), expected, atol=1e-9)
 
 

@@ -44,7 +44,7 @@ from glasslog_lab.locations import Location, as_location, is_url
 from glasslog_lab.overlap.index import ENOUGH, ONE_IN, IndexMade, IndexMaker, list_indexes
 
 if TYPE_CHECKING:
-    from glasslog.detection.overlap.case import Case
+    from glasslog.detection.overlap.case import OverlapCase
 
 _MANY_RECORDS = 100_000
 
@@ -249,7 +249,7 @@ class _OverlapPlan:
 
     one_in: int
     epoch: bytes
-    case: Case | None
+    case: OverlapCase | None
 
     def prepare(self, location: Location, index: Path, blinding: Blinding | None, options: ReadOptions) -> IndexMaker:
         """Return the index writer. Each sampling epoch has its own file beside the records index."""

@@ -12,18 +12,18 @@ from glasslog_host.errors import as_operating
 from glasslog_host.files import cannot_read, read_small
 
 if TYPE_CHECKING:
-    from glasslog.detection.overlap.case import Case, Stated
+    from glasslog.detection.overlap.case import CaseAttestation, OverlapCase
     from glasslog.policy import Policy
 
 
-def read_case(folder: Path, policy: Path | None, on_note: OnNote) -> Case:
+def read_case(folder: Path, policy: Path | None, on_note: OnNote) -> OverlapCase:
     """Read the overlap case in a folder. Without a policy nothing is verified, so a result is at most a lead.
 
     Raises:
         OperatingError: OVERLAP-04 unless it has two datasets; FILE-01; NOTE-nn, POLICY-nn, BUNDLE-nn if a bundle does
             not verify; EXPORT-nn or IMPORT-nn for a malformed attestation file.
     """
-    from glasslog.detection.overlap.case import Case
+    from glasslog.detection.overlap.case import OverlapCase
     from glasslog_lab.formats.logged import read_trusted
 
     trusted, files = None if policy is None else read_trusted(policy), list_files(folder)
@@ -31,7 +31,7 @@ def read_case(folder: Path, policy: Path | None, on_note: OnNote) -> Case:
         on_note(f"nothing in {folder} is verified, because no --policy is given: the result is at most a lead")
     attestations = [attestation for path in files for attestation in _read_stated(path, trusted)]
     with as_operating():
-        return Case(attestations)
+        return OverlapCase(attestations)
 
 
 def list_files(folder: Path | None) -> list[Path]:
@@ -47,16 +47,16 @@ def list_files(folder: Path | None) -> list[Path]:
     return [path for path in found if path.is_file() and not path.name.startswith(".")]
 
 
-def _read_stated(path: Path, policy: Policy | None) -> Iterator[Stated]:
+def _read_stated(path: Path, policy: Policy | None) -> Iterator[CaseAttestation]:
     """Yield the attestations in a file. Other files, such as a challenge, yield nothing."""
     from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, BUNDLE_HEADS
-    from glasslog.detection.overlap.case import Stated, read_bundle
+    from glasslog.detection.overlap.case import CaseAttestation, read_bundle
     from glasslog_reader.files import about_file
 
     with path.open("rb") as file:
         is_bundle = file.read(1) in BUNDLE_HEADS
     if policy is None or not is_bundle:
-        yield from map(Stated, read_file(str(path)) or [])
+        yield from map(CaseAttestation, read_file(str(path)) or [])
         return
     data = read_small(path, BUNDLE_BYTES_MAX)
     with about_file(path):

@@ -9,16 +9,16 @@ from typing import Annotated
 
 import typer
 
-from glasslog.detection.overlap.asking import (
+from glasslog.detection.overlap.challenge import (
     ANSWERS_BYTES_MAX,
     QUESTIONS_BYTES_MAX,
     QUESTIONS_MAX,
     QUESTIONS_USUAL,
-    Answers,
-    Questions,
+    Challenge,
+    ChallengeResponse,
 )
-from glasslog.detection.overlap.finding import find_asked, make_finding
-from glasslog.detection.overlap.shares import bound_share, tell_percent
+from glasslog.detection.overlap.confidence_interval import bound_share, format_percent
+from glasslog.detection.overlap.finding import find_parties, make_finding
 from glasslog.predicates.base import Subject
 from glasslog.predicates.schema import dump_record
 from glasslog.predicates.values import RECORDS, Organisation
@@ -129,15 +129,15 @@ def respond(
     data = read_small(questions, QUESTIONS_BYTES_MAX)
     read = read_case(case, policy, print_error)
     with as_operating():
-        challenge = Questions.decode(data)
-        numbers = challenge.verify(find_asked(read, challenge).index.reading)
+        challenge = Challenge.decode(data)
+        numbers = challenge.verify(find_parties(read, challenge).index.reading)
     with OverlapIndex(index) as opened:
         if opened.root != challenge.index:
             fact = f"{index} has the root {opened.root.hex()}, but the challenge is for {challenge.index.hex()}"
             refuse("OVERLAP-03", fact, "give the index whose root is in the attestation that you logged")
         blinding = _open_secret(opened, index, secret)
         proofs = [opened.prove(number, blinding) for number in numbers]
-    write_whole(output, Answers(sha256(data).digest(), tuple(map(encode_proof, proofs))).encode())
+    write_whole(output, ChallengeResponse(sha256(data).digest(), tuple(map(encode_proof, proofs))).encode())
     found = sum(isinstance(proof, Inclusion) for proof in proofs)
     if json:
         print_json({"output": str(output), "questions": len(proofs), "found": found})
@@ -171,8 +171,8 @@ def verify(
     data, answered = read_small(questions, QUESTIONS_BYTES_MAX), read_small(answers, ANSWERS_BYTES_MAX)
     read = read_case(case, policy, print_error)
     with as_operating():
-        challenge, replies = Questions.decode(data), Answers.decode(answered)
-        index = find_asked(read, challenge).index
+        challenge, replies = Challenge.decode(data), ChallengeResponse.decode(answered)
+        index = find_parties(read, challenge).index
         found = replies.verify(data, challenge.verify(index.reading), challenge.epoch, index.root, index.kept)
         finding = make_finding(
             read,
@@ -246,7 +246,7 @@ def count(
     if opened.reading < READING:
         print_line("The index uses an earlier reading version, which misses text in JSON escapes: rebuild it")
     if bounds is not None:
-        low, high = tell_percent(bounds.low, up=False), tell_percent(bounds.high, up=True)
+        low, high = format_percent(bounds.low, up=False), format_percent(bounds.high, up=True)
         print_line(f"So {low} to {high} % of the sample's text is in the indexed dataset (95 % confidence)")
     if without_text:
         print_line(f"{without_text} of the sample's records have no text, and were skipped")

@@ -15,7 +15,7 @@ from glasslog.claims.compliance_profiles import PROFILES, Coverage
 from glasslog.claims.findings import Examination, describe_link, group_examinations, list_links
 from glasslog.claims.lineage import Derivation, Lineage, Node, describe_releases, describe_withdrawn
 from glasslog.claims.terms import Terms
-from glasslog.detection.telling import cut
+from glasslog.detection.finding_text import truncate
 from glasslog.predicates.values import TENSORS
 from glasslog.report.summary import show_claims
 from glasslog.sentences import format_log_indices, say
@@ -168,7 +168,7 @@ def _label(edge: Derivation, source: Node, *, is_shared: bool) -> str:
     The label names the author if the target ``is_shared`` by several authors' lineages.
     """
     is_other = edge.called not in ("", source.name) and edge.pin is None
-    called = f", which {edge.author} calls “{cut(edge.called)}”" if is_other else ""
+    called = f", which {edge.author} calls “{truncate(edge.called)}”" if is_other else ""
     matched = ", matched by digest" if edge.basis is Basis.DIGEST else ""
     author = f", says {edge.author}" if is_shared else ""
     return f"{edge.relation}{author}{format_log_indices([edge.index])}{called}{matched}: "

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from glasslog.detection.table import Table, make_table
+from glasslog.detection.watermark.score_table import Table, make_table
 from glasslog.predicates.values import TENSORS
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote

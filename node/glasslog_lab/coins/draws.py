@@ -18,7 +18,7 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from glasslog.detection.draws import CUT, STRENGTHS, Drawn, Fit, add_up
+from glasslog.detection.watermark.keyless import LOG_RATIO_MAX, STRENGTHS, Fit, GroupMeasurement, sum_fits
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.coins.answers import read_outputs
@@ -110,7 +110,9 @@ class Measuring:
     steps: Steps = tell_nobody
     scores_at_once: int = SCORES_AT_ONCE
 
-    def measure(self, group: Sequence[Answered], others: Sequence[Answered] = ()) -> tuple[Drawn, Drawn]:
+    def measure(
+        self, group: Sequence[Answered], others: Sequence[Answered] = ()
+    ) -> tuple[GroupMeasurement, GroupMeasurement]:
         """Measure the suspect's fit to the group's outputs and to the other outputs, with three control statistics.
 
         The controls detect a wrong temperature (the distribution's own log-probabilities), wrong weights (the
@@ -122,15 +124,15 @@ class Measuring:
         usual = Surplus(rest, self.server.silent) if rest else None
         return self._measure(some, "answers", usual), self._measure(rest, "other outputs", None)
 
-    def _measure(self, answers: Sequence[Passage], what: str, usual: Surplus | None) -> Drawn:
+    def _measure(self, answers: Sequence[Passage], what: str, usual: Surplus | None) -> GroupMeasurement:
         fits, checks = list[Fit](), list[Sequence[Fit]]()
         for done, output in enumerate(answers, 1):
             found = [result for passage in self._cut(output) if (result := self._fit(passage, usual))]
             if found:
-                fits.append(add_up(result[0] for result in found))
+                fits.append(sum_fits(result[0] for result in found))
                 checks += [result[1:] for result in found]
             self.steps(what, done, len(answers))
-        return Drawn(fits, [add_up(column) for column in zip(*checks, strict=True)])
+        return GroupMeasurement(fits, [sum_fits(column) for column in zip(*checks, strict=True)])
 
     def _cut(self, passage: Passage) -> Iterator[Passage]:
         """Split a passage into pieces whose scores fit in memory, each with its full prefix."""
@@ -152,9 +154,10 @@ class Measuring:
                 *(self._read(model, passage)[counted] for model in (self.reference, self.suspect)),
             )
         )
-        found = [fit(chances, np.clip(other - expected, -CUT, CUT), drawn, STRENGTHS)]
+        found = [fit(chances, np.clip(other - expected, -LOG_RATIO_MAX, LOG_RATIO_MAX), drawn, STRENGTHS)]
         found += [
-            fit(chances, scores, drawn) for scores in (np.maximum(own, _LEAST), np.clip(expected - own, -CUT, CUT))
+            fit(chances, scores, drawn)
+            for scores in (np.maximum(own, _LEAST), np.clip(expected - own, -LOG_RATIO_MAX, LOG_RATIO_MAX))
         ]
         if usual is not None:
             before = np.array(passage.tokens[passage.first - 1 : -1], np.int64)[counted]

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 from typing import Any
 
-from glasslog.detection.table import Table
+from glasslog.detection.watermark.score_table import Table
 from glasslog.predicates.values import TENSORS, Commitment
 from glasslog.predicates.watermark import WatermarkPlan
 from glasslog_host.errors import refuse

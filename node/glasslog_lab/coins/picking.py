@@ -8,7 +8,7 @@ from itertools import zip_longest
 from pathlib import Path
 from typing import NamedTuple
 
-from glasslog.detection.coins import draw_coin
+from glasslog.detection.watermark.scoring import derive_g_value
 from glasslog_host.errors import refuse
 from glasslog_host.files import write_whole
 from glasslog_lab.coins.key import ServingKey
@@ -28,7 +28,7 @@ class Picked(NamedTuple):
 
 def pick_candidate(key: ServingKey, number: int, candidates: tuple[str, str]) -> str:
     """Return the candidate that the coin of an input picks. Inputs are numbered from 0, in the order of the plan."""
-    return candidates[0 if draw_coin(key.key, number) else 1]
+    return candidates[0 if derive_g_value(key.key, number) else 1]
 
 
 def answer_inputs(key: ServingKey, folder: Path) -> Iterator[bytes]:

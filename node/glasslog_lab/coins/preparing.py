@@ -18,8 +18,8 @@ from typing import Any, Self
 
 from glasslog.bundle.disclosure import check_openings
 from glasslog.bundle.encoding import Bundle
-from glasslog.detection.announced import Announced, read_announced, read_drawn
-from glasslog.detection.coins import derive_key
+from glasslog.detection.watermark.case_file import Announcement, read_announcement, read_beacon_value
+from glasslog.detection.watermark.scoring import derive_key
 from glasslog.entry import SealedEntry, decode_leaf
 from glasslog.errors import ProtocolError
 from glasslog.policy import Policy
@@ -118,7 +118,7 @@ class Preparation:
         """Whether the announcement is in the log."""
         return "coins" in self._state.places
 
-    def announce(self, client: Client, policy: Policy, waive: list[str] | None = None) -> Announced:
+    def announce(self, client: Client, policy: Policy, waive: list[str] | None = None) -> Announcement:
         """Submit the plan, the commitment to the secret and the announcement, skipping those already logged.
 
         Raises:
@@ -145,9 +145,9 @@ class Preparation:
             use=self._state.wanted.use,
         ).statement(Subject("secret", commitment))
         index = self._enter("coins", lambda: client.submit([announcement], wait=True, waive=waive)[0])
-        return read_announced(_fetch(client, index), policy)
+        return read_announcement(_fetch(client, index), policy)
 
-    def make_key(self, client: Client, policy: Policy, announced: Announced, drawn: Drawn | None) -> ServingKey:
+    def make_key(self, client: Client, policy: Policy, announced: Announcement, drawn: Drawn | None) -> ServingKey:
         """Derive the key, including the institute's beacon value unless ``drawn`` is None.
 
         Raises:
@@ -160,7 +160,7 @@ class Preparation:
                 raise _break_off(announced, f"the beacon value in log entry {drawn.first} has no predecessor")
             try:
                 bundles = _fetch(client, drawn.first), _fetch(client, drawn.before)
-                random = read_drawn(announced, *bundles, policy)
+                random = read_beacon_value(announced, *bundles, policy)
             except ProtocolError as error:
                 if error.code != "COINS-07":
                     raise
@@ -217,7 +217,7 @@ def await_drawn(
         pause = min(2 * pause, _LONGEST_PAUSE)
 
 
-def _break_off(announced: Announced, fact: str) -> OperatingError:
+def _break_off(announced: Announcement, fact: str) -> OperatingError:
     """Return the error for a beacon value that cannot be used for a key."""
     step = f"start again with another institute, and inform {announced.coins.institute}"
     return OperatingError("COINS-07", f"{fact}, so the key could not be verified", step)

@@ -12,8 +12,8 @@ from statistics import fmean
 from typing import Any, Protocol, TypeAlias, cast
 from unicodedata import normalize
 
-from glasslog.detection.coins import measure_lean
-from glasslog.detection.table import make_table
+from glasslog.detection.watermark.score_table import make_table
+from glasslog.detection.watermark.scoring import correlate
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.coins.key import ServingKey
@@ -203,7 +203,7 @@ def measure_quality(key: ServingKey, model: Answering, tasks: Sequence[Task], ro
                 pairs[watermark].update(pairwise(model.cut(answer)))
         on_round(seed + 1, rounds)
     lean, baseline = (
-        measure_lean(make_table({}, key.layers, [(*pair, 1.0) for pair in pairs[watermark]]), key.key).z
+        correlate(make_table({}, key.layers, [(*pair, 1.0) for pair in pairs[watermark]]), key.key).z
         for watermark in right
     )
     changes = [(marked - plain) / rounds for marked, plain in zip(right[True], right[False], strict=True)]

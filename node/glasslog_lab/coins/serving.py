@@ -11,7 +11,7 @@ from typing import Any, Self, TypeAlias, cast
 import numpy as np
 from numpy.typing import NDArray
 
-from glasslog.detection.coins import draw_row
+from glasslog.detection.watermark.scoring import derive_g_values
 from glasslog_lab.coins.key import ServingKey
 from glasslog_lab.coins.places import Text, Vocabulary
 
@@ -94,7 +94,7 @@ class Coins:
 
     def _draw_row(self, previous: int, width: int) -> NDArray[np.uint8]:
         """Return each token's g-values after ``previous``, one bit for each layer."""
-        return np.frombuffer(draw_row(self._key, previous, width), np.uint8) & np.uint8((1 << self._layers) - 1)
+        return np.frombuffer(derive_g_values(self._key, previous, width), np.uint8) & np.uint8((1 << self._layers) - 1)
 
     def _spread(self, arrays: Array, device: object, width: int) -> Array:
         """Return the masks of word tokens and word-initial tokens, padded to the width of the logits."""

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from glasslog.detection.table import Table
+from glasslog.detection.watermark.score_table import Table
 from glasslog_host.errors import refuse
 from glasslog_host.files import write_whole
 from glasslog_host.text_files import quote

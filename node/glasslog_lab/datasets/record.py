@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 from typing import NamedTuple, TypeAlias
 
-from glasslog.detection.overlap.sequences import read_text
+from glasslog.detection.overlap.ngrams import read_text
 from glasslog.records import record_digest, sample_content, start_record
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote

@@ -8,8 +8,15 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from glasslog.detection.overlap.asking import QUESTIONS_BYTES_MAX, PublicText, Question, Questions, ShownRecord, rank
-from glasslog.detection.overlap.case import Case, Index, Side
+from glasslog.detection.overlap.case import AttestedIndex, OverlapCase, Side
+from glasslog.detection.overlap.challenge import (
+    QUESTIONS_BYTES_MAX,
+    Challenge,
+    DisclosedRecord,
+    PublicText,
+    Question,
+    rank,
+)
 from glasslog.records import Blinding, encode_proof
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.datasets.index import RecordsIndex
@@ -61,7 +68,7 @@ class Drawing:
     """A running sample of the owner's lowest-ranked n-grams, for a challenge to one index."""
 
     def __init__(
-        self, index: Index, draw: bytes, count: int, public: Sequence[Path | Location], options: ReadOptions
+        self, index: AttestedIndex, draw: bytes, count: int, public: Sequence[Path | Location], options: ReadOptions
     ) -> None:
         """Read the public corpora whose n-grams are excluded.
 
@@ -109,7 +116,7 @@ class Drawing:
             fact = f"the records that the challenge would disclose exceed {QUESTIONS_BYTES_MAX} bytes"
             raise OperatingError("OVERLAP-06", fact, f"add --questions {max(1, self._count // 4)}")
 
-    def finish(self, owner: Side, examiner: str, prove: Callable[[Record], bytes]) -> Questions:
+    def finish(self, owner: Side, examiner: str, prove: Callable[[Record], bytes]) -> Challenge:
         """Build the challenge. ``prove`` returns a record's inclusion proof in the owner's dataset.
 
         Raises:
@@ -124,7 +131,7 @@ class Drawing:
             if len(kept):
                 fact = f"all {len(kept)} candidate n-grams also occur in the public texts"
             refuse("OVERLAP-07", fact, "ask for an index with a lower --one-in, or name fewer public texts")
-        shown, numbered, asked = list[ShownRecord](), dict[bytes, int](), list[Question]()
+        shown, numbered, asked = list[DisclosedRecord](), dict[bytes, int](), list[Question]()
         for _, place in sorted(self._best.items()):
             if place.record.digest not in numbered:
                 numbered[place.record.digest] = len(shown)
@@ -135,7 +142,7 @@ class Drawing:
             excluded = np.isin(left, found)
             public.append(PublicText(name, root, int(excluded.sum())))
             left = left[~excluded]
-        return Questions(
+        return Challenge(
             owner=owner.root, index=self.index.root, epoch=self.index.epoch, one_in=self.index.one_in, draw=self._draw,
             examiner=examiner, kept=len(kept), records=tuple(shown), asked=tuple(asked),
             public=tuple(public),
@@ -143,8 +150,8 @@ class Drawing:
 
 
 def draw_questions(
-    data: DataFiles, case: Case, examiner: str, *, count: int, public: Sequence[Path | Location] = ()
-) -> Questions:
+    data: DataFiles, case: OverlapCase, examiner: str, *, count: int, public: Sequence[Path | Location] = ()
+) -> Challenge:
     """Read all of the owner's dataset, and return a challenge to the other side of a case.
 
     The records root identifies the owner's side only at the end, so challenges to both sides are sampled.
@@ -152,7 +159,7 @@ def draw_questions(
     Raises:
         OperatingError: DATA-nn if the dataset is unreadable; OVERLAP-04 if it is not in the case or the other side has
             no index; OVERLAP-06, OVERLAP-07.
-        ProtocolError: as ``Case.draw_epoch``.
+        ProtocolError: as ``OverlapCase.draw_epoch``.
     """
     indexes = {side.root: index for side in case.sides if (index := case.find_index(side)) is not None}
     if not indexes:
@@ -183,7 +190,7 @@ def draw_questions(
             )
 
 
-def find_owner(case: Case, root: bytes, data: Path | Location) -> Side:
+def find_owner(case: OverlapCase, root: bytes, data: Path | Location) -> Side:
     """Return the side of a case that has this records root.
 
     Raises:

@@ -1,6 +1,6 @@
 """Hash the n-grams of many texts at once, with the native extension or NumPy (specs/overlap.md, H1 and H2).
 
-``glasslog.detection.overlap.sequences`` has the reference definition.
+``glasslog.detection.overlap.ngrams`` has the reference definition.
 """
 
 from __future__ import annotations
@@ -11,16 +11,16 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import TYPE_CHECKING, NamedTuple
 
-from glasslog.detection.overlap.sequences import (
+from glasslog.detection.overlap.ngrams import (
     FACTOR,
     MIXING,
     WORDS,
-    cut_words,
+    classify_character,
     decode_texts,
     fold,
     hash_word,
     largest_kept,
-    tell_character,
+    split_words,
 )
 from glasslog.records.unicode import PINNED_READING
 from glasslog_host.errors import OperatingError
@@ -85,7 +85,7 @@ class Hasher:
         words, ends = list[str](), list[int]()
         for text in texts:
             before = len(words)
-            words += cut_words(text, self._reading)
+            words += split_words(text, self._reading)
             ends.append(len(words))
             self.sequences += max(0, len(words) - before - WORDS + 1)
         if len(self._words) > _KNOWN_WORDS_MAX:
@@ -132,7 +132,7 @@ def find_packed(texts: bytes, epoch: bytes, largest: int, reading: int) -> Seque
     while isinstance(found := words.find_sequences(texts, folded, characters, epoch, largest), str):
         more = bytearray(characters.ljust(sys.maxunicode + 1, b"\0"))
         for character in found:
-            becomes, length = tell_character(character)
+            becomes, length = classify_character(character)
             more[ord(character)] = {" ": words.SPACE, "": words.NOTHING}.get(becomes, length or words.LETTER)
         _told.characters = characters = bytes(more)
     return found

@@ -165,6 +165,6 @@ class OverlapIndex:
         Raises:
             OperatingError: DATA-26 if the index is damaged; DATA-30 if it was built with another secret.
         """
-        from glasslog.detection.overlap.asking import sequence_digest  # lazy: attesting does not need it
+        from glasslog.detection.overlap.challenge import sequence_digest  # lazy: attesting does not need it
 
         return self._keys.prove(sequence_digest(number, self.epoch), blinding)

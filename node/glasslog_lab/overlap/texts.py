@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from glasslog.detection.overlap.asking import Part, ShownRecord, sequence_digest
-from glasslog.detection.overlap.sequences import decode_texts, find_texts, largest_kept, list_texts
+from glasslog.detection.overlap.challenge import DisclosedRecord, Part, sequence_digest
+from glasslog.detection.overlap.ngrams import decode_texts, find_texts, largest_kept, list_texts
 from glasslog.records import Blinding
 from glasslog.records.unicode import PINNED_READING
 from glasslog_lab.datasets.canonical_json import write
@@ -31,12 +31,12 @@ def list_record_texts(record: Record) -> list[str]:
     return [] if record.content is None else list_texts("bytes", record.content)
 
 
-def show_record(record: Record, proof: bytes) -> ShownRecord:
+def show_record(record: Record, proof: bytes) -> DisclosedRecord:
     """Return a record in disclosed form, with its inclusion proof."""
     if isinstance(record.content, Mapping):
         parts = [_show_part(name, part) for name, part in _sort_parts(record.content)]
-        return ShownRecord(record.kind, None, tuple(parts), proof)
-    return ShownRecord(record.kind, _find_content(record), (), proof)
+        return DisclosedRecord(record.kind, None, tuple(parts), proof)
+    return DisclosedRecord(record.kind, _find_content(record), (), proof)
 
 
 def _show_part(name: str, part: Record) -> Part:

@@ -9,10 +9,10 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from glasslog.detection.overlap.asking import QUESTIONS_USUAL, rank
 from glasslog.detection.overlap.case import PUBLIC_EPOCH
-from glasslog.detection.overlap.sequences import WORDS, cut_words
-from glasslog.detection.overlap.shares import WHOLE, bound_share
+from glasslog.detection.overlap.challenge import QUESTIONS_USUAL, rank
+from glasslog.detection.overlap.confidence_interval import WHOLE, bound_share
+from glasslog.detection.overlap.ngrams import WORDS, split_words
 from glasslog_host.files import read_small
 from glasslog_lab.overlap.hashing import Hasher
 
@@ -102,7 +102,7 @@ def _estimate(own: NDArray[np.uint64], other: NDArray[np.uint64], draw: bytes, o
 
 def _copy(text: str, changed: float) -> str:
     """Return the first quarter of a text with the given fraction of words changed."""
-    drawn, words = random.Random(1), cut_words(text)  # noqa: S311  no secret: the same words each time
+    drawn, words = random.Random(1), split_words(text)  # noqa: S311  no secret: the same words each time
     return " ".join(f"{word}x" if drawn.random() < changed else word for word in words[: int(len(words) * _COPIED)])
 
 
@@ -110,7 +110,7 @@ def _pad(texts: list[str], epoch: bytes) -> tuple[Estimated, Estimated]:
     """Estimate overlap after the owner inflates it with the snippets that a predictable seed would sample."""
     import numpy as np
 
-    words, numbers = cut_words(texts[1]), Hasher(PUBLIC_EPOCH, 1_000).find([texts[1]])
+    words, numbers = split_words(texts[1]), Hasher(PUBLIC_EPOCH, 1_000).find([texts[1]])
     ranks = [rank(number, PUBLIC_EPOCH) for number in numbers.numbers.tolist()]
     chosen = numbers.words[np.argsort(np.array(ranks, np.uint64))[:_SNIPPETS]].tolist()
     padded = [texts[0], *[" ".join(words[at : at + WORDS]) for at in chosen]]
@@ -122,7 +122,7 @@ def _pad(texts: list[str], epoch: bytes) -> tuple[Estimated, Estimated]:
 
 def _clean(text: str, epoch: bytes) -> tuple[Estimated, Estimated]:
     """Estimate overlap after a copier hides it by editing every n-gram that a predictable epoch would sample."""
-    drawn, words = random.Random(2), cut_words(text)  # noqa: S311  as above
+    drawn, words = random.Random(2), split_words(text)  # noqa: S311  as above
     while len(found := Hasher(PUBLIC_EPOCH, 1_000).find([" ".join(words)]).words):
         for at in found.tolist():
             words[at + drawn.randrange(WORDS)] += "s"

@@ -17,7 +17,7 @@ from time import process_time
 
 import numpy as np
 
-from glasslog.detection.overlap.shares import WHOLE, bound_share
+from glasslog.detection.overlap.confidence_interval import WHOLE, bound_share
 from glasslog_lab.imprints.chance import MATCH
 from glasslog_lab.imprints.judging import Traced
 from glasslog_lab.imprints.statements import LoggedImprint, LoggedImprints, read_logged, state_imprint

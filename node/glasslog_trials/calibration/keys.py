@@ -8,13 +8,13 @@ from hashlib import sha256
 import numpy as np
 from numpy.typing import NDArray
 
-from glasslog.detection.coins import TEXT_LAYERS, derive_key, draw_row
-from glasslog.detection.table import Table, read_columns
+from glasslog.detection.watermark.score_table import Table, read_columns
+from glasslog.detection.watermark.scoring import TEXT_LAYERS, derive_g_values, derive_key
 
 
 def draw_all(key: bytes, size: int) -> NDArray[np.uint8]:
     """Return the g-values of all token pairs of a small vocabulary, one row per previous token."""
-    rows = b"".join(draw_row(key, previous, size) for previous in range(size))
+    rows = b"".join(derive_g_values(key, previous, size) for previous in range(size))
     return np.frombuffer(rows, np.uint8).reshape(size, size)
 
 

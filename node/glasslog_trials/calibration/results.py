@@ -9,8 +9,8 @@ from pathlib import Path
 from statistics import median
 from typing import Any, NamedTuple, Self
 
-from glasslog.detection.coins import bound
 from glasslog.detection.grading import EVIDENCE_BOUND
+from glasslog.detection.watermark.scoring import log10_p_bound
 from glasslog_host.errors import refuse
 from glasslog_host.files import read_small, write_whole
 from glasslog_trials.calibration.students import EVASIONS, NONE, SHARES, Student
@@ -93,5 +93,5 @@ class Results:
 
 
 def _sum_up(values: list[float]) -> Found:
-    far = [sum(bound(z, tries) <= EVIDENCE_BOUND for z in values) for tries in (1, ALL_MODELS)]
+    far = [sum(log10_p_bound(z, tries) <= EVIDENCE_BOUND for z in values) for tries in (1, ALL_MODELS)]
     return Found(len(values), min(values), median(values), max(values), *far)

@@ -12,7 +12,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from glasslog.detection.coins import TEXT_LAYERS, derive_key
+from glasslog.detection.watermark.scoring import TEXT_LAYERS, derive_key
 from glasslog_host.files import write_whole
 from glasslog_lab.coins.key import ServingKey
 from glasslog_lab.coins.places import Text, Vocabulary

@@ -11,8 +11,8 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from glasslog.detection.coins import measure_lean
-from glasslog.detection.table import Table
+from glasslog.detection.watermark.score_table import Table
+from glasslog.detection.watermark.scoring import correlate
 from glasslog_host.files import cannot_write, read_small, write_whole
 from glasslog_trials.calibration.examination import ANSWERED, READ, measure_answers, measure_model
 from glasslog_trials.calibration.keys import lean_to_keys, list_wrong_keys
@@ -59,8 +59,8 @@ def _examine(school: School, folder: Path, student: Student) -> dict[str, float]
     for way, table in tables.items():
         write_whole(folder / f"{student.number}.{way}", table.encode())
     key, other = school.key(student.teacher), school.key(sum(TEACHERS) - student.teacher)
-    found = {way: round(measure_lean(table, key).z, 2) for way, table in tables.items()}
-    return {**found, "other_teachers_key": round(measure_lean(tables.get("by_model", tables["by_text"]), other).z, 2)}
+    found = {way: round(correlate(table, key).z, 2) for way, table in tables.items()}
+    return {**found, "other_teachers_key": round(correlate(tables.get("by_model", tables["by_text"]), other).z, 2)}
 
 
 def _try_wrong_keys(results: Results, folder: Path) -> None:

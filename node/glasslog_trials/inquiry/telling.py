@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any
 
 from glasslog.claims.digest_search import SEALED_ENTRY
-from glasslog.detection.coins import draw_coin, tell_need
 from glasslog.detection.grading import EVIDENCE_BOUND
-from glasslog.detection.table import Table
+from glasslog.detection.watermark.score_table import Table
+from glasslog.detection.watermark.scoring import derive_g_value, format_required_z_score
 from glasslog.predicates.examination import GradedFinding
 from glasslog.predicates.model import Model
 from glasslog.predicates.values import TENSORS
@@ -105,7 +105,7 @@ def _count_images(suspect: Suspect) -> tuple[int, int]:
     """Return the number of scored images, and the number on which the suspect prefers the key's pick."""
     key = ServingKey.read(suspect.folder / "coins.key").key
     measured = Table.decode(suspect.path("table").read_bytes())
-    agreed = [draw_coin(key, number) == (value > 0) for number, _, value in measured.entries()]
+    agreed = [derive_g_value(key, number) == (value > 0) for number, _, value in measured.entries()]
     return len(agreed), sum(agreed)
 
 
@@ -121,7 +121,7 @@ def _tell_found(suspect: Suspect) -> Iterator[str]:
     tries, log10_bound = found["tries"], found["log10_bound"]
     factors = " x ".join(f"{factor['count']:,} ({factor['what']})" for factor in found["factors"])
     p_value = f"10^{ceil(log10_bound)}" if log10_bound < -3 else f"{min(1.0, 10**log10_bound):.2g}"
-    takes = tell_need(EVIDENCE_BOUND, tries)
+    takes = format_required_z_score(EVIDENCE_BOUND, tries)
     yield f"  z  {found['z']:.1f} (z-score of the correlation with the key); evidence needs {takes}"
     yield f"  N  {tries:,} (multiple-testing factor): {factors}"
     yield f"  p  at most {p_value} (p-value bound, N * exp(-z²/2))"

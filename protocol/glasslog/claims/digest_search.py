@@ -17,7 +17,7 @@ from typing import cast
 from glasslog import codec
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
 from glasslog.codec import Map
-from glasslog.detection.telling import tell_alone
+from glasslog.detection.finding_text import describe_standalone
 from glasslog.entry import (
     SEALED_START,
     STATEMENT_START,
@@ -170,7 +170,7 @@ class StatementSearch(Listener):
 def _describe_finding(statement: Statement, author: str) -> str | None:
     """Describe a graded finding; None if it is malformed."""
     with suppress(DecodeError):
-        return tell_alone(GradedFinding.read(statement), author, list_subjects(statement)[0].called)
+        return describe_standalone(GradedFinding.read(statement), author, list_subjects(statement)[0].called)
     return None
 
 

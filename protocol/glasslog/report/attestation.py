@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Literal, TypeAlias, cast
 
-from glasslog.detection.telling import cut
+from glasslog.detection.finding_text import truncate
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examination import AuditReport, RuleResult
 from glasslog.predicates.values import TENSORS, Commitment, Organisation, Resource
@@ -36,14 +36,14 @@ def make_statement(document: ReportDocument) -> Statement:
     reply, claims = document.reply, document.summary.claims
     scope = document.asked.scope if claims is None else f"{claims.shown} {document.asked.scope}"
     report = AuditReport(
-        question=cut(document.asked.question, _TEXT_MAX),
-        scope=cut(scope, _TEXT_MAX),
+        question=truncate(document.asked.question, _TEXT_MAX),
+        scope=truncate(scope, _TEXT_MAX),
         origin=log.origin,
         genesis=_sha256(log.genesis),
         size=log.size,
         root=_sha256(log.root),
         policy=_sha256(document.policy.digest),
-        policy_source=cut(document.policy.source, _TEXT_MAX),
+        policy_source=truncate(document.policy.source, _TEXT_MAX),
         ledger=cast("_Ledger", document.verdicts.ledger),
         signer=cast("_Signer", document.verdicts.signer),
         claims=cast("_Claims", document.verdicts.claims),
@@ -52,7 +52,7 @@ def make_statement(document: ReportDocument) -> Statement:
         rule_set=document.rule_set,
         software=Resource(name=document.software.name, digest={"sha256": bytes.fromhex(document.software.digest)}),
         report=Resource(media_type="application/json", digest={"sha256": document.digest}),
-        examiner=Organisation(name=cut(", ".join(document.examiner.names), _NAME_MAX)),
+        examiner=Organisation(name=truncate(", ".join(document.examiner.names), _NAME_MAX)),
         finished=document.examiner.finished,
         reply=None if reply is None else Resource(digest={"sha256": bytes.fromhex(reply.digest)}),
     )
@@ -63,7 +63,7 @@ def _rule(rule: CustodyRuleResult) -> RuleResult:
     indices = dict.fromkeys(index for instance in rule.instances for index in instance.indices)
     notes = "; ".join(instance.line for instance in rule.instances)
     severity, result = cast("_Severity", rule.severity), cast("_Result", rule.result)
-    note, kept = cut(notes, _NOTE_MAX) if notes else None, tuple(indices)[:_INDICES_MAX]
+    note, kept = truncate(notes, _NOTE_MAX) if notes else None, tuple(indices)[:_INDICES_MAX]
     return RuleResult(rule=rule.rule, severity=severity, result=result, indices=kept, note=note)
 
 

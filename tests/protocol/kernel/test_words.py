@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
-from glasslog.detection.overlap.sequences import WORDS, cut_words, hash_sequence, largest_kept
+from glasslog.detection.overlap.ngrams import WORDS, hash_sequence, largest_kept, split_words
 from glasslog_lab.overlap.hashing import Hasher
 from support.example_counts import few
 from support.native_switch import needs_kernel, without_kernel
@@ -36,7 +36,7 @@ def find(texts: list[str], epoch: bytes, one_in: int) -> tuple[list[tuple[int, .
 def test_sequences_are_those_of_the_definition(texts: list[str], epoch: bytes, one_in: int) -> None:
     seen = [
         (hash_sequence(words[at : at + WORDS], epoch), place, at)
-        for place, words in enumerate(map(cut_words, texts))
+        for place, words in enumerate(map(split_words, texts))
         for at in range(len(words) - WORDS + 1)
     ]
     expected = [one for one in seen if one[0] <= largest_kept(one_in)], len(seen)

@@ -19,7 +19,7 @@ from typing import Annotated
 import typer
 
 from glasslog.claims.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
-from glasslog.detection.checking import work_out
+from glasslog.detection.grading import recompute_grade
 from glasslog.policy import Evaluation
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examination import GradedFinding
@@ -299,7 +299,7 @@ def to_row(entry: ListedEntry, *, basis_known: bool) -> Row:
         "subjects": len(entry.subjects),
         "statement": None if entry.id is None else entry.id.hex(),
         "outcome": None if finding is None else finding.outcome,
-        "grade": work_out(finding).grade if isinstance(finding, GradedFinding) else None,
+        "grade": recompute_grade(finding).grade if isinstance(finding, GradedFinding) else None,
     }
 
 

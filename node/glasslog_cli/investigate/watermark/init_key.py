@@ -11,8 +11,8 @@ from typing import Annotated, cast
 
 import typer
 
-from glasslog.detection.announced import Announced
-from glasslog.detection.tries import KEYS
+from glasslog.detection.watermark.case_file import Announcement
+from glasslog.detection.watermark.multiple_testing import KEYS
 from glasslog.policy import Policy
 from glasslog.predicates.values import STATEMENT
 from glasslog.timestamps import format_timestamp
@@ -133,7 +133,7 @@ class _DerivedKey:
 
     key: ServingKey
     secret: str
-    announced: Announced
+    announced: Announcement
     drawn: Drawn | None
 
     def to_value(self) -> dict[str, object]:

@@ -18,15 +18,14 @@ from glasslog.bundle.disclosure import fits, open_bundle
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
 from glasslog.claims import Claims
 from glasslog.claims.watermark_case import count_attempts, find_case
-from glasslog.detection.case import CASE_BYTES_MAX, Case, OpenedCase, read_logged
-from glasslog.detection.case import open_case as read_case
-from glasslog.detection.checking import count_tries, tell_number, tell_odds
-from glasslog.detection.coins import bound, measure_lean, need, tell_need
-from glasslog.detection.finding import make_finding
-from glasslog.detection.grading import EVIDENCE_BOUND, LEAD_BOUND
-from glasslog.detection.judging import Given, Judged, judge, read_digests
-from glasslog.detection.table import TABLE_BYTES_MAX, Table
-from glasslog.detection.tries import KEYS, SUSPECTS, Counted
+from glasslog.detection.grading import EVIDENCE_BOUND, LEAD_BOUND, count_tries, format_count, format_odds
+from glasslog.detection.watermark.case_file import CASE_BYTES_MAX, Case, OpenedCase, read_logged
+from glasslog.detection.watermark.case_file import open_case as read_case
+from glasslog.detection.watermark.finding import make_finding
+from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, evaluate, read_digests
+from glasslog.detection.watermark.multiple_testing import KEYS, SUSPECTS, LogCounts
+from glasslog.detection.watermark.score_table import TABLE_BYTES_MAX, Table
+from glasslog.detection.watermark.scoring import correlate, format_required_z_score, log10_p_bound, required_z_score
 from glasslog.predicates.examination import GradedFinding, TestedRule
 from glasslog.predicates.values import Organisation, is_date
 from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
@@ -137,14 +136,14 @@ def precheck(
     if measured.layers != served.layers:
         fact = f"{table} was measured for {measured.layers} watermark layers, but {key} has {served.layers}"
         refuse("COINS-18", fact, "give the key whose plan was used to measure the table")
-    z = measure_lean(measured, served.key).z
+    z = correlate(measured, served.key).z
     tries = SUSPECTS if served.institute is not None else SUSPECTS * KEYS
-    thresholds = {"evidence": need(EVIDENCE_BOUND, tries), "lead": need(LEAD_BOUND, tries)}
+    thresholds = {"evidence": required_z_score(EVIDENCE_BOUND, tries), "lead": required_z_score(LEAD_BOUND, tries)}
     found = next((grade for grade, least in thresholds.items() if z >= least), "nothing")
     if json:
         print_json({"z": z, "takes": thresholds, "would_be": found})
     else:
-        evidence, lead = (tell_need(least, tries) for least in (EVIDENCE_BOUND, LEAD_BOUND))
+        evidence, lead = (format_required_z_score(least, tries) for least in (EVIDENCE_BOUND, LEAD_BOUND))
         print_line(f"z = {z:.2f}; evidence needs {evidence}, a lead {lead}")
         print_line(say(f"finding.coins.look.{found}"))
     raise typer.Exit({"evidence": 0, "lead": EXIT_LEAD, "nothing": EXIT_NOTHING}[found])
@@ -241,7 +240,7 @@ def run_test(  # noqa: PLR0913 - a command's options
     data = read_small(table, TABLE_BYTES_MAX)
     with about_file(table):
         since = _read_since("--suspect-since", suspect_since), _read_since("--reference-since", reference_since)
-        given = Given(Table.decode(data), sha256(data).digest(), *since)
+        given = WatermarkInputs(Table.decode(data), sha256(data).digest(), *since)
         known = read_digests(given.table, "suspect"), read_digests(given.table, "reference")
     with about_file(opened):
         case = read_case(Case.decode(read_small(opened, CASE_BYTES_MAX)), trusted)
@@ -250,7 +249,7 @@ def run_test(  # noqa: PLR0913 - a command's options
             case = read_logged(read_small(pending, BUNDLE_BYTES_MAX), trusted, case)
     if suspects is not None:
         given = replace(given, named=_check_list(suspects, case))
-    judged = judge(given, case, None if log is None else _count_attempts(log, policy, at, case, *known))
+    judged = evaluate(given, case, None if log is None else _count_attempts(log, policy, at, case, *known))
     tested = _TestResult(
         given, case, judged, None if judged.lean is None else sample_null_distribution(given.table, judged.lean.z)
     )
@@ -285,7 +284,7 @@ def _check_list(path: Path, case: OpenedCase) -> int:
 
 def _count_attempts(
     log: str, policy: Path, at: int | None, case: OpenedCase, suspect: Digests, reference: Digests
-) -> Counted:
+) -> LogCounts:
     """Count the attempts in a copy of the log, which must be the case's log and at least as recent."""
     with _read_claims(log, policy, at) as claims:
         genesis = None if claims.membership is None else claims.membership.genesis_hash
@@ -299,9 +298,9 @@ def _count_attempts(
 
 @dataclass(frozen=True, slots=True)
 class _TestResult:
-    given: Given
+    given: WatermarkInputs
     case: OpenedCase
-    judged: Judged
+    judged: WatermarkResult
     thrown: NullDistribution | None
 
     def to_value(self) -> dict[str, Any]:
@@ -316,7 +315,7 @@ class _TestResult:
             return value
         tries = count_tries(judged.tries)
         return value | {
-            "z": judged.lean.z, "log10_bound": bound(judged.lean.z, tries), "tries": tries,
+            "z": judged.lean.z, "log10_bound": log10_p_bound(judged.lean.z, tries), "tries": tries,
             "factors": [{"what": row.what, "count": int(row.count), "note": row.note} for row in judged.tries],
             "fresh_keys": {"count": thrown.count, "as_far": thrown.as_far, "mean": thrown.mean,
                            "deviation": thrown.deviation, "largest": thrown.largest},
@@ -346,14 +345,14 @@ class _TestResult:
         if judged.lean is None or thrown is None:
             return []
         z, tries = judged.lean.z, count_tries(judged.tries)
-        log10_bound = bound(z, tries)
-        chance = f"at most 1 in {tell_odds(log10_bound)}" if log10_bound < -1 else "not significant"
+        log10_bound = log10_p_bound(z, tries)
+        chance = f"at most 1 in {format_odds(log10_bound)}" if log10_bound < -1 else "not significant"
         if judged.outcome == "linked" and any(rule.state != "held" for rule in judged.rules):
             chance += ", but only if every check had passed"
         spread = f"their mean z is {round(thrown.mean, 2) + 0.0:+.2f}, standard deviation {thrown.deviation:.2f}"
         return [
-            f"  z        {z:.2f} standard deviations; evidence needs {tell_need(EVIDENCE_BOUND, tries)}",
-            f"  attempts {tell_number(tries)}",
+            f"  z        {z:.2f} standard deviations; evidence needs {format_required_z_score(EVIDENCE_BOUND, tries)}",
+            f"  attempts {format_count(tries)}",
             *(f"           {int(factor.count):>13,}  {factor.what}: {factor.note}" for factor in judged.tries),
             f"  p-value  {chance}",
             f"  control  {thrown.as_far:,} of {thrown.count:,} random keys score as high; {spread}",

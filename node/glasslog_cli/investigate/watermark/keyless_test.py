@@ -30,7 +30,7 @@ from glasslog_host.files import read_small, write_whole
 from glasslog_host.text_files import quote
 
 if TYPE_CHECKING:
-    from glasslog.detection.draws import Drawn, Judged
+    from glasslog.detection.watermark.keyless import GroupMeasurement, KeylessResult
     from glasslog.predicates.base import Subject
     from glasslog.predicates.examination import TestedRule
     from glasslog.statement import Statement
@@ -47,7 +47,7 @@ ServedFile = Annotated[
 class _KeylessResult:
     """The result of a keyless test, its suspect, and the number of control outputs."""
 
-    judged: Judged
+    judged: KeylessResult
     suspect: Subject
     others: int
 
@@ -64,7 +64,7 @@ class _KeylessResult:
 
     def lines(self) -> list[str]:
         """Return the result as lines of text."""
-        from glasslog.detection.checking import tell_number, tell_odds
+        from glasslog.detection.grading import format_count, format_odds
 
         judged = self.judged
         headline = "NOT TESTED" if judged.outcome == "unable" else "NOTHING FOUND"
@@ -76,13 +76,13 @@ class _KeylessResult:
         lines.append(f"  suspect  {known} ({quote(self.suspect.name)})")
         lines.append(f"  outputs  {judged.fit.places:,} sampled tokens, compared with {self.others:,} other outputs")
         if judged.outcome != "unable":
-            odds = tell_odds(judged.log10_bound)
+            odds = format_odds(judged.log10_bound)
             chance = (
                 f"at most 1 in {odds}, if the sampling probabilities are right"
                 if judged.log10_bound < -1
                 else "not significant"
             )
-            tries = f"{tell_number(judged.tries)} attempt(s) in all"
+            tries = f"{format_count(judged.tries)} attempt(s) in all"
             lines.append(f"  z        {judged.fit.z:.2f} standard deviations")
             lines.append(f"  p-value  {chance}; {tries}")
         marks = {"held": "passed", "broken": "FAILED", "unknown": "unknown"}
@@ -158,7 +158,7 @@ def run_keyless_test(  # noqa: PLR0913 - a command's options
 
     Exit status: 1 not testable, 2 missing input, 3 a lead, 4 nothing found.
     """
-    from glasslog.detection.draws import judge, miss_day
+    from glasslog.detection.watermark.keyless import evaluate, skip_day_check
 
     check_destination(to)
     if examiner is None and to.is_named:
@@ -166,7 +166,7 @@ def run_keyless_test(  # noqa: PLR0913 - a command's options
     check = None if day is None else _read_day(day, policy)
     measured = _measure([answers] if others is None else [answers, others], serving, model, reference, suspect)
     texts = [pair for file in measured.files for pair in file.texts]
-    judged = judge(measured.group, measured.others, miss_day() if check is None else check(texts), tries)
+    judged = evaluate(measured.group, measured.others, skip_day_check() if check is None else check(texts), tries)
     tested = _KeylessResult(judged, measured.suspect, len(measured.others.fits))
     finding = None if examiner is None else _make_finding(measured, judged, serving, examiner)
     status = {"unable": EXIT_UNTESTED, "linked": EXIT_LEAD}.get(judged.outcome, EXIT_NOTHING)
@@ -182,7 +182,7 @@ def _read_day(bundle: Path, policy: Path | None) -> Callable[[Sequence[tuple[str
     """
     from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
     from glasslog.bundle.verifying import verify_bundle
-    from glasslog.detection.draws import DAY_METHOD, check_day
+    from glasslog.detection.watermark.keyless import DAY_METHOD, check_day
     from glasslog.predicates.registry import read_statement
     from glasslog.predicates.rights import ApiUsage
     from glasslog_reader.files import about_file, load_policy
@@ -204,8 +204,8 @@ class _Measurement:
     """The suspect's fit to both sets of outputs, with the output files and the three models."""
 
     files: Sequence[Served]
-    group: Drawn
-    others: Drawn
+    group: GroupMeasurement
+    others: GroupMeasurement
     own: Subject
     reference: Subject
     suspect: Subject
@@ -244,8 +244,8 @@ def _measure(files: Sequence[Path], serving: Serving, model: str, reference: str
     )
 
 
-def _make_finding(measured: _Measurement, judged: Judged, serving: Serving, examiner: str) -> Statement:
-    from glasslog.detection.draws import make_finding
+def _make_finding(measured: _Measurement, judged: KeylessResult, serving: Serving, examiner: str) -> Statement:
+    from glasslog.detection.watermark.keyless import make_finding
     from glasslog.predicates.values import Organisation, Resource
 
     group, *others = measured.files
@@ -277,7 +277,7 @@ def commit_day(
     This writes a facts file for `glasslog attest usage`, which puts the commitment in the log. Keep the file of
     outputs: `glasslog watermark test-keyless` needs all of it.
     """
-    from glasslog.detection.draws import DAY_METHOD, digest_day
+    from glasslog.detection.watermark.keyless import DAY_METHOD, digest_day
     from glasslog_lab.coins.answers import read_outputs
 
     _, outputs = read_outputs(answers)

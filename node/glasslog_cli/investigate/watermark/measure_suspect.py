@@ -24,7 +24,7 @@ from glasslog_lab.locations import is_url, mask_credentials
 from glasslog_lab.progress import show_steps
 
 if TYPE_CHECKING:
-    from glasslog.detection.table import Table
+    from glasslog.detection.watermark.score_table import Table
     from glasslog.statement import Statement
 
 _ID = re.compile("[0-9a-f]{64}")
@@ -144,7 +144,7 @@ def _print_logging_step(table: Path, plan: Path, watermark_id: str, examiner: st
 
 def _read_table(path: Path) -> Table | None:
     """Return the measurement table in a file, or None if the path is not a table."""
-    from glasslog.detection.table import TABLE_BYTES_MAX, TABLE_HEAD, Table
+    from glasslog.detection.watermark.score_table import TABLE_BYTES_MAX, TABLE_HEAD, Table
     from glasslog_reader.files import about_file
 
     if not path.is_file():
@@ -200,7 +200,7 @@ def _measure(
 
 def _make_pending_finding(table: Table, data: bytes, name: str, watermark_id: str, examiner: str) -> Statement:
     """Return the pending finding that commits to a table before the secret is revealed."""
-    from glasslog.detection.finding import make_pending
+    from glasslog.detection.watermark.finding import make_pending
     from glasslog.predicates.values import Organisation, Resource
     from glasslog_host.installation import NAME, read_version
 

@@ -28,7 +28,7 @@ PUBLIC_EPOCH = sha256(_EPOCH).digest()
 
 
 @dataclass(frozen=True, slots=True)
-class Stated:
+class CaseAttestation:
     """An attestation in an overlap case, with its author and position if a dated bundle proves them.
 
     ``log`` is the genesis hash, ``leaf`` the log index, and ``ending`` the last log index of its height.
@@ -42,22 +42,22 @@ class Stated:
 
 
 @dataclass(frozen=True, slots=True)
-class Drawn:
+class BeaconSeed:
     """A value derived from a randomness beacon. If ``beacon`` is None, the value was predictable."""
 
     value: bytes
-    beacon: Stated | None
+    beacon: CaseAttestation | None
 
 
 @dataclass(frozen=True, slots=True)
-class Index:
+class AttestedIndex:
     """An n-gram index of a dataset, as attested by its owner."""
 
     root: bytes
     kept: int
     one_in: int
     epoch: bytes
-    stated: Stated
+    stated: CaseAttestation
     reading: int = 1  # of its dataset, which decides how texts become n-grams
 
 
@@ -68,8 +68,8 @@ class Side:
     root: bytes
     name: str
     issuer: str | None
-    stated: Stated
-    indexes: tuple[Index, ...]
+    stated: CaseAttestation
+    indexes: tuple[AttestedIndex, ...]
 
     def __str__(self) -> str:
         """Name the dataset for a sentence, by its log index if that is proven."""
@@ -78,7 +78,7 @@ class Side:
         return say("finding.overlap.logged", index=self.stated.leaf)
 
 
-def read_bundle(data: bytes, policy: Policy) -> Stated:
+def read_bundle(data: bytes, policy: Policy) -> CaseAttestation:
     """Verify a bundle and return its attestation, with its log position if the bundle is dated.
 
     Raises:
@@ -88,14 +88,16 @@ def read_bundle(data: bytes, policy: Policy) -> Stated:
     if verified.statement is None:
         raise ProofError("OVERLAP-04", f"the bundle of log entry {verified.index} contains no readable attestation")
     if verified.ending is None:
-        return Stated(verified.statement)
-    return Stated(verified.statement, verified.genesis_hash, verified.author, verified.index, verified.ending.index)
+        return CaseAttestation(verified.statement)
+    return CaseAttestation(
+        verified.statement, verified.genesis_hash, verified.author, verified.index, verified.ending.index
+    )
 
 
-class Case:
+class OverlapCase:
     """Two attested datasets and the beacon values logged after them."""
 
-    def __init__(self, stated: Iterable[Stated]) -> None:
+    def __init__(self, stated: Iterable[CaseAttestation]) -> None:
         """Collect dataset and beacon attestations, in any order, and ignore other types.
 
         Raises:
@@ -104,7 +106,7 @@ class Case:
         found = sorted(stated, key=lambda entry: (entry.leaf is None, entry.leaf or 0))
         if len({entry.log for entry in found if entry.log is not None}) > 1:
             raise ProofError("OVERLAP-04", "the bundles in the case come from different logs")
-        sets = dict[bytes, list[tuple[Stated, Dataset]]]()
+        sets = dict[bytes, list[tuple[CaseAttestation, Dataset]]]()
         for entry in found:
             if entry.statement["predicateType"] == Dataset.type_uri():
                 dataset = Dataset.read(entry.statement)
@@ -134,24 +136,24 @@ class Case:
         """Return the other dataset."""
         return self.sides[1] if side is self.sides[0] else self.sides[0]
 
-    def draw_epoch(self) -> Drawn:
+    def draw_epoch(self) -> BeaconSeed:
         """Return the epoch, the key with which both sides hash n-grams (H6).
 
         It is the public epoch if no beacon value follows both datasets.
         """
         beacon = self._find_first(*[side.stated for side in self.sides])
         if beacon is None:
-            return Drawn(PUBLIC_EPOCH, None)
+            return BeaconSeed(PUBLIC_EPOCH, None)
         roots = b"".join(sorted(side.root for side in self.sides))
-        return Drawn(sha256(_EPOCH + roots + _read_random(beacon)).digest(), beacon)
+        return BeaconSeed(sha256(_EPOCH + roots + _read_random(beacon)).digest(), beacon)
 
-    def draw_questions(self, index: Index) -> Drawn:
+    def draw_questions(self, index: AttestedIndex) -> BeaconSeed:
         """Return the seed that samples the owner's n-grams (H7). It is predictable if no beacon follows the index."""
         beacon = self._find_first(index.stated)
         random = b"" if beacon is None else _read_random(beacon)
-        return Drawn(draw_from(index, random), beacon)
+        return BeaconSeed(draw_from(index, random), beacon)
 
-    def find_index(self, side: Side) -> Index | None:
+    def find_index(self, side: Side) -> AttestedIndex | None:
         """Return the index to query, preferring the beacon-derived epoch to the public epoch.
 
         Raises:
@@ -161,7 +163,7 @@ class Case:
         known = [index for index in side.indexes if index.epoch in epochs]
         return min(known, key=lambda index: epochs.index(index.epoch), default=None)
 
-    def _find_first(self, *before: Stated) -> Stated | None:
+    def _find_first(self, *before: CaseAttestation) -> CaseAttestation | None:
         """Return the first third-party beacon value generated after all these entries were published.
 
         A value is proven to be the first by its predecessor, which must be older than the entries.
@@ -194,12 +196,12 @@ class Case:
         return None
 
 
-def draw_from(index: Index, random: bytes) -> bytes:
+def draw_from(index: AttestedIndex, random: bytes) -> bytes:
     """Derive the sampling seed for an index. With empty ``random`` it is predictable."""
     return sha256(_DRAW + index.root + random).digest()
 
 
-def _make_side(root: bytes, attestations: Sequence[tuple[Stated, Dataset]]) -> Side:
+def _make_side(root: bytes, attestations: Sequence[tuple[CaseAttestation, Dataset]]) -> Side:
     first, dataset = attestations[0]
     own = [
         pair for pair in attestations if pair[0].author == first.author
@@ -209,13 +211,13 @@ def _make_side(root: bytes, attestations: Sequence[tuple[Stated, Dataset]]) -> S
     return Side(root, dataset.name, issuer, first, tuple([index for index in indexes if index is not None]))
 
 
-def _read_index(stated: Stated, dataset: Dataset) -> Index | None:
+def _read_index(stated: CaseAttestation, dataset: Dataset) -> AttestedIndex | None:
     if (overlap := dataset.overlap) is None:
         return None
     root, epoch = _read_digest(overlap.root, RECORDS), _read_digest(overlap.epoch, "sha256")
     if root is None or epoch is None or not overlap.one_in:
         return None
-    return Index(root, overlap.kept, overlap.one_in, epoch, stated, dataset.reading or 1)
+    return AttestedIndex(root, overlap.kept, overlap.one_in, epoch, stated, dataset.reading or 1)
 
 
 def _read_digest(commitment: Commitment | None, name: str) -> bytes | None:
@@ -223,5 +225,5 @@ def _read_digest(commitment: Commitment | None, name: str) -> bytes | None:
     return digest if isinstance(digest, bytes) else None
 
 
-def _read_random(beacon: Stated) -> bytes:
+def _read_random(beacon: CaseAttestation) -> bytes:
     return base64.b64decode(Beacon.read(beacon.statement).random)

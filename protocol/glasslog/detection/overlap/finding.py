@@ -7,16 +7,16 @@ from dataclasses import dataclass
 from typing import Literal
 
 from glasslog.detection.grading import grade
-from glasslog.detection.overlap.asking import Questions
-from glasslog.detection.overlap.case import PUBLIC_EPOCH, Case, Index, Side, Stated, draw_from
-from glasslog.detection.overlap.shares import (
+from glasslog.detection.overlap.case import PUBLIC_EPOCH, AttestedIndex, CaseAttestation, OverlapCase, Side, draw_from
+from glasslog.detection.overlap.challenge import Challenge
+from glasslog.detection.overlap.confidence_interval import (
     COMMON,
     FEW,
     WHOLE,
     Bounds,
     bound_share,
+    format_percent,
     is_rare,
-    tell_percent,
     write_share,
 )
 from glasslog.errors import MissingError, ProofError
@@ -29,15 +29,15 @@ METHOD = "word sequences v{} (specs/overlap.md)"
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class ChallengeParties:
     """The parties to a challenge: the owner of the n-grams, the other side and the queried index."""
 
     owner: Side
     other: Side
-    index: Index
+    index: AttestedIndex
 
 
-def find_asked(case: Case, questions: Questions) -> Asked:
+def find_parties(case: OverlapCase, questions: Challenge) -> ChallengeParties:
     """Check that a challenge belongs to this case, and return its parties.
 
     Raises:
@@ -55,11 +55,17 @@ def find_asked(case: Case, questions: Questions) -> Asked:
         raise MissingError("OVERLAP-04", "the case lacks the beacon value from which the challenge was sampled")
     if (questions.epoch, questions.one_in) != (index.epoch, index.one_in) or questions.draw not in {drawn.value, known}:
         raise ProofError("OVERLAP-02", "the challenge was not sampled with this case's epoch, rate and seed")
-    return Asked(owner, other, index)
+    return ChallengeParties(owner, other, index)
 
 
 def make_finding(
-    case: Case, questions: Questions, found: Sequence[bool], *, examiner: str, pairs: int | None, measurement: bytes
+    case: OverlapCase,
+    questions: Challenge,
+    found: Sequence[bool],
+    *,
+    examiner: str,
+    pairs: int | None,
+    measurement: bytes,
 ) -> GradedFinding:
     """Build and grade the finding of an overlap test.
 
@@ -67,20 +73,20 @@ def make_finding(
     that were tested, and ``measurement`` the SHA-256 of the response file.
 
     Raises:
-        ProtocolError: as ``find_asked``.
+        ProtocolError: as ``find_parties``.
     """
-    asked = find_asked(case, questions)
+    asked = find_parties(case, questions)
     rules: tuple[TestedRule, ...] = (
-        _judge_epoch(case, asked.index),
-        _judge_draw(case, asked, questions),
-        _judge_examiner(asked.owner, questions, examiner),
-        _judge_pairs(pairs),
+        _check_epoch(case, asked.index),
+        _check_sampling(case, asked, questions),
+        _check_examiner(asked.owner, questions, examiner),
+        _check_pairs(pairs),
     )
     count, matches = len(found), sum(found)
     bounds = bound_share(matches, count, pairs or 1)
-    outcome = judge_share(bounds)
+    outcome = classify_overlap(bounds)
     if outcome == "linked":
-        rules = (*rules, _judge_chance(matches, count, pairs or 1))
+        rules = (*rules, _check_significance(matches, count, pairs or 1))
     estimate = min(max(matches * WHOLE // count, bounds.low), bounds.high)
     version = 1 if asked.index.reading < PINNED_READING else 2
     return GradedFinding(
@@ -88,7 +94,7 @@ def make_finding(
         suspect=Resource(name=asked.other.name, digest={RECORDS: asked.other.root}),
         reference=Resource(name=asked.owner.name, digest={RECORDS: asked.owner.root}),
         access="records",
-        method=Method(name=METHOD.format(version), parameters=_tell_parameters(questions)),
+        method=Method(name=METHOD.format(version), parameters=_describe_parameters(questions)),
         outcome=outcome,
         grade=grade(outcome, None, rules),
         tries=(Tries(what="pairs of versions", count=str(pairs or 1), note=rules[3].note),),
@@ -103,7 +109,7 @@ def make_finding(
         measurement=Commitment(digest={"sha256": measurement}),
         rules=rules,
         examiner=Organisation(name=examiner),
-        says=_tell(
+        says=_describe(
             asked,
             questions,
             matches,
@@ -114,14 +120,14 @@ def make_finding(
     )
 
 
-def judge_share(bounds: Bounds) -> Literal["linked", "not-linked", "inconclusive"]:
+def classify_overlap(bounds: Bounds) -> Literal["linked", "not-linked", "inconclusive"]:
     """Classify an overlap interval, allowing for quotations and stock phrases that unrelated texts share (H11)."""
     if bounds.low >= COMMON:
         return "linked"
     return "not-linked" if bounds.high <= FEW else "inconclusive"
 
 
-def _judge_epoch(case: Case, index: Index) -> TestedRule:
+def _check_epoch(case: OverlapCase, index: AttestedIndex) -> TestedRule:
     drawn = case.draw_epoch()
     if drawn.beacon is not None and drawn.value == index.epoch:
         note = say("finding.overlap.rule.epoch", institute=drawn.beacon.author, leaf=drawn.beacon.leaf)
@@ -131,7 +137,7 @@ def _judge_epoch(case: Case, index: Index) -> TestedRule:
     return TestedRule(rule="H6", state="broken", note=say("finding.overlap.rule.public-epoch"))
 
 
-def _judge_draw(case: Case, asked: Asked, questions: Questions) -> TestedRule:
+def _check_sampling(case: OverlapCase, asked: ChallengeParties, questions: Challenge) -> TestedRule:
     """Check that the other side committed to exactly one index before the challenge could be predicted (H7)."""
     first = next(index for index in asked.other.indexes if index.epoch == asked.index.epoch)
     if first.root != asked.index.root:
@@ -148,13 +154,13 @@ def _judge_draw(case: Case, asked: Asked, questions: Questions) -> TestedRule:
     return TestedRule(rule="H7", state="broken", note=say("finding.overlap.rule.known-draw"))
 
 
-def _find_draw(case: Case, asked: Asked, questions: Questions) -> Stated | None:
+def _find_draw(case: OverlapCase, asked: ChallengeParties, questions: Challenge) -> CaseAttestation | None:
     """Return the beacon attestation that seeded the challenge, or None if the seed was predictable."""
     drawn = case.draw_questions(asked.index)
     return drawn.beacon if drawn.value == questions.draw else None
 
 
-def _judge_examiner(owner: Side, questions: Questions, examiner: str) -> TestedRule:
+def _check_examiner(owner: Side, questions: Challenge, examiner: str) -> TestedRule:
     """Check that an examiner other than the owner read all of the owner's records (H8)."""
     names = {name.casefold() for name in (owner.stated.author, owner.issuer) if name is not None}
     if {questions.examiner.casefold(), examiner.casefold()} & names:
@@ -164,25 +170,25 @@ def _judge_examiner(owner: Side, questions: Questions, examiner: str) -> TestedR
     return TestedRule(rule="H8", state="held", note=say("finding.overlap.rule.examiner", name=examiner))
 
 
-def _judge_pairs(pairs: int | None) -> TestedRule:
+def _check_pairs(pairs: int | None) -> TestedRule:
     if pairs is None:
         return TestedRule(rule="H10", state="unknown", note=say("finding.overlap.rule.no-pairs"))
     return TestedRule(rule="H10", state="held", note=say("finding.overlap.rule.pairs", pairs=pairs))
 
 
-def _judge_chance(matches: int, count: int, pairs: int) -> TestedRule:
+def _check_significance(matches: int, count: int, pairs: int) -> TestedRule:
     """Check that the matches are significant, so that one common phrase cannot link two datasets (H11)."""
     if is_rare(matches, count, pairs):
         return TestedRule(rule="H11", state="held", note=say("finding.overlap.rule.rare"))
     return TestedRule(rule="H11", state="broken", note=say("finding.overlap.rule.chance", found=matches, asked=count))
 
 
-def _tell(asked: Asked, questions: Questions, matches: int, bounds: Bounds, *, is_fresh: bool) -> str:
+def _describe(asked: ChallengeParties, questions: Challenge, matches: int, bounds: Bounds, *, is_fresh: bool) -> str:
     text = say(
         "finding.overlap.found" if matches else "finding.overlap.none",
         asked=len(questions.asked), found=matches, owner=asked.owner, other=asked.other,
         drawn=say("finding.overlap.drawn") if is_fresh else "",
-        low=tell_percent(bounds.low, up=False), high=tell_percent(bounds.high, up=True),
+        low=format_percent(bounds.low, up=False), high=format_percent(bounds.high, up=True),
     )  # fmt: skip
     if not is_fresh:
         text += " " + say("finding.overlap.prepared")
@@ -191,7 +197,7 @@ def _tell(asked: Asked, questions: Questions, matches: int, bounds: Bounds, *, i
     return text
 
 
-def _tell_parameters(questions: Questions) -> str:
+def _describe_parameters(questions: Challenge) -> str:
     public = "".join(f"; without what is in {corpus.name} ({corpus.root.hex()})" for corpus in questions.public)
     text = f"one in {questions.one_in} sequences; linked from {COMMON / 100} % on{public}"
     return text if len(text.encode()) < _PARAMETERS_BYTES_MAX else f"{text[: _PARAMETERS_BYTES_MAX // 4]} …"

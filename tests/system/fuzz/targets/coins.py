@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from glasslog.detection.case import Case
-from glasslog.detection.coins import measure_lean, reach
-from glasslog.detection.table import Table, make_table
+from glasslog.detection.watermark.case_file import Case
+from glasslog.detection.watermark.score_table import Table, make_table
+from glasslog.detection.watermark.scoring import correlate, max_z_score
 from system.fuzz.mutators import mutate_bytes, mutate_cbor
 from system.fuzz.target import Target, accepted
 
@@ -13,7 +13,7 @@ def run_table(data: bytes) -> None:
     table = Table.decode(data)
     with accepted():
         assert Table.decode(table.encode()) == table, "written, and read otherwise"
-        assert abs(measure_lean(table, bytes(32)).z) <= reach(table) + 1e-6, "it leans farther than it can"
+        assert abs(correlate(table, bytes(32)).z) <= max_z_score(table) + 1e-6, "it leans farther than it can"
 
 
 def run_case(data: bytes) -> None:

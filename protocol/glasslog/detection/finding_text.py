@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from glasslog.codes import list_families
-from glasslog.detection.checking import Borne, count_tries, tell_number, tell_odds, work_out
+from glasslog.detection.grading import SupportedGrade, count_tries, format_count, format_odds, recompute_grade
 from glasslog.predicates.examination import GradedFinding, TestedRule
 from glasslog.predicates.values import Resource
 from glasslog.sentences import say
@@ -20,18 +20,20 @@ _TRIES_MAX = 10**41  # display cap: Python cannot print an integer with thousand
 _EXPLAINED = ("unable", "inconclusive")
 
 
-def tell_finding(finding: GradedFinding, author: str, supported: Borne, suspect: str, reference: str | None) -> str:
+def describe_finding(
+    finding: GradedFinding, author: str, supported: SupportedGrade, suspect: str, reference: str | None
+) -> str:
     """Describe a finding's outcome in neutral words (Z7).
 
     ``suspect`` and ``reference`` are their names in the log. ``reference`` is None if only the attestation is known.
     """
-    sought = name_alone(finding.reference) if reference is None else reference
+    sought = name_resource(finding.reference) if reference is None else reference
     if finding.test in ("coins", "draws"):
         is_secret = finding.test == "coins" and reference is None
         what = say("finding.answers.secret" if is_secret else "finding.answers", name=sought)
     else:
         what = f"“{sought}”"
-    values = {"author": author, "test": say(f"finding.test.{finding.test}"), "suspect": cut(suspect), "what": what}
+    values = {"author": author, "test": say(f"finding.test.{finding.test}"), "suspect": truncate(suspect), "what": what}
     if finding.outcome == "pending" and reference is None:  # only the log shows whether the test has run since
         return say("finding.pending.alone", **values)
     if finding.outcome == "linked":
@@ -40,20 +42,18 @@ def tell_finding(finding: GradedFinding, author: str, supported: Borne, suspect:
     if finding.outcome not in _EXPLAINED:
         return sentence
     broken = [why for rule in finding.rules if rule.state == "broken" and (why := _explain(rule))]
-    return (
-        f"{sentence} {say('finding.why', why='; '.join(broken[:_LISTED]) or cut(finding.says, _WHY_MAX).rstrip('.'))}"
-    )
+    return f"{sentence} {say('finding.why', why='; '.join(broken[:_LISTED]) or truncate(finding.says, _WHY_MAX).rstrip('.'))}"
 
 
-def tell_alone(finding: GradedFinding, author: str, subject: str) -> str:
+def describe_standalone(finding: GradedFinding, author: str, subject: str) -> str:
     """Describe a finding from its attestation alone, including any overstated claims."""
-    supported = work_out(finding)
+    supported = recompute_grade(finding)
     return " ".join(
-        [tell_finding(finding, author, supported, finding.suspect.name or subject, None), *supported.faults]
+        [describe_finding(finding, author, supported, finding.suspect.name or subject, None), *supported.faults]
     )
 
 
-def tell_worth(finding: GradedFinding, supported: Borne) -> Iterator[str]:
+def describe_grade(finding: GradedFinding, supported: SupportedGrade) -> Iterator[str]:
     """Yield the basis of a grade: overstated claims, overlap interval, p-value bound and rule results."""
     yield from supported.faults
     share, null = finding.share, finding.null_calibration
@@ -64,39 +64,41 @@ def tell_worth(finding: GradedFinding, supported: Borne) -> Iterator[str]:
         else:
             yield say("finding.share.counted", asked=share.asked, found=share.found, **values)
     if supported.log10_bound is not None:
-        yield from _tell_chance(finding, supported.log10_bound)
+        yield from _describe_bound(finding, supported.log10_bound)
     elif null is not None:
-        described = cut(null.described, _WHY_MAX).rstrip(".")
+        described = truncate(null.described, _WHY_MAX).rstrip(".")
         yield say("finding.calibrated", pairs=null.pairs, rate=_percent(null.false_positive_rate), described=described)
     elif finding.outcome == "linked" and share is None:
         yield say("finding.chance.unknown")
-    yield from _tell_rules(finding)
+    yield from _describe_rules(finding)
 
 
-def name_alone(what: Resource) -> str:
+def name_resource(what: Resource) -> str:
     """Return a resource's name or URI, or else the start of a digest."""
     digest = next(iter((what.digest or {}).values()), b"")
     text = digest.hex() if isinstance(digest, bytes) else digest
-    return cut(what.name or what.uri or f"{text[:16]}…")
+    return truncate(what.name or what.uri or f"{text[:16]}…")
 
 
-def cut(text: str, most: int = NAME_MAX) -> str:
+def truncate(text: str, most: int = NAME_MAX) -> str:
     """Truncate text to ``most`` characters with an ellipsis."""
     return text if len(text) <= most else text[: most - 1] + "…"
 
 
-def _tell_chance(finding: GradedFinding, log10_bound: float) -> Iterator[str]:
+def _describe_bound(finding: GradedFinding, log10_bound: float) -> Iterator[str]:
     if log10_bound > -1:
         yield say("finding.chance.often")
         return
     is_doubted = finding.outcome == "linked" and any(rule.state != "held" for rule in finding.rules)
-    yield say("finding.chance.doubted" if is_doubted else "finding.chance", odds=tell_odds(log10_bound))
+    yield say("finding.chance.doubted" if is_doubted else "finding.chance", odds=format_odds(log10_bound))
     if finding.tries:
-        each = ", ".join(f"{cut(factor.what)} {tell_number(int(factor.count))}" for factor in finding.tries[:_LISTED])
-        yield say("finding.tries", count=tell_number(min(count_tries(finding.tries), _TRIES_MAX)), each=each)
+        each = ", ".join(
+            f"{truncate(factor.what)} {format_count(int(factor.count))}" for factor in finding.tries[:_LISTED]
+        )
+        yield say("finding.tries", count=format_count(min(count_tries(finding.tries), _TRIES_MAX)), each=each)
 
 
-def _tell_rules(finding: GradedFinding) -> Iterator[str]:
+def _describe_rules(finding: GradedFinding) -> Iterator[str]:
     for state in ("broken", "unknown"):
         for rule in [result for result in finding.rules if result.state == state][:_LISTED]:
             why = _explain(rule)
@@ -112,7 +114,7 @@ def _explain(rule: TestedRule) -> str:
     """Return why a rule failed: its note, or else the meaning of its error code, or an empty string."""
     family = list_families().get(rule.rule.partition("-")[0])
     code = None if family is None else family.codes.get(rule.rule)
-    return cut(rule.note or (code.meaning if code else ""), _WHY_MAX).rstrip(".")
+    return truncate(rule.note or (code.meaning if code else ""), _WHY_MAX).rstrip(".")
 
 
 def _percent(share: str) -> str:

@@ -22,7 +22,7 @@ from glasslog.errors import DecodeError
 TABLE_HEAD = b"glasslog coins table v1\n"
 TABLE_BYTES_MAX = 1 << 30
 TOKENS_MAX = 1 << 22  # vocabulary size; the largest in use are about 250,000
-COINS_MAX = 1 << 36  # g-values that testing a table may need: 262,144 tokens squared
+G_VALUES_MAX = 1 << 36  # g-values that testing a table may need: 262,144 tokens squared
 LARGEST = 1 << 30  # scores are scaled so that the largest has this magnitude
 _LINE_BYTES_MAX = 65_536
 _SMALLEST = 1e-290  # below this, the scale factor would overflow
@@ -142,5 +142,5 @@ def _check_entries(packed: bytes) -> None:
         ne, previous_tokens, chain(islice(previous_tokens, 1, None), [None])
     )  # a row's last candidate sets its length
     g_values = sum(token + 1 for token in compress(tokens, is_last))
-    if g_values > COINS_MAX:
-        raise DecodeError("COINS-09", f"the score table needs {g_values:,} g-values, but the limit is {COINS_MAX:,}")
+    if g_values > G_VALUES_MAX:
+        raise DecodeError("COINS-09", f"the score table needs {g_values:,} g-values, but the limit is {G_VALUES_MAX:,}")

@@ -11,12 +11,18 @@ from dataclasses import dataclass
 from typing import Any, Literal, cast
 
 from glasslog.codec import Value
-from glasslog.detection.case import Entry, OpenedCase
-from glasslog.detection.checking import count_tries, tell_number, tell_odds
-from glasslog.detection.coins import Lean, bound, measure_lean, need, reach, tell_need
-from glasslog.detection.grading import LEAD_BOUND, Grade, grade
-from glasslog.detection.table import Table
-from glasslog.detection.tries import Counted, is_look, list_tries
+from glasslog.detection.grading import LEAD_BOUND, Grade, count_tries, format_count, format_odds, grade
+from glasslog.detection.watermark.case_file import Entry, OpenedCase
+from glasslog.detection.watermark.multiple_testing import LogCounts, is_for_case, list_tries
+from glasslog.detection.watermark.score_table import Table
+from glasslog.detection.watermark.scoring import (
+    Correlation,
+    correlate,
+    format_required_z_score,
+    log10_p_bound,
+    max_z_score,
+    required_z_score,
+)
 from glasslog.errors import DecodeError
 from glasslog.predicates.examination import GradedFinding, TestedRule, Tries
 from glasslog.predicates.schema import dump_record
@@ -25,9 +31,9 @@ from glasslog.sentences import say
 from glasslog.timestamps import format_timestamp
 
 KEYED_TEXTS = 4.0  # z-score above which the test texts count as watermarked themselves
-_CLEARS = frozenset({"COINS-01", "COINS-02", "COINS-03", "COINS-04", "COINS-06", "COINS-07"})
+_BLOCKING_RULES = frozenset({"COINS-01", "COINS-02", "COINS-03", "COINS-04", "COINS-06", "COINS-07"})
 """The rules that must not fail for the test to run."""
-_CHANGE_NOTHING = frozenset(
+_IGNORED_FIELDS = frozenset(
     {"program", "suspects", "evidence", "references"}
 )  # plan fields that do not affect the measurement
 
@@ -35,7 +41,7 @@ State = Literal["held", "broken", "unknown"]
 
 
 @dataclass(frozen=True, slots=True)
-class Given:
+class WatermarkInputs:
     """The inputs of a watermark test: a score table, the SHA-256 of its file, and the examiner's own claims.
 
     ``since`` dates the suspect and ``reference_since`` a third-party reference model (RFC 3339 date or time). ``named``
@@ -50,7 +56,7 @@ class Given:
 
 
 @dataclass(frozen=True, slots=True)
-class Judged:
+class WatermarkResult:
     """The result of a watermark test.
 
     ``logged`` is the finding that committed to the table. ``lean`` is None if the test could not run.
@@ -62,11 +68,11 @@ class Judged:
     says: str
     does_not_show: str
     logged: Entry | None
-    lean: Lean | None = None
+    lean: Correlation | None = None
     tries: tuple[Tries, ...] = ()
 
 
-def judge(given: Given, case: OpenedCase, counted: Counted | None) -> Judged:
+def evaluate(given: WatermarkInputs, case: OpenedCase, counted: LogCounts | None) -> WatermarkResult:
     """Test a score table against the key of a verified case.
 
     ``counted`` comes from a full copy of the log. Without it the multiple-testing factor is unknown, and the grade is a
@@ -86,30 +92,30 @@ def judge(given: Given, case: OpenedCase, counted: Counted | None) -> Judged:
         commitment,
         secret,
         _check_age(case, entries, given.since, {*owners, *([] if logged is None else [logged.author])}),
-        _check_opening(case, entries, counted),
+        _check_reveal(case, entries, counted),
         _check_sources(given, case, logged, counted),
         _check_texts(given.table, case),
-        _check_drawn(drawn, case, counted),
+        _check_beacon(drawn, case, counted),
     ]
-    broken = [rule for rule in rules if rule.state == "broken" and rule.rule in _CLEARS]
+    broken = [rule for rule in rules if rule.state == "broken" and rule.rule in _BLOCKING_RULES]
     if broken or case.key is None:
         says, nothing = say("finding.coins.unable", why=_join(broken)), say("finding.coins.does-not-show.unable")
-        return Judged("unable", "nothing", tuple(rules), says, nothing, logged)
+        return WatermarkResult("unable", "nothing", tuple(rules), says, nothing, logged)
     tries = list_tries(case, entries, logged, counted, named=given.named)
-    lean, count = measure_lean(given.table, case.key), count_tries(tries)
-    log10_bound = bound(lean.z, count)
-    rules.append(_check_lean(lean, count, is_counted=counted is not None))
+    lean, count = correlate(given.table, case.key), count_tries(tries)
+    log10_bound = log10_p_bound(lean.z, count)
+    rules.append(_check_significance(lean, count, is_counted=counted is not None))
     if log10_bound <= LEAD_BOUND:
         final_grade = grade("linked", log10_bound, rules)
-        says, last = _tell_link(case, rules, final_grade, log10_bound, count), say("finding.coins.does-not-show")
+        says, last = _describe_link(case, rules, final_grade, log10_bound, count), say("finding.coins.does-not-show")
         says += "" if logged is None else f" {say('finding.coins.examiner', examiner=logged.author)}"
         is_weighed = TENSORS in suspect and given.table.about.get("access") == "weights"
         last += "" if is_weighed else f" {say('finding.coins.does-not-show.answers')}"
-        return Judged("linked", final_grade, tuple(rules), says, last, logged, lean, tries)
+        return WatermarkResult("linked", final_grade, tuple(rules), says, last, logged, lean, tries)
     outcome: Literal["not-linked", "inconclusive"]
-    outcome = "not-linked" if reach(given.table) >= need(LEAD_BOUND, count) else "inconclusive"
+    outcome = "not-linked" if max_z_score(given.table) >= required_z_score(LEAD_BOUND, count) else "inconclusive"
     says, last = say(f"finding.coins.{outcome}", owner=case.owner), say("finding.coins.does-not-show.nothing")
-    return Judged(outcome, "nothing", tuple(rules), says, last, logged, lean, tries)
+    return WatermarkResult(outcome, "nothing", tuple(rules), says, last, logged, lean, tries)
 
 
 def read_digests(table: Table, name: str) -> Mapping[str, bytes]:
@@ -128,19 +134,19 @@ def read_digests(table: Table, name: str) -> Mapping[str, bytes]:
 # --- text of the finding ------------------------------------------------------------------------------
 
 
-def _tell_link(
+def _describe_link(
     case: OpenedCase, rules: Sequence[TestedRule], final_grade: Grade, log10_bound: float, count: int
 ) -> str:
     """Describe a positive result, in words that also hold for indirect distillation and for scraped outputs."""
     use = case.announced.coins.use
     what = say("finding.coins.model" if final_grade == "evidence" else "finding.coins.table")
-    sentences, values = [say(f"finding.coins.leans.{use}", what=what, owner=case.owner)], {"tries": tell_number(count)}
+    sentences, values = [say(f"finding.coins.leans.{use}", what=what, owner=case.owner)], {"tries": format_count(count)}
     doubts = [rule for rule in rules if rule.state != "held"]
     if doubts:  # the bound depends on these rules
         sentences.append(say("finding.coins.lead", why=_join(doubts)))
-        sentences.append(say("finding.coins.chance.doubted", odds=tell_odds(log10_bound), **values))
+        sentences.append(say("finding.coins.chance.doubted", odds=format_odds(log10_bound), **values))
     else:
-        sentences.append(say("finding.coins.chance", odds=tell_odds(log10_bound), **values))
+        sentences.append(say("finding.coins.chance", odds=format_odds(log10_bound), **values))
         lead = say("finding.coins.lead", why=say("finding.coins.often"))
         sentences.append(say(f"finding.coins.so.{use}") if final_grade == "evidence" else lead)
     if case.group is not None:
@@ -169,7 +175,7 @@ def _is_about(entry: Entry, digests: Mapping[str, bytes]) -> bool:
 
 
 def _check_logged(
-    digest: bytes, case: OpenedCase, entries: Sequence[Entry], counted: Counted | None
+    digest: bytes, case: OpenedCase, entries: Sequence[Entry], counted: LogCounts | None
 ) -> tuple[Entry | None, TestedRule]:
     """Find the commitment to the table and check that it precedes the reveal (specs/coins.md, B14).
 
@@ -181,9 +187,9 @@ def _check_logged(
         for entry in entries
         if isinstance(entry.predicate, GradedFinding)
         and entry.predicate.outcome == "pending"
-        and is_look(entry.predicate, case)
+        and is_for_case(entry.predicate, case)
     ]
-    opened, owners = _find_opening(case, counted), {case.owner} if counted is None else counted.owners
+    opened, owners = _find_reveal(case, counted), {case.owner} if counted is None else counted.owners
     fixing = [entry for entry, fixed in pending if fixed == digest]
     late = [entry for entry in fixing if entry.index >= opened]
     logged = min(fixing, key=lambda entry: (entry in late, entry.author in owners), default=None)
@@ -201,7 +207,7 @@ def _check_logged(
     return logged, _rule("COINS-01", "held", note)
 
 
-def _find_opening(case: OpenedCase, counted: Counted | None) -> int:
+def _find_reveal(case: OpenedCase, counted: LogCounts | None) -> int:
     """Return the log index from which the secret counts as revealed: as logged, or when the case file was made."""
     return case.size if counted is None or counted.opened is None else min(case.size, counted.opened)
 
@@ -228,23 +234,25 @@ def _check_age(case: OpenedCase, entries: Sequence[Entry], since: str | None, ac
     return _rule("COINS-03", "held", note)
 
 
-def _check_opening(case: OpenedCase, entries: Sequence[Entry], counted: Counted | None) -> TestedRule:
+def _check_reveal(case: OpenedCase, entries: Sequence[Entry], counted: LogCounts | None) -> TestedRule:
     """Check that the suspect was logged before the secret was first revealed (specs/coins.md, B15)."""
     if counted is None:
         return _rule("COINS-04", "unknown", say("finding.coins.rule.opening-unseen"))
     if not entries:
         return _rule("COINS-04", "broken", say("finding.coins.rule.unlogged", size=counted.size))
-    first, opened = entries[0].index, _find_opening(case, counted)
+    first, opened = entries[0].index, _find_reveal(case, counted)
     state: State = "held" if first < opened else "broken"
     note = say(f"finding.coins.rule.opened.{state}", leaf=first, opened=opened)
     return _rule("COINS-04", state, note)
 
 
-def _check_sources(given: Given, case: OpenedCase, logged: Entry | None, counted: Counted | None) -> TestedRule:
+def _check_sources(
+    given: WatermarkInputs, case: OpenedCase, logged: Entry | None, counted: LogCounts | None
+) -> TestedRule:
     """Check that the measurement's inputs predate the key, and that the examiner is not the owner."""
     owners = {case.owner} if counted is None else counted.owners
     faults = [say("finding.coins.rule.unplanned", what=what) for what in _list_unplanned(given.table, case)]
-    is_known, known = _judge_reference(given, case, counted, owners)
+    is_known, known = _check_reference(given, case, counted, owners)
     if not is_known:
         faults.append(known)
     if logged is not None and logged.author in owners:
@@ -256,8 +264,8 @@ def _check_sources(given: Given, case: OpenedCase, logged: Entry | None, counted
     return _rule("COINS-05", "held", f"{say('finding.coins.rule.planned', author=logged.author)}{known}")
 
 
-def _judge_reference(
-    given: Given, case: OpenedCase, counted: Counted | None, owners: Collection[str]
+def _check_reference(
+    given: WatermarkInputs, case: OpenedCase, counted: LogCounts | None, owners: Collection[str]
 ) -> tuple[bool, str]:
     """Check that the reference model is independent of the key, and return the reason.
 
@@ -287,23 +295,23 @@ def _list_unplanned(table: Table, case: OpenedCase) -> list[str]:
         return [] if measured == case.plan_id.hex() else ["plan"]
     if not isinstance(measured, dict):
         return ["plan"]
-    fixed, found = cast("dict[str, Any]", _plain(dump_record(case.plan))), cast("dict[str, Any]", measured)
-    return [name for name in sorted({*fixed, *found} - _CHANGE_NOTHING) if fixed.get(name) != found.get(name)]
+    fixed, found = cast("dict[str, Any]", _to_json(dump_record(case.plan))), cast("dict[str, Any]", measured)
+    return [name for name in sorted({*fixed, *found} - _IGNORED_FIELDS) if fixed.get(name) != found.get(name)]
 
 
-def _plain(value: Value) -> object:
+def _to_json(value: Value) -> object:
     """Convert a CBOR value to its JSON form."""
     if isinstance(value, dict):
-        return {str(key): _plain(item) for key, item in value.items()}
+        return {str(key): _to_json(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [_plain(item) for item in value]
+        return [_to_json(item) for item in value]
     return value.hex() if isinstance(value, bytes) else value
 
 
 def _check_texts(table: Table, case: OpenedCase) -> TestedRule:
     """Check that the test texts are not watermarked themselves, which would cause a false positive."""
     if table.texts and case.key is not None:
-        z = measure_lean(table.of_texts(), case.key).z
+        z = correlate(table.of_texts(), case.key).z
         state: State = "broken" if z > KEYED_TEXTS else "held"
         return _rule("COINS-06", state, say(f"finding.coins.rule.texts.{state}", z=f"{z:.1f}"))
     if not _list_unplanned(table, case):
@@ -311,7 +319,7 @@ def _check_texts(table: Table, case: OpenedCase) -> TestedRule:
     return _rule("COINS-06", "unknown", say("finding.coins.rule.texts.unknown"))
 
 
-def _check_drawn(rule: TestedRule, case: OpenedCase, counted: Counted | None) -> TestedRule:
+def _check_beacon(rule: TestedRule, case: OpenedCase, counted: LogCounts | None) -> TestedRule:
     """Confirm against the full log that the key's beacon value was the institute's first after the announcement."""
     if counted is None or case.beacon is None or rule.state == "broken":
         return rule
@@ -323,9 +331,9 @@ def _check_drawn(rule: TestedRule, case: OpenedCase, counted: Counted | None) ->
     return _rule("COINS-07", "held", say("finding.coins.rule.first", **named))
 
 
-def _check_lean(lean: Lean, count: int, *, is_counted: bool) -> TestedRule:
+def _check_significance(lean: Correlation, count: int, *, is_counted: bool) -> TestedRule:
     """Check that the z-score is significant for the multiple-testing factor N, and that N was counted (B17)."""
-    is_far = bound(lean.z, count) <= LEAD_BOUND
+    is_far = log10_p_bound(lean.z, count) <= LEAD_BOUND
     state: State = "broken" if not is_far else "held" if is_counted else "unknown"
-    values = {"z": f"{lean.z:.1f}", "needed": tell_need(LEAD_BOUND, count), "tries": tell_number(count)}
+    values = {"z": f"{lean.z:.1f}", "needed": format_required_z_score(LEAD_BOUND, count), "tries": format_count(count)}
     return _rule("COINS-08", state, say(f"finding.coins.rule.lean.{state}", **values))

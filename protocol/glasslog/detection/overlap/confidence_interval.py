@@ -38,7 +38,7 @@ def bound_share(found: int, asked: int, tries: int = 1) -> Bounds:
 def is_rare(found: int, asked: int, tries: int = 1) -> bool:
     """Return whether this many matches have p <= 10^-6 at an overlap of ``COMMON``, over ``tries`` attempts."""
     whole: int = WHOLE**asked
-    return (whole - _weigh(found - 1, asked, COMMON)) * tries * _RARE <= whole
+    return (whole - _binomial_cdf(found - 1, asked, COMMON)) * tries * _RARE <= whole
 
 
 def _highest(found: int, asked: int, odds: int) -> int:
@@ -46,14 +46,14 @@ def _highest(found: int, asked: int, odds: int) -> int:
     low, high = 0, WHOLE
     while high - low > 1:
         middle = (low + high) // 2
-        if _weigh(found, asked, middle) * odds <= WHOLE**asked:
+        if _binomial_cdf(found, asked, middle) * odds <= WHOLE**asked:
             high = middle
         else:
             low = middle
     return high
 
 
-def _weigh(found: int, asked: int, share: int) -> int:
+def _binomial_cdf(found: int, asked: int, share: int) -> int:
     """Return the binomial probability of at most ``found`` matches, scaled by ``WHOLE ** asked``."""
     term: int = (WHOLE - share) ** asked
     total = term
@@ -63,7 +63,7 @@ def _weigh(found: int, asked: int, share: int) -> int:
     return total
 
 
-def tell_percent(share: int, *, up: bool) -> str:
+def format_percent(share: int, *, up: bool) -> str:
     """Format basis points as a percentage, rounded ``up`` or down. Values below 10% keep their decimals."""
     if share >= 1_000:
         return str(-(-share // 100) if up else share // 100)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from glasslog.detection.case import Entry, OpenedCase
+from glasslog.detection.watermark.case_file import Entry, OpenedCase
 from glasslog.predicates.examination import GradedFinding, Tries
 from glasslog.predicates.values import STATEMENT
 from glasslog.sentences import say
@@ -19,7 +19,7 @@ KEYS = 1 << 40  # allowance for keys that an owner and a block proposer could gr
 
 
 @dataclass(frozen=True, slots=True)
-class Counted:
+class LogCounts:
     """Facts about a case that only a full copy of the log provides, up to log size ``size``.
 
     Attributes:
@@ -45,7 +45,7 @@ class Counted:
 
 
 def list_tries(
-    case: OpenedCase, entries: Sequence[Entry], logged: Entry | None, counted: Counted | None, *, named: int = 0
+    case: OpenedCase, entries: Sequence[Entry], logged: Entry | None, counted: LogCounts | None, *, named: int = 0
 ) -> tuple[Tries, ...]:
     """Return the factors of N.
 
@@ -58,7 +58,7 @@ def list_tries(
     else:
         statements, where = max(1, counted.statements), say("finding.coins.tries.counted", size=counted.size)
         announced = say("finding.coins.tries.announced", size=counted.size, owner=case.owner)
-    looks = _count_looks(case, entries, logged, counted, named=named)
+    looks = _count_measurements(case, entries, logged, counted, named=named)
     tries = [
         Tries(what=say("finding.coins.tries.statements"), count=str(statements), note=announced),
         Tries(what=say("finding.coins.tries.looks"), count=str(looks), note=where),
@@ -74,8 +74,8 @@ def list_tries(
     return tuple(tries)
 
 
-def _count_looks(
-    case: OpenedCase, entries: Sequence[Entry], logged: Entry | None, counted: Counted | None, *, named: int
+def _count_measurements(
+    case: OpenedCase, entries: Sequence[Entry], logged: Entry | None, counted: LogCounts | None, *, named: int
 ) -> int:
     """Count the suspect's measurements before the reveal, plus one for each additional reference model.
 
@@ -86,7 +86,7 @@ def _count_looks(
     looks = {
         None if entry.predicate.measurement is None else tuple(sorted(entry.predicate.measurement.digest.items()))
         for entry in entries
-        if isinstance(entry.predicate, GradedFinding) and is_look(entry.predicate, case) and (end is None or entry.index < end)
+        if isinstance(entry.predicate, GradedFinding) and is_for_case(entry.predicate, case) and (end is None or entry.index < end)
         and not entry.is_sealed
     }  # fmt: skip
     found = max(len(looks), counted.tables if named and counted is not None else 0)
@@ -95,7 +95,7 @@ def _count_looks(
     return max(1, found) + max(0, len(case.plan.references) - 1)
 
 
-def is_look(finding: GradedFinding, case: OpenedCase) -> bool:
+def is_for_case(finding: GradedFinding, case: OpenedCase) -> bool:
     """Return whether a finding belongs to this case's secret or plan."""
     named = {
         (resource.digest or {}).get(STATEMENT) for resource in (finding.reference, finding.plan) if resource is not None

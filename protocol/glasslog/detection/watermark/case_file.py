@@ -1,4 +1,9 @@
-"""The case file: an offline proof of a watermark secret, its key and their dates (specs/coins.md, B16)."""
+"""The case file: an offline proof of a watermark secret, its key and their dates (specs/coins.md, B16).
+
+Verify the inputs of a watermark key: the announced secret, the next log root and a later beacon value.
+
+If B4 and B5 of specs/coins.md hold, the owner could not choose the key. ``derive_key`` computes it from the secret.
+"""
 
 from __future__ import annotations
 
@@ -7,25 +12,95 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from glasslog import codec
-from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
+from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, PlacedLeaf
 from glasslog.bundle.verifying import Verified, verify_bundle
 from glasslog.codec import ArrayReader
-from glasslog.detection.announced import Announced, read_announced, read_drawn
-from glasslog.detection.coins import derive_key
+from glasslog.detection.watermark.scoring import derive_key
 from glasslog.entry import LeafKind
 from glasslog.errors import DecodeError, ProofError
-from glasslog.merkle import HASH_BYTES
+from glasslog.merkle import HASH_BYTES, hash_leaf, root_up_to, split_path
 from glasslog.policy import Policy
 from glasslog.predicates.base import Predicate, Subject, list_subjects, statement_id
 from glasslog.predicates.examination import TestedRule
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.values import SEALED, STATEMENT
-from glasslog.predicates.watermark import WatermarkPlan, WatermarkSecret
+from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan, WatermarkSecret
 from glasslog.sentences import say
+from glasslog.statement import Statement
 
 CASE_DOMAIN = "glasslog/case/v1"
 CASE_BYTES_MAX = 64 << 20
 LOGGED_MAX = 256
+
+
+@dataclass(frozen=True, slots=True)
+class Announcement:
+    """A verified ``coins`` attestation, which announces a commitment to a watermark secret.
+
+    ``ending`` is the log index of the last entry of its height, and ``root`` the log root at that point.
+    """
+
+    id: bytes
+    coins: WatermarkCommitment
+    verified: Verified
+    root: bytes
+    ending: int
+
+
+def read_announcement(data: bytes, policy: Policy) -> Announcement:
+    """Verify the dated bundle of a watermark announcement.
+
+    Raises:
+        ProtocolError: as ``verify_bundle``; BUNDLE-10 if it has no date; PRED-nn for another attestation type.
+    """
+    verified, statement, ending = _verify_dated(data, policy)
+    root = root_up_to(ending.index, verified.size, hash_leaf(ending.leaf), split_path(ending.path))
+    return Announcement(statement_id(statement), WatermarkCommitment.read(statement), verified, root, ending.index)
+
+
+def read_beacon_value(announced: Announcement, drawn: bytes, before: bytes, policy: Policy) -> bytes:
+    """Return the beacon value for a key, given the dated bundles of two consecutive ``beacon`` attestations.
+
+    The value must be the named institute's first after the announcement's height was published. Its predecessor,
+    ``before``, proves that by being older. Only a full copy of the log can show that the beacon chain has forked.
+
+    Raises:
+        ProtocolError: COINS-07 if it is not that first value; otherwise as ``read_announcement``.
+    """
+    institute = announced.coins.institute
+    if institute is None:
+        raise ProofError("COINS-07", "the announcement names no institute, so its key uses no beacon value")
+    first, statement, _ = _verify_dated(drawn, policy)
+    older, named, _ = _verify_dated(before, policy)
+    beacon = Beacon.read(statement)
+    seen, seen_before = beacon.seen_at(first.index), Beacon.read(named).seen_at(older.index)
+    for entry in (first, older):
+        if entry.author != institute:
+            raise ProofError(
+                "COINS-07",
+                f"log entry {entry.index} is by {entry.author}, but the key needs a beacon value from {institute}",
+            )
+        if entry.genesis_hash != announced.verified.genesis_hash:
+            raise ProofError("COINS-07", f"log entry {entry.index} is from a different log than the announcement")
+    if beacon.previous is None or beacon.previous.digest.get(STATEMENT) != statement_id(named):
+        raise ProofError("COINS-07", f"log entry {first.index} does not name entry {older.index} as its predecessor")
+    if seen <= announced.ending:
+        fact = f"the beacon value in log entry {first.index} was generated at log size {seen}"
+        raise ProofError("COINS-07", f"{fact}, before the announcement's height ended at entry {announced.ending}")
+    if seen_before > announced.ending:
+        fact = f"the beacon value in log entry {older.index} also follows the announcement"
+        raise ProofError("COINS-07", f"{fact}, so entry {first.index} is not the first")
+    return base64.b64decode(beacon.random)
+
+
+def _verify_dated(data: bytes, policy: Policy) -> tuple[Verified, Statement, PlacedLeaf]:
+    """Verify a dated bundle, and return the result, its attestation and the last entry of its height."""
+    verified = verify_bundle(data, policy)
+    if verified.ending is None:
+        raise ProofError("BUNDLE-10", f"the bundle of log entry {verified.index} has no date")
+    if verified.statement is None:
+        raise ProofError("BUNDLE-08", f"the bundle of log entry {verified.index} contains no readable attestation")
+    return verified, verified.statement, verified.ending
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +173,7 @@ class OpenedCase:
     """
 
     genesis_hash: bytes
-    announced: Announced
+    announced: Announcement
     plan: WatermarkPlan
     plan_id: bytes
     secret: str | None = field(repr=False)
@@ -131,7 +206,7 @@ def open_case(case: Case, policy: Policy) -> OpenedCase:
     Raises:
         ProtocolError: as ``verify_bundle``; COINS-14 if the bundles do not belong together.
     """
-    announced = read_announced(case.coins, policy)
+    announced = read_announcement(case.coins, policy)
     plan, secret = _prove(case.plan, policy), _prove(case.secret, policy)
     drawn, logged = ([_prove(bundle, policy) for bundle in bundles] for bundles in (case.drawn, case.logged))
     if {proven.verified.genesis_hash for proven in (plan, secret, *drawn, *logged)} != {
@@ -204,7 +279,7 @@ def _time(verified: Verified) -> int:
     return 0 if verified.date is None else verified.date.time
 
 
-def _check_secret(announced: Announced, proven: _Proven) -> tuple[WatermarkSecret | None, TestedRule]:
+def _check_secret(announced: Announcement, proven: _Proven) -> tuple[WatermarkSecret | None, TestedRule]:
     """Check that the revealed secret matches the announced commitment (COINS-02)."""
     verified, entry, places = proven.verified, proven.entry, {"leaf": proven.verified.index}
     places["coins"] = announced.verified.index
@@ -218,7 +293,7 @@ def _check_secret(announced: Announced, proven: _Proven) -> tuple[WatermarkSecre
 
 
 def _check_drawn(
-    announced: Announced, case: Case, drawn: list[_Proven], policy: Policy
+    announced: Announcement, case: Case, drawn: list[_Proven], policy: Policy
 ) -> tuple[bytes | None, TestedRule]:
     """Return the key's beacon value, and check that it is the first after the announcement (COINS-07)."""
     if not drawn and announced.coins.institute is None:
@@ -230,7 +305,7 @@ def _check_drawn(
     if first.verified.author == announced.verified.author:
         return None, TestedRule(rule="COINS-07", state="broken", note=say("finding.coins.rule.own-bytes", **named))
     try:
-        random = read_drawn(announced, case.drawn[0], case.drawn[1], policy)
+        random = read_beacon_value(announced, case.drawn[0], case.drawn[1], policy)
     except ProofError as error:
         return None, TestedRule(rule="COINS-07", state="broken", note=error.fact)
     return random, TestedRule(rule="COINS-07", state="held", note=say("finding.coins.rule.first", **named))

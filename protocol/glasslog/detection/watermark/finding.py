@@ -6,12 +6,11 @@ import math
 from hashlib import sha256
 from typing import Any, Literal, TypeAlias, cast, get_args
 
-from glasslog.detection.case import OpenedCase
-from glasslog.detection.checking import count_tries
-from glasslog.detection.coins import bound, need
-from glasslog.detection.grading import LEAD_BOUND
-from glasslog.detection.judging import Given, Judged, read_digests
-from glasslog.detection.table import Table
+from glasslog.detection.grading import LEAD_BOUND, count_tries
+from glasslog.detection.watermark.case_file import OpenedCase
+from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, read_digests
+from glasslog.detection.watermark.score_table import Table
+from glasslog.detection.watermark.scoring import log10_p_bound, required_z_score
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examination import GradedFinding, Method
@@ -25,7 +24,9 @@ _METHOD = "sealed coins v1 (specs/coins.md)"
 _TEXT_MAX = 2_000  # characters in a text field of an attestation
 
 
-def make_finding(given: Given, case: OpenedCase, result: Judged, examiner: Organisation) -> Statement:
+def make_finding(
+    given: WatermarkInputs, case: OpenedCase, result: WatermarkResult, examiner: Organisation
+) -> Statement:
     """Build the finding attestation of a test result, with numbers rounded conservatively.
 
     It includes the key's digest, which proves that the secret had been revealed (specs/coins.md, B15).
@@ -43,7 +44,7 @@ def make_finding(given: Given, case: OpenedCase, result: Judged, examiner: Organ
         method=Method(name=_METHOD, parameters=parameters),
         outcome=result.outcome,
         grade=result.grade,
-        **_tell_numbers(result),
+        **_format_numbers(result),
         tries=result.tries,
         plan=Resource(digest={STATEMENT: case.plan_id}),
         measurement=Commitment(digest={"sha256": given.digest}),
@@ -92,13 +93,13 @@ def _read_suspect(table: Table) -> tuple[Access, dict[str, bytes | str]]:
     return cast("Access", access), dict(digests)
 
 
-def _tell_numbers(result: Judged) -> dict[str, Any]:
+def _format_numbers(result: WatermarkResult) -> dict[str, Any]:
     """Return the z-score, its threshold and the p-value bound, or nothing if the test could not run."""
     if result.lean is None:
         return {}
     z, count = result.lean.z, count_tries(result.tries)
     return {
         "statistic": f"{math.floor(z * 10_000) / 10_000:.4f}",
-        "threshold": f"{math.floor(need(LEAD_BOUND, count) * 10_000) / 10_000:.4f}",
-        "log10_bound": f"{math.ceil(bound(z, count) * 1_000) / 1_000 + 0.0:.3f}",
+        "threshold": f"{math.floor(required_z_score(LEAD_BOUND, count) * 10_000) / 10_000:.4f}",
+        "log10_bound": f"{math.ceil(log10_p_bound(z, count) * 1_000) / 1_000 + 0.0:.3f}",
     }

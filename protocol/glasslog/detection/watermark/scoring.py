@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from hashlib import shake_256
 from operator import itemgetter, mul
 
-from glasslog.detection.table import Table, read_columns
+from glasslog.detection.watermark.score_table import Table, read_columns
 
 KEY_DOMAIN = b"glasslog/coins/v1"
 ROW_DOMAIN = b"glasslog/coins/row/v1"
@@ -31,17 +31,17 @@ def derive_key(secret: bytes, root: bytes, drawn: bytes = b"") -> bytes:
     return hmac.digest(secret, KEY_DOMAIN + b"\0" + root + drawn, "sha256")
 
 
-def draw_row(key: bytes, previous: int, size: int) -> bytes:
+def derive_g_values(key: bytes, previous: int, size: int) -> bytes:
     """Return the g-values of tokens 0 to ``size`` - 1 after the token ``previous``. Bit *l* belongs to layer *l*."""
     return shake_256(ROW_DOMAIN + b"\0" + key + previous.to_bytes(4, "big")).digest(size)
 
 
-def draw_coin(key: bytes, number: int) -> bool:
+def derive_g_value(key: bytes, number: int) -> bool:
     """Return the single g-value of a classifier input or dataset record, given its index."""
-    return bool(draw_row(key, number, 1)[0] & 1)
+    return bool(derive_g_values(key, number, 1)[0] & 1)
 
 
-def favour(probabilities: Sequence[float], g_values: bytes, layers: int = TEXT_LAYERS) -> list[float]:
+def apply_tournament(probabilities: Sequence[float], g_values: bytes, layers: int = TEXT_LAYERS) -> list[float]:
     """Apply the tournament-sampling update to token probabilities. The average over all keys is unchanged."""
     favoured = list(probabilities)
     for layer in range(layers):
@@ -52,7 +52,7 @@ def favour(probabilities: Sequence[float], g_values: bytes, layers: int = TEXT_L
 
 
 @dataclass(frozen=True, slots=True)
-class Lean:
+class Correlation:
     """The correlation of a score table with one key's g-values, in exact integers.
 
     ``sum`` adds each score times its g-values (as +1 or -1); ``squares`` adds the squares of those terms.
@@ -67,7 +67,7 @@ class Lean:
         return self.sum / math.sqrt(self.squares) if self.squares else 0.0
 
 
-def measure_lean(table: Table, key: bytes) -> Lean:
+def correlate(table: Table, key: bytes) -> Correlation:
     """Correlate a score table with a key's g-values. All layers of a token pair share one score.
 
     Each pair counts once. If pairs counted per occurrence, a third of all keys would give a false positive.
@@ -77,20 +77,20 @@ def measure_lean(table: Table, key: bytes) -> Lean:
     total = start = 0
     while start < len(values):
         stop = bisect_right(previous_tokens, previous_tokens[start], start)
-        row = draw_row(key, previous_tokens[start], tokens[stop - 1] + 1).translate(ones)
+        row = derive_g_values(key, previous_tokens[start], tokens[stop - 1] + 1).translate(ones)
         g_values = itemgetter(*tokens[start:stop], 0)(row)  # the extra index forces a tuple for a single token
         total += sum(map(mul, values[start:stop], g_values))
         start = stop
-    return Lean(2 * total - table.layers * sum(values), table.layers * sum(map(mul, values, values)))
+    return Correlation(2 * total - table.layers * sum(values), table.layers * sum(map(mul, values, values)))
 
 
-def reach(table: Table) -> float:
+def max_z_score(table: Table) -> float:
     """Return the highest z-score that any key could give this table."""
     _, _, values = read_columns(table.packed)
-    return Lean(table.layers * sum(map(abs, values)), table.layers * sum(map(mul, values, values))).z
+    return Correlation(table.layers * sum(map(abs, values)), table.layers * sum(map(mul, values, values))).z
 
 
-def bound(z: float, tries: int) -> float:
+def log10_p_bound(z: float, tries: int) -> float:
     """Return log10 of the p-value bound ``tries * exp(-z^2 / 2)``, capped at 0 (a probability of 1).
 
     ``tries`` is the multiple-testing factor. The bound holds for any measurement that is independent of the key.
@@ -100,11 +100,11 @@ def bound(z: float, tries: int) -> float:
     return min(0.0, math.log10(tries) - z * z / 2 * math.log10(math.e))
 
 
-def need(log10_bound: float, tries: int) -> float:
+def required_z_score(log10_bound: float, tries: int) -> float:
     """Return the z-score needed for a given log10 p-value bound, which must be negative."""
     return math.sqrt(2 * (math.log(tries) - log10_bound * math.log(10)))
 
 
-def tell_need(log10_bound: float, tries: int) -> str:
+def format_required_z_score(log10_bound: float, tries: int) -> str:
     """Format the required z-score, rounded up to one decimal so that reaching it is enough."""
-    return f"{math.ceil(need(log10_bound, tries) * 10) / 10:.1f}"
+    return f"{math.ceil(required_z_score(log10_bound, tries) * 10) / 10:.1f}"

@@ -15,14 +15,14 @@ from typing import NamedTuple
 
 from glasslog import codec
 from glasslog.codec import ArrayReader, Value
-from glasslog.detection.overlap.sequences import (
+from glasslog.detection.overlap.ngrams import (
     WORDS,
-    cut_words,
     decode_texts,
     hash_sequence,
     largest_kept,
     list_texts,
     mix,
+    split_words,
 )
 from glasslog.errors import DecodeError, ProofError, ProtocolError
 from glasslog.records import (
@@ -69,7 +69,7 @@ class Part(NamedTuple):
 
 
 @dataclass(frozen=True)
-class ShownRecord:
+class DisclosedRecord:
     """A disclosed record with its inclusion proof (D14). A multi-file sample has ``parts`` instead of ``content``."""
 
     kind: str
@@ -96,7 +96,7 @@ class ShownRecord:
             texts = [
                 text for part in self.parts if part.content is not None for text in list_texts("bytes", part.content)
             ]
-        return [cut_words(text, reading) for text in decode_texts(texts, reading)]
+        return [split_words(text, reading) for text in decode_texts(texts, reading)]
 
 
 class Question(NamedTuple):
@@ -116,7 +116,7 @@ class PublicText(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Questions:
+class Challenge:
     """An overlap challenge. ``kept`` is the number of candidate n-grams before exclusions.
 
     ``owner`` is the records root of the dataset being searched for, and ``index`` the root of the queried index.
@@ -130,7 +130,7 @@ class Questions:
     examiner: str
     kept: int
     public: tuple[PublicText, ...]
-    records: tuple[ShownRecord, ...]
+    records: tuple[DisclosedRecord, ...]
     asked: tuple[Question, ...]
 
     def encode(self) -> bytes:
@@ -145,7 +145,7 @@ class Questions:
         )  # fmt: skip
 
     @classmethod
-    def decode(cls, data: bytes) -> Questions:
+    def decode(cls, data: bytes) -> Challenge:
         """Parse a challenge file without verifying it.
 
         Raises:
@@ -209,7 +209,7 @@ class Questions:
 
 
 @dataclass(frozen=True, slots=True)
-class Answers:
+class ChallengeResponse:
     """An overlap response: one proof per question, in order. ``questions`` is the SHA-256 of the challenge file."""
 
     questions: bytes
@@ -220,7 +220,7 @@ class Answers:
         return codec.encode([_ANSWERS, self.questions, [*self.proofs]])
 
     @classmethod
-    def decode(cls, data: bytes) -> Answers:
+    def decode(cls, data: bytes) -> ChallengeResponse:
         """Parse a response file without verifying it.
 
         Raises:
@@ -251,7 +251,7 @@ class Answers:
         ]
 
 
-def _check_record(record: ShownRecord, place: int, owner: bytes) -> None:
+def _check_record(record: DisclosedRecord, place: int, owner: bytes) -> None:
     try:
         proof = decode_proof(record.proof)
         if not isinstance(proof, Inclusion):
@@ -284,16 +284,16 @@ def _each(listed: ArrayReader, what: str) -> Iterator[ArrayReader]:
         item.end()
 
 
-def _write_record(record: ShownRecord) -> Value:
+def _write_record(record: DisclosedRecord) -> Value:
     return [record.kind, record.content, [list[Value](part) for part in record.parts], record.proof]
 
 
-def _read_record(r: ArrayReader) -> ShownRecord:
+def _read_record(r: ArrayReader) -> DisclosedRecord:
     kind, content = r.text("kind", most=16), _read_optional(r, "content", CONTENT_BYTES_MAX)
     parts = tuple([_read_part(item) for item in _each(r.array("parts", most=_PARTS_MAX), "part")])
     if kind not in KINDS or (kind == "sample") != (content is None) or (content is not None and parts):
         raise DecodeError("WIRE-01", "a disclosed record must have either content or the parts of a sample")
-    return ShownRecord(kind, content, parts, r.bytes("proof", most=PROOF_BYTES_MAX))
+    return DisclosedRecord(kind, content, parts, r.bytes("proof", most=PROOF_BYTES_MAX))
 
 
 def _read_part(r: ArrayReader) -> Part:

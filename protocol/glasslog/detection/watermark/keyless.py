@@ -27,9 +27,9 @@ Outcome: TypeAlias = Literal["linked", "not-linked", "inconclusive", "unable"]
 
 STRENGTHS = (0.01, 0.03, 0.1, 0.3, 1.0)
 """Betting fractions of the e-value mixture. Small fractions detect weak distillation best."""
-CUT = 6.0  # clip for one token's log-likelihood ratio
-FAR = 4.0  # z-score threshold
-ANSWERS_MIN = 20  # outputs on each side of a comparison; fewer give no variance estimate
+LOG_RATIO_MAX = 6.0  # clip for one token's log-likelihood ratio
+Z_THRESHOLD = 4.0  # z-score threshold
+OUTPUTS_MIN = 20  # outputs on each side of a comparison; fewer give no variance estimate
 DAY_METHOD = "draws-v1"  # of a sketch in `api-usage`
 _METHOD = "exact draws v1 (specs/coins.md)"
 
@@ -63,7 +63,7 @@ class Fit(NamedTuple):
         return (most + math.log(average)) / math.log(10)
 
 
-def tell_apart(fit: Fit) -> float:
+def deviation(fit: Fit) -> float:
     """Return a fit's deviation from the null hypothesis as a z-score.
 
     With ``gains``, the z-score is derived from the e-value, so it stays valid when a few tokens dominate.
@@ -71,7 +71,7 @@ def tell_apart(fit: Fit) -> float:
     return math.sqrt(2 * math.log(10) * max(0.0, fit.log10_e)) if fit.gains else abs(fit.z)
 
 
-def add_up(fits: Iterable[Fit]) -> Fit:
+def sum_fits(fits: Iterable[Fit]) -> Fit:
     """Sum the statistics of several fits."""
     parts = [*fits]
     gains = tuple([math.fsum(column) for column in zip(*(fit.gains for fit in parts), strict=True)])
@@ -88,7 +88,7 @@ def compare(group: Sequence[Fit], others: Sequence[Fit]) -> float | None:
 
     Variances are estimated from the outputs, so an error in the sampling distribution cancels. No bound is proven.
     """
-    if min(len(group), len(others)) < ANSWERS_MIN:
+    if min(len(group), len(others)) < OUTPUTS_MIN:
         return None
     (rate, variance), (other_rate, other_variance) = _find_rate(group), _find_rate(others)
     return (rate - other_rate) / math.sqrt(variance + other_variance) if variance + other_variance else 0.0
@@ -96,7 +96,7 @@ def compare(group: Sequence[Fit], others: Sequence[Fit]) -> float | None:
 
 def _find_rate(fits: Sequence[Fit]) -> tuple[float, float]:
     """Return the surplus per unit of variance, and its squared standard error."""
-    total = add_up(fits)
+    total = sum_fits(fits)
     if not total.variance:
         return 0.0, 0.0
     rate = total.surplus / total.variance
@@ -122,7 +122,7 @@ def check_day(answers: Iterable[tuple[str, str]], usage: ApiUsage, author: str, 
     return TestedRule(rule="COINS-26", state="broken", note=say("finding.draws.rule.day.broken", **values))
 
 
-def miss_day() -> TestedRule:
+def skip_day_check() -> TestedRule:
     """Return the rule result for a test that was given no daily commitment."""
     return TestedRule(rule="COINS-26", state="unknown", note=say("finding.draws.rule.day.unknown"))
 
@@ -130,7 +130,7 @@ def miss_day() -> TestedRule:
 # --- evaluation -----------------------------------------------------------------------------------------
 
 
-class Drawn(NamedTuple):
+class GroupMeasurement(NamedTuple):
     """Measurements of a set of outputs: the suspect's fit to each output, and control statistics.
 
     ``checks`` do not involve the suspect. They stay near zero if the assumed sampling distribution is correct.
@@ -141,7 +141,7 @@ class Drawn(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Judged:
+class KeylessResult:
     """The result of a keyless test. ``difference`` is the z-score of the group against the other outputs."""
 
     outcome: Outcome
@@ -155,14 +155,14 @@ class Judged:
     rules: tuple[TestedRule, ...]
 
 
-def judge(group: Drawn, others: Drawn, day: TestedRule, tries: int = 1) -> Judged:
+def evaluate(group: GroupMeasurement, others: GroupMeasurement, day: TestedRule, tries: int = 1) -> KeylessResult:
     """Test one account group's outputs against the other outputs of the same day.
 
     ``tries`` is the total number of group and suspect combinations that were examined.
     """
-    fit, difference = add_up(group.fits), compare(group.fits, others.fits)
+    fit, difference = sum_fits(group.fits), compare(group.fits, others.fits)
     log10_bound = min(0.0, math.log10(tries) - fit.log10_e)
-    distribution = _check_chances(group.checks, others.checks)
+    distribution = _check_distribution(group.checks, others.checks)
     compared = _check_others(difference, len(group.fits), len(others.fits))
     broken = next((rule for rule in (distribution, day) if rule.state == "broken"), None)
     outcome: Outcome = "linked"
@@ -180,14 +180,14 @@ def judge(group: Drawn, others: Drawn, day: TestedRule, tries: int = 1) -> Judge
     }.get(outcome, say("finding.coins.does-not-show.nothing"))
     rules = (distribution, compared, day)
     final_grade = grade(outcome, log10_bound, rules, at_best="lead")
-    return Judged(outcome, final_grade, says, missing, fit, log10_bound, difference, tries, rules)
+    return KeylessResult(outcome, final_grade, says, missing, fit, log10_bound, difference, tries, rules)
 
 
-def _check_chances(group: Sequence[Fit], others: Sequence[Fit]) -> TestedRule:
+def _check_distribution(group: Sequence[Fit], others: Sequence[Fit]) -> TestedRule:
     """Check that the tokens are consistent with the reconstructed sampling distribution (COINS-24)."""
-    both = [add_up(pair) for pair in zip(group, others, strict=False)]
-    farthest = max(map(tell_apart, (*group, *others, *both)), default=math.inf)
-    if farthest <= FAR:
+    both = [sum_fits(pair) for pair in zip(group, others, strict=False)]
+    farthest = max(map(deviation, (*group, *others, *both)), default=math.inf)
+    if farthest <= Z_THRESHOLD:
         note = say("finding.draws.rule.chances.held", z=f"{farthest:.1f}")
         return TestedRule(rule="COINS-24", state="held", note=note)
     note = say("finding.draws.rule.chances.broken", z=f"{farthest:.1f}")
@@ -197,16 +197,16 @@ def _check_chances(group: Sequence[Fit], others: Sequence[Fit]) -> TestedRule:
 def _check_others(difference: float | None, count: int, others: int) -> TestedRule:
     """Check that the suspect fits the group's outputs better than the other outputs of that day (COINS-25)."""
     if difference is None:
-        note = say("finding.draws.rule.others.unknown", count=count, others=others, least=ANSWERS_MIN)
+        note = say("finding.draws.rule.others.unknown", count=count, others=others, least=OUTPUTS_MIN)
         return TestedRule(rule="COINS-25", state="unknown", note=note)
     values = {"others": others, "z": f"{difference:.1f}"}
-    if difference >= FAR:
+    if difference >= Z_THRESHOLD:
         return TestedRule(rule="COINS-25", state="held", note=say("finding.draws.rule.others.held", **values))
     return TestedRule(rule="COINS-25", state="broken", note=say("finding.draws.rule.others.broken", **values))
 
 
 def make_finding(
-    result: Judged,
+    result: KeylessResult,
     suspect: Subject,
     own: Resource,
     *,
@@ -231,7 +231,7 @@ def make_finding(
         method=Method(name=_METHOD, parameters=parameters),
         outcome=result.outcome,
         grade=result.grade,
-        **_tell_numbers(result),
+        **_format_numbers(result),
         tries=(Tries(what=say("finding.draws.tries"), count=str(result.tries), note=say("finding.draws.tries.note")),),
         measurement=Commitment(digest={"sha256": answers}),
         rules=result.rules,
@@ -243,7 +243,7 @@ def make_finding(
     return finding.statement(suspect)
 
 
-def _tell_numbers(result: Judged) -> dict[str, Any]:
+def _format_numbers(result: KeylessResult) -> dict[str, Any]:
     """Return the finding's numeric fields, or none if the test could not run."""
     if result.outcome == "unable":
         return {}
@@ -251,4 +251,4 @@ def _tell_numbers(result: Judged) -> dict[str, Any]:
     if result.difference is None:
         return numbers
     statistic = f"{math.floor(result.difference * 10_000) / 10_000 + 0.0:.4f}"
-    return {**numbers, "statistic": statistic, "threshold": f"{FAR:.4f}"}
+    return {**numbers, "statistic": statistic, "threshold": f"{Z_THRESHOLD:.4f}"}

@@ -31,7 +31,7 @@ _UNSPACED = f"[{_EAST}{_SOUTH}]"
 _compile = cache(re.compile)  # lazily, because these patterns are slow to compile
 _CHARACTERS = {"east": 6, "south": 24}
 
-_MARKS = (  # byte order marks; a longer one precedes its own prefix
+_BYTE_ORDER_MARKS = (  # byte order marks; a longer one precedes its own prefix
     (b"\xef\xbb\xbf", "utf-8"), (b"\xff\xfe\0\0", "utf-32-le"), (b"\xff\xfe", "utf-16-le"),
     (b"\0\0\xfe\xff", "utf-32-be"), (b"\xfe\xff", "utf-16-be"),
 )  # fmt: skip
@@ -62,14 +62,14 @@ class _Characters(dict[int, int | str | None]):
 _characters = _Characters()
 
 
-def cut_words(text: str, reading: int = PINNED_READING) -> list[str]:
+def split_words(text: str, reading: int = PINNED_READING) -> list[str]:
     """Split a text into normalized words (H1)."""
     words, at = list[str](), 0
     while (found := _BEYOND_ASCII.search(text, at)) is not None:  # fast path for ASCII lines
         start, end = text.rfind("\n", at, found.start()) + 1 or at, text.find("\n", found.end())
         end = len(text) if end < 0 else end
         words += text[at:start].lower().translate(_characters).split()
-        words += _cut_line(text[start:end], reading)
+        words += _split_line(text[start:end], reading)
         at = end
     words += text[at:].lower().translate(_characters).split()
     return words
@@ -80,21 +80,21 @@ def fold(text: str, reading: int = PINNED_READING) -> str:
     return normalize("NFKC", mask_newer(text) if reading >= PINNED_READING else text).casefold()
 
 
-def tell_character(character: str) -> tuple[str, int | None]:
+def classify_character(character: str) -> tuple[str, int | None]:
     """Return a folded character's translation and, for scripts without spaces, the word length in characters."""
     found = _compile(_PIECES).match(character)
     return character.translate(_characters), _CHARACTERS.get((found and found.lastgroup) or "")
 
 
-def _cut_line(line: str, reading: int) -> list[str]:
+def _split_line(line: str, reading: int) -> list[str]:
     folded = fold(line, reading)
     words = folded.translate(_characters).split()
     if _compile(_UNSPACED).search(folded) is None:
         return words
-    return [piece for word in words for piece in _cut_unspaced(word)]
+    return [piece for word in words for piece in _split_unspaced(word)]
 
 
-def _cut_unspaced(word: str) -> Iterator[str]:
+def _split_unspaced(word: str) -> Iterator[str]:
     """Split a run of characters into words. In a script without spaces, a word starts at every character."""
     for found in _compile(_PIECES).finditer(word):
         piece = found[0]
@@ -134,7 +134,9 @@ def largest_kept(one_in: int) -> int:
 
 def read_text(content: bytes) -> str | None:
     """Decode bytes as UTF-8 or by their byte order mark. Return None if they are not text (H3)."""
-    mark, encoding = next(((mark, encoding) for mark, encoding in _MARKS if content.startswith(mark)), (b"", "utf-8"))
+    mark, encoding = next(
+        ((mark, encoding) for mark, encoding in _BYTE_ORDER_MARKS if content.startswith(mark)), (b"", "utf-8")
+    )
     try:
         text = content[len(mark) :].decode(encoding)
     except UnicodeDecodeError:
