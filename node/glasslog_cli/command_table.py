@@ -124,8 +124,8 @@ COMMANDS: Words = {
     "model": (
         "Assess, match and compare models.",
         {
-            "assess": ("Check a model's attestations, and list the missing ones.", ".investigate.model_lineage"),
-            "lineage": ("Show a model's provenance as text, SVG or PROV-JSON.", ".reading.lineage"),
+            "assess": ("Check a model's attestations, and list the missing ones.", ".investigate.assess_model"),
+            "lineage": ("Show a model's provenance as text, SVG or PROV-JSON.", ".investigate.model_lineage"),
             "match": (
                 "Match a model against the weight fingerprints in a log.",
                 ".investigate.fingerprint:match_model",

@@ -22,7 +22,7 @@ from glasslog.claims import Lineage
 from glasslog.claims.lineage import Derivation, Node, PartKind
 from glasslog.predicates.values import TENSORS
 from glasslog.report.builder import PARTS_MAX, truncate_lineage
-from glasslog_cli.investigate.model_lineage import draw_text
+from glasslog_cli.investigate.assess_model import draw_text
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.sides import list_digests
 from glasslog_lab.weights.statement import make_model, state_model

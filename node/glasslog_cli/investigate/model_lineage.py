@@ -1,206 +1,105 @@
-"""``glasslog model assess``: print a model's lineage, failed custody rules and missing documentation."""
+"""``glasslog model lineage``: print a model's provenance graph as text, SVG, JSON or PROV-JSON."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+import json
+from enum import Enum
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from glasslog.claims.answers import describe_named
-from glasslog.claims.assessment import Assessment
-from glasslog.claims.attribution import Basis
-from glasslog.claims.compliance_profiles import PROFILES, Coverage
-from glasslog.claims.findings import Examination, describe_link, group_examinations, list_links
-from glasslog.claims.lineage import Derivation, Lineage, Node, describe_releases, describe_withdrawn
-from glasslog.claims.terms import Terms
-from glasslog.detection.finding_text import truncate
-from glasslog.predicates.values import TENSORS
+from glasslog.audit import Report, Verdict
+from glasslog.claims import Claims, Lineage, list_terms, trace
+from glasslog.claims.findings import list_examinations, list_links
+from glasslog.report.builder import PARTS_MAX, truncate_lineage
 from glasslog.report.summary import show_claims
-from glasslog.sentences import format_log_indices, say
-from glasslog.timestamps import DateOf
-from glasslog_api.assess_model import AssessDetails, assess
-from glasslog_api.proof_bundles import Proof, describe_proofs
+from glasslog_api.assess_model import read_claims
+from glasslog_api.model_digests import read_roots
+from glasslog_cli.investigate.assess_model import describe_lineage
 from glasslog_cli.log_options import LogOption, PolicyOption, Publisher
-from glasslog_cli.options import JsonFlag, location_argument
+from glasslog_cli.options import location_argument
 from glasslog_cli.output import (
-    print_json,
-    print_lines,
+    print_document,
+    print_error,
+    print_text,
+    printable,
 )
 from glasslog_cli.verdicts import describe_claims
-from glasslog_cli.verify.audit import describe_answers, describe_judgement, show_audit_progress
-from glasslog_host.commands import spell_command
+from glasslog_cli.verify.audit import show_audit_progress
+from glasslog_host.contexts import PolicyUsed, describe_policy
+from glasslog_host.files import write_whole
+from glasslog_reader.auditing.auditor import open_auditor, select_publisher
 
-_LINES_MAX = 2_000  # the longest lineage that is printed; the output says if it is truncated
-_COVERAGE_LABELS = {Coverage.STATED: "attested", Coverage.MISSING: "MISSING"}
+
+class Format(Enum):
+    """An output format of a lineage."""
+
+    TEXT = "text"
+    SVG = "svg"
+    PROV_JSON = "prov-json"
+    JSON = "json"
 
 
-def assess_model(
+def show_lineage(
     model: Annotated[str, location_argument("A model, or its content root in hexadecimal.")],
     log: LogOption,
     policy: PolicyOption = None,
     at: Annotated[
         int | None, typer.Option(metavar="SIZE", help="Use the log as of this size. Default: the whole log.")
     ] = None,
-    profile: Annotated[
-        str | None,
-        typer.Option(help=f"Also check the documentation that a regulation requires: {', '.join(PROFILES)}."),
+    form: Annotated[Format, typer.Option("--format", help="The output format.")] = Format.TEXT,
+    output: Annotated[
+        Path | None, typer.Option("--output", "-o", help="The output file. Default: standard output.")
     ] = None,
-    proofs: Annotated[
-        Path | None,
-        typer.Option(metavar="DIR", help="Write a proof bundle for each attestation that the assessment uses."),
-    ] = None,
-    json: JsonFlag = False,
+    as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object, as --format json does.")] = False,
     publisher: Publisher = None,
 ) -> None:
-    """Check a model's lineage in a log for contradictions and gaps.
+    """Show the base models, datasets and runs that a model comes from, according to the log.
 
-    Exit status: 0 consistent, 1 contradictory, 2 the log was not read completely, 3 incomplete or contested.
+    Exit status: as for `glasslog audit`, or 4 if the log has nothing about the model.
     """
+    if as_json and form not in (Format.TEXT, Format.JSON):
+        raise typer.BadParameter(f"--json and --format {form.value} exclude one another")
+    form, used = Format.JSON if as_json else form, describe_policy(policy)
     with show_audit_progress() as on_progress:
-        result = assess(
-            model, log=log, policy=policy, publisher=publisher, at=at, profile=profile, proofs=proofs,
-            on_progress=on_progress,
-        )  # fmt: skip
-    if json:
-        print_json(result.to_dict())
+        roots = read_roots(model, on_progress)
+        with open_auditor(log=log) as auditor:
+            claims, report, root = read_claims(auditor, log, policy, roots, at, on_progress)
+            lineage = trace(claims, root, publisher=select_publisher(claims, report, root, publisher))
+            text = _render(form, lineage, report, claims, used)
+    if output is not None:
+        write_whole(output, text.encode())
     else:
-        search = spell_command("log", "search", result.content_root, log=log, policy=policy)
-        print_lines([*describe(result.details, search), *_describe_written(result.details.proofs, policy)])
-    raise typer.Exit(result.status)
+        (print_text if form is Format.TEXT else print_document)(text)
+    if form not in (Format.TEXT, Format.JSON):  # SVG and PROV-JSON have no field for the trust policy
+        print_error(used.line)
+    if report.verdict is not Verdict.INTACT:
+        state = "broken" if report.verdict is Verdict.BROKEN else "not confirmed"
+        print_error(f"the log is {state}: {report.sentence} Next: {report.next_step}")
+    raise typer.Exit(4 if not lineage.indices and report.status == 0 else report.status)
 
 
-def describe(details: AssessDetails, search: str) -> list[str]:
-    """Format an assessment as text. ``search`` is the command to suggest if the log does not know the model."""
-    assessment = details.assessment
-    report = assessment.judgement.report
-    ledger = [] if report.next_step is None else [report.sentence, f"Next: {report.next_step}"]
-    lines = [f"model  {TENSORS} {assessment.root.hex()}"]
-    lines += [f"as of  size {assessment.size}, {assessment.date}", details.policy.line]
-    lines += describe_claims(show_claims(assessment.lineage, report))
-    if not assessment.known:
-        return [*lines, *describe_answers(assessment.answers), f"Next: {search}", *ledger]
-    result = assessment.result.value
-    lines += [
-        f"result {say(f'result.{result}')}: {say(f'result.{result}.means')}",
-        *describe_answers(assessment.answers),
-    ]
-    lineage = describe_lineage(assessment.lineage, assessment.terms, assessment.examinations, report.date)
-    lines += ["lineage", *(f"  {line}" for line in lineage)]
-    lines += _describe_tests(assessment.examinations)
-    lines += _describe_documented(assessment)
-    return [*lines, *describe_judgement(assessment.judgement, details.dates), *ledger]
+def _render(form: Format, lineage: Lineage, report: Report, claims: Claims, policy: PolicyUsed) -> str:
+    terms, tested = list_terms(claims, lineage), list_links(lineage, list_examinations(claims, lineage))
+    competing = show_claims(lineage, report)
+    match form:
+        case Format.JSON:
+            terms_by_digest = {digest.hex(): term.to_value() for digest, term in terms.items()}
+            facts = {"origin": report.origin, "size": claims.size, "ledger": report.verdict.value}
+            links = [link.to_value() for link in tested]
+            more = {"tested": links, "terms": terms_by_digest, "trust_policy": policy.to_value()}
+            return json.dumps({**facts, **lineage.to_value(report.date), **more}) + "\n"
+        case Format.SVG:
+            from glasslog_reader.lineage.svg import draw_svg
 
+            return draw_svg(
+                truncate_lineage(lineage, report.date, tested), parts_max=PARTS_MAX, terms=terms, claims=competing
+            )
+        case Format.PROV_JSON:
+            from glasslog_reader.lineage.prov_json import write_prov_json
 
-def describe_lineage(
-    lineage: Lineage, terms: Mapping[bytes, Terms], examinations: Iterable[Examination], date: DateOf
-) -> list[str]:
-    """Format the lineage tree, releases, links found by tests (specs/findings.md, Z8), withdrawals and gaps."""
-    return [
-        *draw_text(lineage, terms, date),
-        *describe_releases(lineage, date),
-        *(f"{describe_link(link)}{format_log_indices([link.index])}" for link in list_links(lineage, examinations)),
-        *describe_withdrawn(lineage),
-        *(f"missing: {fact}" for fact, _ in lineage.missing),
-    ]
-
-
-def _describe_tests(examinations: Iterable[Examination]) -> list[str]:
-    """Format graded findings with their supporting facts (specs/findings.md, Z3)."""
-    lines: list[str] = []
-    for group in group_examinations(examinations):
-        first = group[0]
-        names = {"suspect": first.suspect_called, "examiner": first.examiner, "author": first.author}
-        lines.append(say("finding.group", **names))
-        for examination in group:
-            lines.append(f"  {examination.brief}{format_log_indices([examination.index])}")
-            lines += [f"    {fact}" for fact in examination.facts]
-            lines.append(f"    {say('finding.says')} “{examination.says}”")
-            lines.append(f"    {say('finding.does-not-show')} “{examination.does_not_show}”")
-    return lines
-
-
-def _describe_written(proofs: Mapping[int, Proof], policy: Path | None) -> list[str]:
-    if not proofs:
-        return []
-    lines = ["proof bundles of the attestations used"]
-    for index, proof in sorted(proofs.items()):
-        lines.append(f"  log index {index}  {proof.path if proof.path is not None else f'no bundle: {proof.missing}'}")
-    return [*lines, describe_proofs(proofs, policy)]
-
-
-def _describe_documented(assessment: Assessment) -> list[str]:
-    """Format the regulatory checklist: attested or missing items, exempt ones, and those outside the log's scope."""
-    lines: list[str] = []
-    beyond: list[str] = []
-    unasked: dict[str, list[str]] = {}
-    for requirement, answer in assessment.documented:
-        asked = f"{requirement.name}: {requirement.asks} [{requirement.cites}]"
-        note = f"{f': {answer.note}' if answer.note else ''}{format_log_indices(answer.indices)}"
-        if answer.coverage is Coverage.NOT_ASSESSED:
-            beyond.append(f"  {asked}{note}")
-        elif answer.coverage is Coverage.NOT_ASKED:
-            unasked.setdefault(note, []).append(requirement.name)
-        else:
-            lines.append(f"  {_COVERAGE_LABELS[answer.coverage]:<9} {asked}{note}")
-    lines += [f"  exempt    {', '.join(names)}{note}" for note, names in unasked.items()]
-    if lines:
-        lines.insert(0, "documentation required by law, as far as it is attested in this log")
-    if beyond:
-        beyond.insert(0, "not assessed: the log cannot answer these")
-    return lines + beyond
-
-
-def _title(node: Node, date: DateOf) -> str:
-    """Return a lineage node's label: kind, name, digest prefix, author and date."""
-    is_named_by_pin = node.pin is not None and node.name == node.pin.base.repository
-    name = f" {node.name}" if node.name and not is_named_by_pin else ""
-    facts = [] if node.leaf is None else [f"logged by {node.author} on {date(node.leaf, node.time)}"]
-    facts += [] if node.pin is None else [str(node.pin)]
-    facts += [f"logged by {', '.join(node.candidates)}, none of whom is cited"] if node.candidates else []
-    return f"{node.kind.label}{name} {node.digest.hex()[:16]}, {', '.join(facts) or 'no attestation to follow'}"
-
-
-def _label(edge: Derivation, source: Node, *, is_shared: bool) -> str:
-    """Return a lineage edge's label, with the author's own name for the source if the node shows another.
-
-    The label names the author if the target ``is_shared`` by several authors' lineages.
-    """
-    is_other = edge.called not in ("", source.name) and edge.pin is None
-    called = f", which {edge.author} calls “{truncate(edge.called)}”" if is_other else ""
-    matched = ", matched by digest" if edge.basis is Basis.DIGEST else ""
-    author = f", says {edge.author}" if is_shared else ""
-    return f"{edge.relation}{author}{format_log_indices([edge.index])}{called}{matched}: "
-
-
-def draw_text(lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf) -> list[str]:
-    """Draw the lineage as an indented tree with licence terms. A repeated node is not expanded again."""
-    above: dict[bytes, list[tuple[str, Node | None]]] = {}
-    for edge in lineage.tree_edges:
-        source, is_shared = lineage.find_source(edge), len(lineage.views.get(edge.target, ())) > 1
-        above.setdefault(edge.target, []).append((_label(edge, source, is_shared=is_shared), source))
-    for named in lineage.named:
-        above.setdefault(named.target, []).append((describe_named(named) + format_log_indices([named.index]), None))
-    lines: list[str] = []
-    shown, described = set[bytes](), set[tuple[bytes, str]]()
-    waiting: list[tuple[int, str, Node | None]] = [(0, "", lineage.nodes[lineage.root])]
-    while waiting and len(lines) < _LINES_MAX:
-        depth, label, node = waiting.pop()
-        if node is None:
-            lines.append(f"{'  ' * depth}{label}")
-            continue
-        digest = node.digest
-        is_repeated = digest in shown and digest in above
-        is_new = (digest, node.author) not in described
-        described.add((digest, node.author))
-        suffix = f": {terms[digest]}" if is_new and digest in terms and node is lineage.nodes[digest] else ""
-        for claim in node.withdrawals[:1] if is_new else ():
-            suffix += f"; WITHDRAWN since {claim.predicate.since}, reason: {claim.predicate.reason}{format_log_indices([claim.index])}"
-        lines.append(f"{'  ' * depth}{label}{_title(node, date)}{' (see above)' if is_repeated else ''}{suffix}")
-        if not is_repeated:
-            shown.add(digest)
-            waiting += [(depth + 1, *source) for source in reversed(above.get(digest, []))]
-    if waiting:
-        lines.append(f"truncated after {_LINES_MAX} lines")
-    return lines
+            return write_prov_json(lineage, terms, report.date, tested, origin=report.origin or "", size=claims.size)
+        case Format.TEXT:
+            lines = [*describe_claims(competing), *describe_lineage(lineage, terms, tested, report.date)]
+            return "".join(f"{printable(line)}\n" for line in [*lines, policy.line])
