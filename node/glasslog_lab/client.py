@@ -435,7 +435,7 @@ class Stream:
         except ProtocolError as error:
             raise OperatingError(error.code, error.fact, "correct it; it was not taken") from error
         if not self._as_is:
-            _refuse(GATE.judge([item], waivers=self._waivers), 1)
+            _refuse(GATE.find_faults([item], waivers=self._waivers), 1)
         if not self._items:
             self._since = monotonic()
         self._items.append(item)

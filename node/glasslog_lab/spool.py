@@ -73,7 +73,9 @@ class Waiting:
     def judge(self, first: int = 0) -> list[Fault]:
         """Return the check's findings, with items counted from ``first``. A malformed body is the node's to refuse."""
         try:
-            return [] if self.as_is else GATE.judge(list(cut_items(self.body, self.media_type)), first, self.waivers)
+            return (
+                [] if self.as_is else GATE.find_faults(list(cut_items(self.body, self.media_type)), first, self.waivers)
+            )
         except ProtocolError:
             return []
 

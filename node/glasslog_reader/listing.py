@@ -226,16 +226,16 @@ class CheckedLog:
         return found if self.by_tables else None
 
 
-def list_entries(log: CheckedLog, wanted: EntryFilter, followers: ClockRuleTracker | None) -> Iterator[ListedEntry]:
+def list_entries(log: CheckedLog, selection: EntryFilter, followers: ClockRuleTracker | None) -> Iterator[ListedEntry]:
     """Yield the matching entries, newest first; ``followers`` determines which dates have a lower bound (O5).
 
     Raises:
         ProtocolError: MIRROR-01, the data does not match the checkpoint; LIST-02, an author's blocks are missing.
         OperatingError: the log cannot be read.
     """
-    stop = log.size if wanted.ends is None else _find_end(log, wanted.ends)
+    stop = log.size if selection.ends is None else _find_end(log, selection.ends)
     firsts: dict[str, int] = {}  # by author, the number of the first entry of the block that was read last
-    for places in _list_places(log, wanted, stop):
+    for places in _list_places(log, selection, stop):
         found = log.find_ending(places.stop - 1)
         ending = None if found is None else found[1]
         author = ""
@@ -243,17 +243,17 @@ def list_entries(log: CheckedLog, wanted: EntryFilter, followers: ClockRuleTrack
             leaf = log.leaves(at // TILE_WIDTH)[at % TILE_WIDTH]
             if leaf.startswith(ENDING_START):
                 ending = _read_ending(leaf)
-            if ending is not None and ending.time < wanted.begins:
+            if ending is not None and ending.time < selection.begins:
                 return
             if leaf.startswith(HEADER_START):
                 author = _follow(leaf, at, firsts)
             elif leaf.startswith(_ENTRIES):
                 by = author or ("" if leaf.startswith(SIGNED_START) else read_prefix(leaf)[1])
-                if wanted.authors and by not in wanted.authors:
+                if selection.authors and by not in selection.authors:
                     continue
                 date = None if ending is None else Date(ending.time, followers is not None and followers.is_bounded(at))
                 entry = ListedEntry(at, leaf, by, date)
-                if not wanted.kinds or entry.kind in wanted.kinds:
+                if not selection.kinds or entry.kind in selection.kinds:
                     yield entry
 
 

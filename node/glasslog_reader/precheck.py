@@ -81,19 +81,19 @@ def make_claims(entries: Iterable[LoggedLeaf], times: Mapping[int, int]) -> Clai
     ``times`` maps log indices to the times of their heights, in milliseconds since 1970. An entry without one gets
     the time of the next entry that has one, or else of the last.
     """
-    reader, shelf = _LeafReader(), MemoryClaimStore()
+    reader, store = _LeafReader(), MemoryClaimStore()
     for index, leaf in sorted({entry.index: entry.leaf for entry in entries}.items()):
         reader.take_leaf(index, leaf)
     reader.batch.heights += [Height(index + 1, times[index], b"") for index in sorted(times)]
-    shelf.add(reader.batch)
-    return Claims(shelf)
+    store.add(reader.batch)
+    return Claims(store)
 
 
 def find_problems(claims: Claims) -> list[Problem]:
     """Run the custody rules on an arbitrary part of a log, such as a proof file."""
     return [
-        _describe(rule, judged, is_certain=_is_decided(rule, judged))
-        for rule, judged in _run_rules(claims)
+        _describe(rule, instance, is_certain=_is_decided(rule, instance))
+        for rule, instance in _run_rules(claims)
         if rule.name != "dangling-reference"
     ]
 
@@ -125,7 +125,7 @@ def precheck(statements: Sequence[Statement | bytes], author: str, lookup: Looku
         problems = find_problems(after)
     else:
         for claims in (before, after):
-            claims.shelf.add_foreign({entry.id: True for entry in related.entries if entry.predicate is None})
+            claims.store.add_foreign({entry.id: True for entry in related.entries if entry.predicate is None})
         problems = _list_added(before, after, related, author)
     return [_split_indices(problem, size) for problem in problems]
 
@@ -139,14 +139,14 @@ def _make_entry(index: int, author: str, statement: Statement | bytes) -> Entry:
 
 def _list_added(before: Claims, after: Claims, related: RelatedEntries, author: str) -> list[Problem]:
     """Return the author's problems that only ``after`` has. The view is complete, except where ``related`` omits."""
-    known = {(rule.name, judged) for rule, judged in _run_rules(before.by(author))}
+    known = {(rule.name, instance) for rule, instance in _run_rules(before.by(author))}
     others = {entry.index for entry in related.entries if entry.author != author}
     problems: list[Problem] = []
-    for rule, judged in _run_rules(after.by(author)):
-        if (rule.name, judged) not in known:
-            is_own = rule.name in _DECIDED_BY_ONE_AUTHOR and others.isdisjoint(judged.indices)
-            is_certain = not related.omitted or is_own or _is_decided(rule, judged)
-            problems.append(_describe(rule, judged, is_certain=is_certain))
+    for rule, instance in _run_rules(after.by(author)):
+        if (rule.name, instance) not in known:
+            is_own = rule.name in _DECIDED_BY_ONE_AUTHOR and others.isdisjoint(instance.indices)
+            is_certain = not related.omitted or is_own or _is_decided(rule, instance)
+            problems.append(_describe(rule, instance, is_certain=is_certain))
     return problems
 
 
@@ -156,18 +156,20 @@ def _run_rules(claims: Claims) -> Iterator[tuple[CustodyRule, RuleInstance]]:
     for severity in Severity:
         for rule in CUSTODY_RULES.values():
             if rule.severity is severity and rule.question is Question.CLAIMS and rule.name not in _SKIPPED:
-                for judged in dict.fromkeys(rule.check(case)):
-                    if judged.outcome in (Outcome.FAIL, Outcome.UNABLE):
-                        yield rule, judged
+                for instance in dict.fromkeys(rule.check(case)):
+                    if instance.outcome in (Outcome.FAIL, Outcome.UNABLE):
+                        yield rule, instance
 
 
-def _is_decided(rule: CustodyRule, judged: RuleInstance) -> bool:
+def _is_decided(rule: CustodyRule, instance: RuleInstance) -> bool:
     """Return whether a failure is certain whatever other attestations the log has, withdrawals aside."""
-    return judged.outcome is Outcome.FAIL and rule.name in _DECIDED_BY_ANY_VIEW
+    return instance.outcome is Outcome.FAIL and rule.name in _DECIDED_BY_ANY_VIEW
 
 
-def _describe(rule: CustodyRule, judged: RuleInstance, *, is_certain: bool) -> Problem:
-    return Problem(rule.name, judged.fact, rule.severity, judged.outcome is Outcome.FAIL, is_certain, judged.indices)
+def _describe(rule: CustodyRule, instance: RuleInstance, *, is_certain: bool) -> Problem:
+    return Problem(
+        rule.name, instance.fact, rule.severity, instance.outcome is Outcome.FAIL, is_certain, instance.indices
+    )
 
 
 def _split_indices(problem: Problem, size: int) -> Problem:

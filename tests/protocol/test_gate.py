@@ -162,7 +162,7 @@ def test_refusal_names_place_and_kind_and_shows_no_secret() -> None:
     statement["predicate"]["started"] = TOKEN
     statement["subject"][0]["digest"][TOKEN] = "x"
     with pytest.raises(GateError) as refusal:
-        Gate().hold([encode_statement(statement)])
+        Gate().check([encode_statement(statement)])
     said = f"{refusal.value} {refusal.value.next_step} {refusal.value.describe()}"
     assert "predicate.buildDefinition.externalParameters.hf_token looks like a Hugging Face token (hf_…)" in said
     assert "predicate.name looks like a URL with a password" in said
@@ -278,12 +278,12 @@ def test_signed_statement_is_judged_by_what_it_signs() -> None:
 def test_refusal_names_each_finding_once_and_counts_those_past_the_limit() -> None:
     items = [encode_statement(one) for number in range(4) for one in (make_run(number), *make_faulty(number).values())]
     with pytest.raises(GateError) as refusal:
-        Gate().hold(items)
+        Gate().check(items)
     assert refusal.value.fact.startswith("statement 1: predicate.buildDefinition.")
     assert refusal.value.fact.count("[--waive ") == 4 + 2, "four tokens, and two typos that all statements share"
     assert [fault.statement for fault in refusal.value.faults] == [1, 2, 3, 5, 6, 7, 9, 10, 11, 13, 14, 15]
     with pytest.raises(GateError, match=r"; and 7 more$"):
-        Gate().hold([encode_statement(make_run(tokens=[TOKEN] * (LISTED_MAX + 7)))])
+        Gate().check([encode_statement(make_run(tokens=[TOKEN] * (LISTED_MAX + 7)))])
 
 
 def test_manual_has_every_code_of_the_gate() -> None:
@@ -333,8 +333,8 @@ def test_what_passed_before_changes_no_judgement(items: list[bytes]) -> None:
         Fault(one.code, one.place, one.fact, at) for at, item in enumerate(items) for one in find_item_faults(item)
     ]
     gate = Gate()
-    assert gate.judge(items) == alone
-    assert gate.judge(items) == alone
-    assert [fault.code for fault in Gate().judge(items[::-1])].count("GATE-05") == [one.code for one in alone].count(
-        "GATE-05"
-    )
+    assert gate.find_faults(items) == alone
+    assert gate.find_faults(items) == alone
+    assert [fault.code for fault in Gate().find_faults(items[::-1])].count("GATE-05") == [
+        one.code for one in alone
+    ].count("GATE-05")

@@ -26,7 +26,7 @@ HF_TOKEN, GROQ_KEY = "hf_" + make_word(34), "gsk_" + make_word(52, seed=2)
 
 def refuse(statement: Any, *waivers: str) -> GateError:
     with pytest.raises(GateError) as refusal:
-        Gate().hold([encode_statement(statement)], waivers)
+        Gate().check([encode_statement(statement)], waivers)
     return refusal.value
 
 
@@ -118,8 +118,8 @@ def test_waiver_covers_one_value_in_one_field() -> None:
     assert f"--waive {waiver}" in error.next_step
     assert error.describe()[0]["waiver"] == waiver
     gate = Gate()
-    gate.hold([encode_statement(statement), encode_statement(make_run(1, key=COMMIT))], [waiver])
-    assert gate.judge([encode_statement(statement)]), "the waiver is not remembered"
+    gate.check([encode_statement(statement), encode_statement(make_run(1, key=COMMIT))], [waiver])
+    assert gate.find_faults([encode_statement(statement)]), "the waiver is not remembered"
     for other in (make_run(key=make_word(40, HEX, seed=2)), make_run(api_key=COMMIT), make_run(key=COMMIT, a=HF_TOKEN)):
         assert len(refuse(other, waiver).faults) == 1
 
@@ -134,7 +134,7 @@ def test_each_secret_in_one_text_needs_its_own_waiver(text: str) -> None:
     first, *others = list_waivers(refuse(statement))
     assert len(others) == 2
     assert list_waivers(refuse(statement, first)) == others
-    Gate().hold([encode_statement(statement)], [first, *others])
+    Gate().check([encode_statement(statement)], [first, *others])
 
 
 def test_waivers_of_a_typo_and_of_a_secret_are_independent() -> None:

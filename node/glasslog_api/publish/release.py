@@ -411,7 +411,7 @@ def _take_fingerprint(request: _Request, measured: ModelMeasured) -> Statement |
 def _check(statements: Sequence[Statement], own: OwnEntries, request: _Request) -> tuple[str, ...]:
     """Run the pre-submission check and the custody rules, and return the gaps that remain."""
     if not request.as_is:
-        GATE.hold([encode_statement(statement, NEWEST) for statement in statements], request.waivers)
+        GATE.check([encode_statement(statement, NEWEST) for statement in statements], request.waivers)
     problems = precheck(statements, own.author, own.lookup)
     if contradictions := [problem for problem in problems if problem.is_contradiction]:
         found = "; ".join(f"{problem.rule}: {problem.fact}" for problem in contradictions[:5])

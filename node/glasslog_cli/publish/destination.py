@@ -199,7 +199,7 @@ def check_items(items: Sequence[bytes], to: Destination) -> None:
 
     if not to.as_is:
         with as_operating():
-            GATE.hold(items, _read_waivers(to))
+            GATE.check(items, _read_waivers(to))
 
 
 def _read_waivers(to: Destination) -> frozenset[str]:

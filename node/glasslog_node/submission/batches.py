@@ -212,7 +212,7 @@ def run_presubmission_check(items: Sequence[bytes], waivers: Collection[str] = (
         HeldBackError: GATE-nn, the check failed.
     """
     try:
-        GATE.hold(items, waivers)
+        GATE.check(items, waivers)
     except GateError as error:
         raise PresubmissionError(error) from error
 

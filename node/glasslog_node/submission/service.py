@@ -492,7 +492,7 @@ async def _run_presubmission_check(items: Sequence[bytes], waivers: frozenset[st
     for start in range(0, len(items), _CHECK_SLICE_ITEMS):
         if start:
             await trio.lowlevel.checkpoint()
-        faults += GATE.judge(items[start : start + _CHECK_SLICE_ITEMS], start, waivers)
+        faults += GATE.find_faults(items[start : start + _CHECK_SLICE_ITEMS], start, waivers)
     if faults:
         raise PresubmissionError(GateError(faults, len(items)))
 

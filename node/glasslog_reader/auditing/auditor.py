@@ -1,7 +1,4 @@
-"""Run an audit in this process, in a process pool or on a Dask cluster, optionally resuming from a state file.
-
-Check the author whose claim on some weights a user selects (Q6).
-"""
+"""Run an audit in this process, in a process pool or on a Dask cluster, optionally resuming from a state file."""
 
 from __future__ import annotations
 
@@ -63,7 +60,7 @@ def measure_software() -> Software:
     """
     # Imported late: both are slow to load, and few audits need them.
     from glasslog.report.document import Software
-    from glasslog_host.version import NAME, read_version
+    from glasslog_host.installation import NAME, read_version
 
     lines: list[tuple[bytes, bytes]] = []
     for package in ("glasslog", "glasslog_host", "glasslog_reader", "glasslog_store"):
@@ -99,15 +96,15 @@ class AuditOptions:
 class Auditor:
     """An audit runner that collects attestations in SQLite, so that they need not fit in memory."""
 
-    means: AuditOptions
+    options: AuditOptions
     processes: Executor | None
     database: sqlite3.Connection
-    shelf: SqliteClaimStore
+    store: SqliteClaimStore
     collected: Claims | None = None
 
     def claims(self, up_to: int | None = None) -> Claims:
         """Return the claims that the next audit will fill. Call this at most once per auditor."""
-        self.collected = Claims(self.shelf, up_to, PackingReader)
+        self.collected = Claims(self.store, up_to, PackingReader)
         return self.collected
 
     def audit(
@@ -128,9 +125,9 @@ class Auditor:
             workers = self._start_workers(stack, source, target)
             ahead: RangeProvider | None = workers
             state: AuditState | None = None
-            if self.means.state is not None:
+            if self.options.state is not None:
                 ahead = state = AuditState(
-                    source, self._state_key(), self.database, self.shelf, self.collected, workers
+                    source, self._state_key(), self.database, self.store, self.collected, workers
                 )
             report = audit(source, policy, listener=listener, progress=progress, ahead=ahead)
             search = None if self.collected is None or not report.is_whole else self.collected.search_foreign()
@@ -145,10 +142,10 @@ class Auditor:
         return report
 
     def _start_workers(self, stack: ExitStack, source: Source, target: str) -> ParallelRanges | None:
-        if self.means.scheduler is not None:
-            cluster = stack.enter_context(open_cluster(self.means.scheduler, patience=_NO_WORKERS_SECONDS))
+        if self.options.scheduler is not None:
+            cluster = stack.enter_context(open_cluster(self.options.scheduler, patience=_NO_WORKERS_SECONDS))
             return ParallelRanges(target, source.size, cluster)
-        count = self.means.count
+        count = self.options.count
         if count == 1 or (self.processes is None and source.size < PARALLEL_LEAVES_MIN):
             return None
         processes = self.processes or stack.enter_context(open_process_pool(count))
@@ -160,20 +157,20 @@ class Auditor:
 
 
 @contextmanager
-def open_auditor(means: AuditOptions | None = None, *, log: str = "") -> Generator[Auditor]:
+def open_auditor(options: AuditOptions | None = None, *, log: str = "") -> Generator[Auditor]:
     """Open an auditor and its database. If ``log`` is a large store, start the workers before that is opened.
 
     Raises:
         StoreError: STATE-01 to STATE-03.
     """
-    means = means or AuditOptions()
+    options = options or AuditOptions()
     with ExitStack() as stack:
         is_large = _is_large(log)
         if is_large:
             import_module("glasslog_reader.sources.replica")  # import once, before forking
-        processes = stack.enter_context(open_process_pool(means.count)) if means.count > 1 and is_large else None
-        database = stack.enter_context(open_database(means.state))
-        yield Auditor(means, processes, database, SqliteClaimStore(database))
+        processes = stack.enter_context(open_process_pool(options.count)) if options.count > 1 and is_large else None
+        database = stack.enter_context(open_database(options.state))
+        yield Auditor(options, processes, database, SqliteClaimStore(database))
 
 
 def _is_large(log: str) -> bool:

@@ -53,7 +53,7 @@ class SqliteClaimStore:
             self._db.execute(table)
 
     def add(self, batch: Batch) -> None:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         many = self._db.executemany
         many("INSERT INTO statement VALUES (?, ?, ?, ?)", ((s.at, s.type, s.id, s.leaf) for s in batch.statements))
         subjects = ((value, algorithm, s.at) for s in batch.statements for algorithm, value in s.subjects)
@@ -76,22 +76,22 @@ class SqliteClaimStore:
         self._indexed = False
 
     def counts(self) -> StoreCounts:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         queries = ("count(*) FROM statement", "count(*) FROM unreadable", "coalesce(sum(count), 0) FROM others")
         statements, unreadable, others = (self._first_row(f"SELECT {query}")[0] for query in queries)
         sealed = self._first_row("SELECT count(*) FROM (SELECT DISTINCT commitment, author FROM sealed)")[0]
         return StoreCounts(statements, sealed, unreadable, others)
 
     def has(self, index: int) -> bool:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return bool(self._all("SELECT idx FROM statement WHERE idx = ?", index))
 
     def leaf(self, index: int) -> bytes:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return bytes(self._first_row("SELECT leaf FROM statement WHERE idx = ?", index)[0])
 
     def every(self, type_uri: str | None = None) -> Iterator[int]:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         self._index()
         if type_uri is None:
             rows = self._db.execute("SELECT idx FROM statement ORDER BY idx")
@@ -100,19 +100,19 @@ class SqliteClaimStore:
         yield from (index for (index,) in rows)
 
     def named(self, statement: bytes) -> Sequence[int]:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return [index for (index,) in self._all("SELECT idx FROM statement WHERE id = ? ORDER BY idx", statement)]
 
     def about(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return self._with("subject", digest, type_uri)
 
     def mentioning(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return self._with("mention", digest, type_uri)
 
     def unknown(self) -> Iterator[bytes]:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         self._index()
         rows = self._db.execute(
             """
@@ -126,20 +126,20 @@ class SqliteClaimStore:
         yield from (digest for (digest,) in rows)
 
     def add_foreign(self, ids: Mapping[bytes, bool]) -> None:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         self._db.executemany("INSERT OR REPLACE INTO foreign_statement VALUES (?, ?)", ids.items())
 
     def is_foreign(self, statement: bytes) -> bool | None:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         found = self._all("SELECT found FROM foreign_statement WHERE id = ?", statement)
         return bool(found[0][0]) if found else None
 
     def sealed(self, author: str, commitment: bytes) -> int | None:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return self._first_row("SELECT min(idx) FROM sealed WHERE commitment = ? AND author = ?", commitment, author)[0]
 
     def seals(self) -> Iterator[tuple[str, int, bool]]:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         self._index()
         rows = self._db.execute(
             """
@@ -152,19 +152,19 @@ class SqliteClaimStore:
             yield author, index, bool(is_open)
 
     def unreadable(self) -> Iterator[tuple[int, str]]:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         yield from self._db.execute("SELECT idx, fact FROM unreadable ORDER BY idx")
 
     def last_height(self) -> Height | None:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return _height(self._all("SELECT size, time, root FROM height ORDER BY size DESC LIMIT 1"))
 
     def height_of(self, index: int) -> Height | None:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return _height(self._all("SELECT size, time, root FROM height WHERE size > ? ORDER BY size LIMIT 1", index))
 
     def height_with(self, root: bytes) -> Height | None:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return _height(self._all("SELECT size, time, root FROM height WHERE root = ? ORDER BY size LIMIT 1", root))
 
     def _with(self, table: str, digest: Digest, type_uri: str | None) -> Sequence[int]:

@@ -36,7 +36,7 @@ class AuditState:
     source: Source
     maker: str
     database: sqlite3.Connection
-    shelf: SqliteClaimStore
+    store: SqliteClaimStore
     claims: Claims | None = None
     workers: ParallelRanges | None = None
     resumed: tuple[int, int] | None = None
@@ -46,7 +46,7 @@ class AuditState:
         self.database.execute("CREATE TABLE IF NOT EXISTS walked (maker TEXT, time INTEGER, stretch BLOB)")
         self._known = self._load()
         if self._known is None:
-            self.shelf.clear()  # before the audit adds any attestation
+            self.store.clear()  # before the audit adds any attestation
 
     def stretches(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
         """Yield the end of each next range, with its result if that is saved or a worker computed it."""

@@ -1,9 +1,4 @@
-"""Copy and verify a mirror's side files: the date list, witnessed checkpoint and epoch transitions.
-
-See specs/mirror.md, P8, P9 and P10.
-
-What a mirror keeps of a network's changes: who approved each, and what leads over it (specs/mirror.md, P10).
-"""
+"""Copy and verify a mirror's date list, witnessed checkpoint and epoch transitions (specs/mirror.md, P8, P9, P10)."""
 
 from __future__ import annotations
 

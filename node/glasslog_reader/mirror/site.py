@@ -64,7 +64,7 @@ def describe_index_attestations(statements: tuple[IndexAttestation, ...]) -> lis
     ]
 
 
-def choose_copies(folder: LogFolder, wish: SiteOptions) -> tuple[Copy, ...] | None:
+def choose_copies(folder: LogFolder, site_options: SiteOptions) -> tuple[Copy, ...] | None:
     """Return the log copies that the mirror's site should list; None if the mirror has and needs no site.
 
     Raises:
@@ -72,12 +72,12 @@ def choose_copies(folder: LogFolder, wish: SiteOptions) -> tuple[Copy, ...] | No
     """
     page = folder.read(PAGE, PAGE_BYTES_MAX)
     network = None if page is None else find_network(page)
-    if network is None and not wish.is_asked:
+    if network is None and not site_options.is_asked:
         return None
     if network is None and page is not None:
         raise StoreError("SITE-02", f"{folder.path / PAGE} is damaged, or is not the explorer")
-    if wish.copies is not None:
-        return wish.copies
+    if site_options.copies is not None:
+        return site_options.copies
     return () if network is None else network.copies
 
 

@@ -1,7 +1,4 @@
-"""Check an explorer site by rebuilding its page, policy and search index from the log (specs/mirror.md, P13).
-
-Checks the files that a mirror serves beside its tiles: dates, epoch transitions, the witnessed checkpoint (P13).
-"""
+"""Check a mirror's explorer page, trust policy, search index and side files against its log (specs/mirror.md, P13)."""
 
 from __future__ import annotations
 
@@ -27,7 +24,7 @@ from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, find_network
 from glasslog_explorer.search_index import IndexCheck, Progress, check_index
 from glasslog_explorer.site import PAGE, POLICY, attests_page, choose_epoch, make_site_files
 from glasslog_host.errors import refuse
-from glasslog_host.texts import plain_lines
+from glasslog_host.text_files import plain_lines
 from glasslog_reader.files import read_checkpoint
 from glasslog_reader.mirror.side_files import WITNESSED, Epochs, check_change, check_hand_over, check_note
 from glasslog_reader.mirror.site import describe_index_attestations

@@ -65,7 +65,7 @@ def sync_mirror(
     progress: Callable[[int, int], None],
     *,
     threads: int,
-    wish: SiteOptions = _KEEP_SITE,
+    site_options: SiteOptions = _KEEP_SITE,
 ) -> SyncResult:
     """Update the mirror at ``path`` to the upstream's checkpoint, calling ``progress`` with leaves done and total.
 
@@ -80,7 +80,7 @@ def sync_mirror(
     """
     folder = LogFolder(path)
     with folder.locked():
-        copies = choose_copies(folder, wish)
+        copies = choose_copies(folder, site_options)
         note, parsed, new = read_published(upstream)
         if policy is not None:
             policy.check(parsed)
@@ -104,7 +104,7 @@ def sync_mirror(
         copy_dates(upstream, folder, new.origin, trusted, choose)
         copy_witnessed(upstream, folder, new.origin, trusted)
         folder.sweep({*names, *_list_partials(before), *_list_partials(read_witnessed_size(folder))})
-        site = None if copies is None else update_site(folder, copies, wish.trusted, progress)
+        site = None if copies is None else update_site(folder, copies, site_options.trusted, progress)
         return SyncResult(
             new.origin, before, new.size, new.root, folder.written, folder.bytes, policy is not None, site
         )

@@ -312,7 +312,7 @@ def _log(out: _ReportPdf, document: ReportDocument) -> None:
         (show(validator.name, 80), show(validator.jurisdiction, 20), labels.show_date(validator.time))
         for validator in log.finalized_by
     ]
-    out.rows(("Validator", "Jurisdiction", "Time, by its own clock"), finalizers or [("nobody", "", "")], (45, 20, 35))
+    out.rows(("Validator", "Jurisdiction", "Time, by its own clock"), finalizers or [("none", "", "")], (45, 20, 35))
     _comparisons(out, document)
     out.paragraph("Sources of timestamps", 9, style="B")
     out.points(f"{clock.time}: {clock.by}" for clock in document.clocks)

@@ -1,10 +1,8 @@
-"""Typeset text of any script in a PDF, with correct shaping, direction and line breaks.
+"""Typeset text of any script in a PDF, with correct shaping, direction (UAX 9) and line breaks.
 
 fpdf2 handles text in the built-in font. For other scripts it breaks lines only at spaces, separates letters from their
 marks before shaping, and misorders nested directions. Such lines are therefore assembled here, shaped by HarfBuzz, and
 only drawn by fpdf2.
-
-Resolve text direction, so that right-to-left names keep their order inside English sentences (UAX 9).
 """
 
 from __future__ import annotations

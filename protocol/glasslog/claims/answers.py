@@ -12,7 +12,7 @@ from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.findings import Examination
 from glasslog.claims.lineage import Derivation, Lineage, NamedSource, PartKind
 from glasslog.claims.terms import list_terms
-from glasslog.detection.telling import cut
+from glasslog.detection.finding_text import truncate
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
@@ -84,7 +84,7 @@ def answer_about(
 
 def describe_base(relation: str, base: Resource) -> str:
     """Return a stated base model as a phrase, such as "fine-tuned from X, by name only"."""
-    origin = say(f"model.origin.{relation}", name=cut(name_reference(base)) or _name(base))
+    origin = say(f"model.origin.{relation}", name=truncate(name_reference(base)) or _name(base))
     is_identified = digest_of(base, TENSORS) or digest_of(base, STATEMENT)
     return origin if is_identified else say("model.origin.by-name", origin=origin)
 
@@ -92,7 +92,7 @@ def describe_base(relation: str, base: Resource) -> str:
 def describe_named(source: NamedSource) -> str:
     """Return a source that has only a name or URL as a phrase."""
     key = "base" if source.key in ("generated-by", "made-from") else _RELATIONS.get(source.key, source.key)
-    return say("model.origin.by-name", origin=say(f"model.origin.{key}", name=cut(source.name)))
+    return say("model.origin.by-name", origin=say(f"model.origin.{key}", name=truncate(source.name)))
 
 
 _Sentence = tuple[str, int]  # a sentence, and the log index that supports it
@@ -116,7 +116,7 @@ def _answer_same(
 ) -> Answer:
     """Report who attested the weights, and any withdrawals by that author or the authors it cites (Q6)."""
     if isinstance(first.predicate, Model):
-        says = say("model.same.named", author=first.author, name=cut(first.predicate.name))
+        says = say("model.same.named", author=first.author, name=truncate(first.predicate.name))
     else:
         says = say("model.same.stated", author=first.author)
     others = [claimant.author for claimant in lineage.claimants if claimant.author != first.author]
@@ -131,7 +131,7 @@ def _answer_same(
     for node in lineage.withdrawn_sources:
         for claim in node.withdrawals[:1]:
             values = {"since": claim.predicate.since, "reason": claim.predicate.reason}
-            sentence = say("model.same.cited-withdrawn", name=cut(node.name), author=node.author, **values)
+            sentence = say("model.same.cited-withdrawn", name=truncate(node.name), author=node.author, **values)
             notices.append((sentence, claim.index))
     more += [sentence for sentence, _ in notices[:_LISTED]]
     more += [] if report.verdict is Verdict.INTACT else [say("model.unconfirmed")]
@@ -154,7 +154,7 @@ def _answer_data(lineage: Lineage) -> Answer:
         (own if model == lineage.root else ancestors).extend((sentence, edge.index) for sentence in sentences)
     answer = _collect(say("model.data"), [*own, *_describe_operations(lineage), *ancestors])
     untrained = lineage.untrained[:_LISTED]
-    unknown = tuple(say("model.data.unstated", author=node.author, name=cut(node.name)) for node in untrained)
+    unknown = tuple(say("model.data.unstated", author=node.author, name=truncate(node.name)) for node in untrained)
     if not unknown or answer.is_answered:
         return replace(answer, more=(*answer.more, *unknown))
     return Answer(answer.question, unknown[0], unknown[1:], is_answered=False)
@@ -168,7 +168,7 @@ def _describe_source(lineage: Lineage, edge: Derivation, model: bytes) -> Iterat
     if model != edge.target and any((other.source, other.target) == (edge.source, model) for other in lineage.edges):
         return  # the model's own attestation names the base that its run started from
     pin = edge.pin or (source.pin.base if source.pin and edge.basis is Basis.PIN else None)
-    name = str(pin) if pin else cut(edge.called) or f"{source.digest.hex()[:16]}…"
+    name = str(pin) if pin else truncate(edge.called) or f"{source.digest.hex()[:16]}…"
     if source.kind is PartKind.DATASET and found is None:
         origin = say("model.origin.undescribed", name=name)
     elif (
@@ -177,14 +177,14 @@ def _describe_source(lineage: Lineage, edge: Derivation, model: bytes) -> Iterat
         origin = say("model.origin.counted", name=name, count=found.predicate.records)
     else:
         origin = say(f"model.origin.{_RELATIONS.get(edge.key, edge.key)}", name=name)
-    told = say("model.data.stated", author=edge.author, name=_name_node(lineage, model, edge.author), origin=origin)
+    sentence = say("model.data.stated", author=edge.author, name=_name_node(lineage, model, edge.author), origin=origin)
     if pin:
-        told = say("model.data.pin", told=told)
+        sentence = say("model.data.pin", told=sentence)
     elif edge.candidates:
-        told = say("model.data.ambiguous", told=told, names=", ".join(edge.candidates[:_LISTED]))
+        sentence = say("model.data.ambiguous", told=sentence, names=", ".join(edge.candidates[:_LISTED]))
     elif found and edge.basis is Basis.DIGEST:
-        told = say("model.data.matched", told=told, name=cut(found.predicate.name), author=found.author)
-    yield told
+        sentence = say("model.data.matched", told=sentence, name=truncate(found.predicate.name), author=found.author)
+    yield sentence
 
 
 def _find_model(lineage: Lineage, digest: bytes, author: str) -> bytes:
@@ -198,52 +198,52 @@ def _name_node(lineage: Lineage, digest: bytes, author: str, default: str = "") 
     runs = [lineage.runs[digest]] if digest in lineage.runs else []
     works = (*lineage.models.get(digest, ()), *lineage.datasets.get(digest, ()), *runs)
     return next(
-        (cut(work.predicate.name) for work in works if work.author == author), default or f"{digest.hex()[:16]}…"
+        (truncate(work.predicate.name) for work in works if work.author == author), default or f"{digest.hex()[:16]}…"
     )
 
 
 def _describe_operations(lineage: Lineage) -> Iterator[_Sentence]:
     """Describe the operations that changed the weights after training, and whether they were verified."""
     for claim in lineage.models.get(lineage.root, ()):
-        for one in claim.predicate.operations:
-            if one.name not in ("tied", "renamed", "part", "adapter"):  # these change no weight
-                what = say(f"model.operation.{one.name}")
-                yield say(f"model.made.{one.repeated}", author=claim.author, what=what), claim.index
+        for operation in claim.predicate.operations:
+            if operation.name not in ("tied", "renamed", "part", "adapter"):  # these change no weight
+                what = say(f"model.operation.{operation.name}")
+                yield say(f"model.made.{operation.repeated}", author=claim.author, what=what), claim.index
 
 
 def _answer_licences(claims: Claims, lineage: Lineage) -> Answer:
     """Report the licences, sources and grants of the model and its inputs, those by their own authors first."""
-    told, added, terms = list[_Sentence](), list[_Sentence](), list_terms(claims, lineage)
+    own, added, terms = list[_Sentence](), list[_Sentence](), list_terms(claims, lineage)
     for node in lineage.nodes.values():
         if node.leaf is None and node.pin is not None:
-            told.append((say("model.right.pinned", name=node.pin.base), node.pin.index))
+            own.append((say("model.right.pinned", name=node.pin.base), node.pin.index))
         if node.kind is PartKind.RUN or node.leaf is None:
             continue
-        name, found = cut(node.name), terms[node.digest]
+        name, found = truncate(node.name), terms[node.digest]
         for licence, author in found.licences.items():
             index = found.licensed_at[licence]
             called = _name_node(lineage, node.digest, author, _name_subject(claims.at(index), node.digest))
-            said = say("model.right.licence", name=called, licence=licence, author=author)
-            (told if author == node.author else added).append((said, index))
+            sentence = say("model.right.licence", name=called, licence=licence, author=author)
+            (own if author == node.author else added).append((sentence, index))
         if not found.licences:
-            told.append((say("model.right.unstated", author=node.author, name=name), node.leaf))
+            own.append((say("model.right.unstated", author=node.author, name=name), node.leaf))
         if found.sources:
-            told.append((say("model.right.source", name=name, author=node.author, sources=found.source), node.leaf))
-        for one in found.grants:
-            whom, by = cut(one.to or say("model.right.everybody")), cut(one.by)
-            stated = by if by == one.author else say("model.right.as-stated", by=by, author=one.author)
-            if one.author == node.author:
-                told.append((say("model.right.grant", name=name, by=stated, to=whom), one.index))
+            own.append((say("model.right.source", name=name, author=node.author, sources=found.source), node.leaf))
+        for grant in found.grants:
+            whom, by = truncate(grant.to or say("model.right.everybody")), truncate(grant.by)
+            stated = by if by == grant.author else say("model.right.as-stated", by=by, author=grant.author)
+            if grant.author == node.author:
+                own.append((say("model.right.grant", name=name, by=stated, to=whom), grant.index))
             else:
-                called = _name_subject(claims.at(one.index), node.digest)
-                added.append((say("model.right.grant", name=called, by=stated, to=whom), one.index))
-    return _collect(say("model.right"), [*told, *added])
+                called = _name_subject(claims.at(grant.index), node.digest)
+                added.append((say("model.right.grant", name=called, by=stated, to=whom), grant.index))
+    return _collect(say("model.right"), [*own, *added])
 
 
 def _name_subject(claim: Claim[Predicate] | None, digest: bytes) -> str:
     """Return an attestation's name for its subject of this digest, else the start of the digest."""
     names = (subject.name for subject in (claim.subjects if claim else ()) if digest in subject.digest.values())
-    return cut(next(names, None) or "") or f"{digest.hex()[:16]}…"
+    return truncate(next(names, None) or "") or f"{digest.hex()[:16]}…"
 
 
 def _list_results(claims: Claims, author: str, stated: Sequence[Claim[Predicate]]) -> Iterator[_Sentence]:
@@ -258,41 +258,45 @@ def _list_results(claims: Claims, author: str, stated: Sequence[Claim[Predicate]
 
 def _describe_checks(claims: Claims, stated: Iterable[Claim[Predicate]]) -> Iterator[_Sentence]:
     """Describe evaluations, replays, ungraded findings and audit reports, noting any that were withdrawn."""
-    for one in stated:
-        match said := one.predicate:
+    for claim in stated:
+        match predicate := claim.predicate:
             case Evaluation():
-                told = _describe_result(claims, one, said)
+                sentence = _describe_result(claims, claim, predicate)
             case Replay():
-                count = len(said.sampled)
-                told = say(f"model.replay.{said.outcome}", author=one.author, count=count, segments=said.segments)
+                count = len(predicate.sampled)
+                sentence = say(
+                    f"model.replay.{predicate.outcome}", author=claim.author, count=count, segments=predicate.segments
+                )
             case Finding():
-                told = say(f"model.finding.{said.outcome}", author=one.author, reference=_name(said.reference))
+                sentence = say(
+                    f"model.finding.{predicate.outcome}", author=claim.author, reference=_name(predicate.reference)
+                )
             case AuditReport():
-                told = say("model.checked.reported", author=one.author)
+                sentence = say("model.checked.reported", author=claim.author)
             case _:
                 continue
-        for gone in claims.withdrawing(one)[:1]:
-            told = say(
+        for gone in claims.withdrawing(claim)[:1]:
+            sentence = say(
                 "model.withdrawn",
-                author=one.author,
+                author=claim.author,
                 since=gone.predicate.since,
                 reason=gone.predicate.reason,
-                told=told,
+                told=sentence,
             )
-        yield told, one.index
+        yield sentence, claim.index
 
 
-def _describe_result(claims: Claims, claim: Claim[Predicate], said: Evaluation) -> str:
+def _describe_result(claims: Claims, claim: Claim[Predicate], result: Evaluation) -> str:
     values = {
-        "author": claim.author, "metric": cut(said.metric), "value": said.value, "data": _name(said.dataset),
-        "threshold": said.threshold,
+        "author": claim.author, "metric": truncate(result.metric), "value": result.value, "data": _name(result.dataset),
+        "threshold": result.threshold,
     }  # fmt: skip
-    if said.passed is None or said.threshold is None:
+    if result.passed is None or result.threshold is None:
         return say("model.quality.measured", **values)
-    bar = None if said.bar is None else claims.stated(EvaluationBar, (said.bar.digest or {}).get(STATEMENT))
-    is_fixed = bar is not None and bar.index < claim.index and bar.predicate.threshold == said.threshold
+    bar = None if result.bar is None else claims.stated(EvaluationBar, (result.bar.digest or {}).get(STATEMENT))
+    is_fixed = bar is not None and bar.index < claim.index and bar.predicate.threshold == result.threshold
     fixed = ".fixed" if is_fixed else ""
-    return say(f"model.quality.{'met' if said.passed else 'missed'}{fixed}", **values)
+    return say(f"model.quality.{'met' if result.passed else 'missed'}{fixed}", **values)
 
 
 def _answer_checked(
@@ -319,9 +323,9 @@ def _answer_checked(
 
 def _describe_tests(examinations: Iterable[Examination]) -> list[_Sentence]:
     """Describe graded findings, strongest grade first, because the report's first page has room for only a few."""
-    return [(one.brief, one.index) for one in sorted(examinations, key=lambda one: _WEIGHT[one.grade])]
+    return [(test.brief, test.index) for test in sorted(examinations, key=lambda test: _WEIGHT[test.grade])]
 
 
 def _name(resource: Resource) -> str:
     digest = next(iter((resource.digest or {}).values()), b"")
-    return cut(resource.name or "") or f"{(digest.hex() if isinstance(digest, bytes) else digest)[:16]}…"
+    return truncate(resource.name or "") or f"{(digest.hex() if isinstance(digest, bytes) else digest)[:16]}…"

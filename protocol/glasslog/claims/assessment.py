@@ -47,7 +47,9 @@ class Assessment:
     @property
     def indices(self) -> tuple[int, ...]:
         """The sorted log indices of all attestations that were checked or are named in a rule violation."""
-        failures = {index for result in self.judgement.results for judged in result.kept for index in judged.indices}
+        failures = {
+            index for result in self.judgement.results for instance in result.kept for index in instance.indices
+        }
         return tuple(sorted(self.concerned | failures | {test.index for test in self.examinations}))
 
     @property

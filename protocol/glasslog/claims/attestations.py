@@ -112,10 +112,10 @@ class Claims(Listener):
     attestations withdrawn as errors, by other authors than ``author``, or logged at or after index ``before``.
     """
 
-    def __init__(self, shelf: ClaimStore, up_to: int | None = None, reader: type[ClaimsReader] = ClaimsReader) -> None:
+    def __init__(self, store: ClaimStore, up_to: int | None = None, reader: type[ClaimsReader] = ClaimsReader) -> None:
         self.epoch_history: EpochHistory = ()  # the membership of each epoch
         self._up_to = up_to
-        self._shelf = shelf
+        self._store = store
         self._reader = ClaimsReader(up_to)
         self._part = reader(up_to)
         self._near: tuple[int, Height | None] = (
@@ -162,12 +162,12 @@ class Claims(Listener):
         """Add the attestations that a worker collected from the next range."""
         self.flush()
         for batch in part.batches():
-            self._shelf.add(batch)
+            self._store.add(batch)
 
     def flush(self, least: int = 1) -> None:
         """Write the buffered batch to the store if it has at least ``least`` items."""
         if len(self._reader.batch) >= least:
-            self._shelf.add(self._reader.batch)
+            self._store.add(self._reader.batch)
             self._reader.batch = Batch()
 
     def search_foreign(self) -> StatementSearch | None:
@@ -175,28 +175,28 @@ class Claims(Listener):
 
         Pass the listener to ``add_foreign`` afterwards.
         """
-        unknown = frozenset(islice(self.shelf.unknown(), _SOUGHT_MAX)) if self.has_foreign else frozenset[bytes]()
+        unknown = frozenset(islice(self.store.unknown(), _SOUGHT_MAX)) if self.has_foreign else frozenset[bytes]()
         return StatementSearch(unknown, self._up_to) if unknown else None
 
     def add_foreign(self, search: StatementSearch) -> None:
         """Record which of the cited ids the second pass found."""
-        self.shelf.add_foreign({identifier: identifier in search.found for identifier in search.ids})
+        self.store.add_foreign({identifier: identifier in search.found for identifier in search.ids})
 
     @property
     def has_foreign(self) -> bool:
         """Whether the log has attestations that are not stored here: of foreign types, or malformed."""
-        counts = self.shelf.counts()
+        counts = self.store.counts()
         return counts.others + counts.unreadable > 0
 
     def is_absent(self, statement: bytes) -> bool:
         """Return whether an id that is not in the store is certainly not in the log either."""
-        return self.shelf.is_foreign(statement) is False or not self.has_foreign
+        return self.store.is_foreign(statement) is False or not self.has_foreign
 
     @property
-    def shelf(self) -> ClaimStore:
+    def store(self) -> ClaimStore:
         """The claim store, after flushing the buffered batch."""
         self._whole.flush()
-        return self._shelf
+        return self._store
 
     # --- views (Q6, Q14) ------------------------------------------------------------------------
 
@@ -265,7 +265,7 @@ class Claims(Listener):
     @property
     def size(self) -> int:
         """The log size at the end of the last height; 0 before the first."""
-        last = self.shelf.last_height()
+        last = self.store.last_height()
         return 0 if last is None else last.size
 
     @property
@@ -273,7 +273,7 @@ class Claims(Listener):
         """The time of the view's last height in ms since 1970, against which deadlines are checked; 0 if none."""
         if self.before is not None:
             return self.time_of(self.before - 1)
-        last = self.shelf.last_height()
+        last = self.store.last_height()
         return 0 if last is None else last.time
 
     def time_of(self, index: int) -> int:
@@ -282,28 +282,28 @@ class Claims(Listener):
             return self._whole.time_of(index)
         first, height = self._near
         if height is None or not first <= index < height.size:
-            height = self.shelf.height_of(index)
+            height = self.store.height_of(index)
             self._near = index, height
         return self.now if height is None else height.time
 
     def __len__(self) -> int:
         """Count the attestations, except validators' voting rules (V10) and search index attestations."""
         apart = (ValidatorRules.type_uri(), SearchIndex.type_uri())
-        return self.shelf.counts().statements - sum(1 for kind in apart for _ in self.shelf.every(kind))
+        return self.store.counts().statements - sum(1 for kind in apart for _ in self.store.every(kind))
 
     @property
     def sealed_entries(self) -> int:
         """The number of sealed commitments."""
-        return self.shelf.counts().sealed
+        return self.store.counts().sealed
 
     @property
     def others(self) -> int:
         """The number of attestations of types that no rule covers."""
-        return self.shelf.counts().others
+        return self.store.counts().others
 
     def every(self, predicate: type[P]) -> Iterator[Claim[P]]:
         """Yield every attestation of one predicate type, in log order."""
-        return self._typed(self.shelf.every(predicate.type_uri()), predicate)
+        return self._typed(self.store.every(predicate.type_uri()), predicate)
 
     def by_id(self, statement: bytes | str | None) -> Claim[Predicate] | None:
         """Return the first attestation with this id."""
@@ -311,11 +311,11 @@ class Claims(Listener):
 
     def entries_of(self, statement: bytes | str | None) -> list[Claim[Predicate]]:
         """Return every attestation with this id: any author can log the same statement again."""
-        return list(self._read_all(self.shelf.named(statement) if isinstance(statement, bytes) else ()))
+        return list(self._read_all(self.store.named(statement) if isinstance(statement, bytes) else ()))
 
     def at(self, index: int) -> Claim[Predicate] | None:
         """Return the attestation at a log index; None if it is another kind of entry, or outside this view."""
-        return next(self._read_all([index]), None) if self.shelf.has(index) else None
+        return next(self._read_all([index]), None) if self.store.has(index) else None
 
     def stated(self, predicate: type[P], statement: bytes | str | None) -> Claim[P] | None:
         """Return the first attestation with this id, if it has the given predicate type."""
@@ -324,21 +324,21 @@ class Claims(Listener):
 
     def about(self, algorithm: str, digest: bytes) -> list[Claim[Predicate]]:
         """Return the attestations whose subject has this digest, in log order."""
-        return list(self._read_all(self.shelf.about((algorithm, digest))))
+        return list(self._read_all(self.store.about((algorithm, digest))))
 
     def of(self, predicate: type[P], algorithm: str, digest: bytes | str | None) -> list[Claim[P]]:
         """Return the attestations of one predicate type whose subject has this digest."""
-        found = self.shelf.about((algorithm, digest), predicate.type_uri()) if isinstance(digest, bytes) else ()
+        found = self.store.about((algorithm, digest), predicate.type_uri()) if isinstance(digest, bytes) else ()
         return list(self._typed(found, predicate))
 
     def mentioning(self, predicate: type[P], algorithm: str, digest: bytes | str | None) -> list[Claim[P]]:
         """Return the attestations of one predicate type that refer to this digest, in log order."""
-        found = self.shelf.mentioning((algorithm, digest), predicate.type_uri()) if isinstance(digest, bytes) else ()
+        found = self.store.mentioning((algorithm, digest), predicate.type_uri()) if isinstance(digest, bytes) else ()
         return list(self._typed(found, predicate))
 
     def naming(self, algorithm: str, digest: bytes) -> list[Claim[Predicate]]:
         """Return the attestations of any type that refer to this digest, in log order."""
-        return list(self._read_all(self.shelf.mentioning((algorithm, digest))))
+        return list(self._read_all(self.store.mentioning((algorithm, digest))))
 
     def withdrawing(self, claim: Claim[Predicate]) -> list[Claim[Withdrawal]]:
         """Return the withdrawals that apply to an attestation (Q14), in the order of the log."""
@@ -372,15 +372,15 @@ class Claims(Listener):
 
     def all(self) -> Iterator[Claim[Predicate]]:
         """Yield every attestation in this view, in log order."""
-        return self._read_all(self.shelf.every())
+        return self._read_all(self.store.every())
 
     def statement(self, claim: Claim[Predicate]) -> Statement:
         """Return an attestation's complete in-toto statement, including fields that its predicate does not declare."""
-        return read_entry(self.shelf.leaf(claim.index))[2]
+        return read_entry(self.store.leaf(claim.index))[2]
 
     def size_at(self, root: bytes | str | None) -> int | None:
         """Return the log size of the height that ended with this root; None if there is none."""
-        height = self.shelf.height_with(root) if isinstance(root, bytes) else None
+        height = self.store.height_with(root) if isinstance(root, bytes) else None
         return None if height is None else height.size
 
     def _typed(self, indices: Iterable[int], predicate: type[P]) -> Iterator[Claim[P]]:
@@ -392,19 +392,19 @@ class Claims(Listener):
         return filter(self.counts, map(self._read, filter(self._reaches, indices)))
 
     def _read(self, index: int) -> Claim[Predicate]:
-        return read_claim(index, self.shelf.leaf(index), self.time_of(index))
+        return read_claim(index, self.store.leaf(index), self.time_of(index))
 
 
-def _is_irrevocable(said: Predicate) -> bool:
+def _is_irrevocable(predicate: Predicate) -> bool:
     """Return whether an attestation keeps counting after a withdrawal, because others rely on it (Q14)."""
-    is_contract = isinstance(said, Rights) and said.kind == "agreement"
-    return is_contract or isinstance(said, EvaluationBar | CompromiseNotice | Withdrawal)
+    is_contract = isinstance(predicate, Rights) and predicate.kind == "agreement"
+    return is_contract or isinstance(predicate, EvaluationBar | CompromiseNotice | Withdrawal)
 
 
 def count_unrevealed(claims: Claims) -> Sequence[tuple[str, int, int]]:
     """Return, for each author with unrevealed sealed entries, its name, their count and the first log index."""
     found: dict[str, tuple[int, int]] = {}
-    for author, index, is_open in claims.shelf.seals():
+    for author, index, is_open in claims.store.seals():
         if not is_open:
             count, first = found.get(author, (0, index))
             found[author] = (count + 1, min(first, index))

@@ -72,8 +72,8 @@ def read_claim(index: int, leaf: bytes, time: int) -> Claim[Predicate]:
 def _read_claim(index: int, leaf: bytes, time: int) -> Claim[Predicate]:
     author, number, statement = read_entry(leaf)
     body = leaf[len(entry_prefix(LeafKind.STATEMENT, author, number)) :]
-    said = rebuild_record(BY_TYPE[str(statement["predicateType"])], cast("Map", statement.get("predicate", {})))
-    return Claim(index, author, number, time, sha256(body).digest(), tuple(read_subjects(statement)), said)
+    predicate = rebuild_record(BY_TYPE[str(statement["predicateType"])], cast("Map", statement.get("predicate", {})))
+    return Claim(index, author, number, time, sha256(body).digest(), tuple(read_subjects(statement)), predicate)
 
 
 def read_entry(leaf: bytes) -> tuple[str, int, Statement]:
@@ -105,10 +105,10 @@ class Mention(NamedTuple):
 _FOLLOWED = (STATEMENT, HEAD, RECORDS, TENSORS)
 
 
-def list_mentions(said: object) -> list[Mention]:
+def list_mentions(predicate: object) -> list[Mention]:
     """Return the glasslog digests that a predicate refers to, except in ``evidence``, which is outside the log."""
     found: list[Mention] = []
-    _gather(said, "", found)
+    _gather(predicate, "", found)
     return found
 
 

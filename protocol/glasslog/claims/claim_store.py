@@ -1,8 +1,6 @@
 """Store a log's attestations by log index and look them up by digest: the interface, and an in-memory store.
 
 Large logs do not fit in memory, so the reader supplies an on-disk implementation.
-
-A shelf of claims in dictionaries, for small logs and for parts of large ones.
 """
 
 from __future__ import annotations
@@ -163,7 +161,7 @@ class MemoryClaimStore:
         self._others = 0
 
     def add(self, batch: Batch) -> None:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         for stored in batch.statements:
             self._leaves[stored.at] = stored.leaf
             self._types[stored.at] = stored.type
@@ -182,70 +180,70 @@ class MemoryClaimStore:
         self._others += batch.others
 
     def counts(self) -> StoreCounts:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return StoreCounts(len(self._leaves), len(self._sealed), len(self._unreadable), self._others)
 
     def has(self, index: int) -> bool:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return index in self._leaves
 
     def leaf(self, index: int) -> bytes:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return self._leaves[index]
 
     def every(self, type_uri: str | None = None) -> Iterator[int]:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         yield from self._leaves if type_uri is None else self._by_type.get(type_uri, ())
 
     def named(self, statement: bytes) -> Sequence[int]:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return self._ids.get(statement, ())
 
     def about(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return self._of_type(self._subjects.get(digest, ()), type_uri)
 
     def mentioning(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return self._of_type(self._mentions.get(digest, ()), type_uri)
 
     def unknown(self) -> Iterator[bytes]:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         known = self._ids.keys() | self._foreign.keys()
         yield from sorted(digest for name, digest in self._mentions if name == STATEMENT and digest not in known)
 
     def add_foreign(self, ids: Mapping[bytes, bool]) -> None:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         self._foreign.update(ids)
 
     def is_foreign(self, statement: bytes) -> bool | None:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return self._foreign.get(statement)
 
     def sealed(self, author: str, commitment: bytes) -> int | None:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return self._sealed.get((author, commitment))
 
     def seals(self) -> Iterator[tuple[str, int, bool]]:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         for key, index in self._sealed.items():
             yield key[0], index, key in self._opened
 
     def unreadable(self) -> Iterator[tuple[int, str]]:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         yield from self._unreadable
 
     def last_height(self) -> Height | None:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return self._heights[-1] if self._heights else None
 
     def height_of(self, index: int) -> Height | None:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         at = bisect_right(self._heights, index, key=lambda height: height.size)
         return self._heights[at] if at < len(self._heights) else None
 
     def height_with(self, root: bytes) -> Height | None:
-        """See ``Shelf``."""
+        """See ``ClaimStore``."""
         return self._roots.get(root)
 
     def _of_type(self, indices: Sequence[int], type_uri: str | None) -> Sequence[int]:

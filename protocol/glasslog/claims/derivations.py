@@ -1,7 +1,4 @@
-"""Find how weights derive from other weights or from a training run's outputs, according to attestations (Q6, Q15).
-
-A training run's segments and outputs. Only the run's own author can attest them (Q6).
-"""
+"""Find how weights derive from other weights or from a training run's outputs, according to attestations (Q6, Q15)."""
 
 from __future__ import annotations
 

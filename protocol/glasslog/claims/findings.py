@@ -13,9 +13,8 @@ from typing import NamedTuple
 from glasslog.claims.attestations import Claims
 from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.lineage import Lineage, Node, PartKind
-from glasslog.detection.checking import work_out
-from glasslog.detection.grading import Grade
-from glasslog.detection.telling import cut, name_alone, tell_finding, tell_worth
+from glasslog.detection.finding_text import describe_finding, describe_grade, name_resource, truncate
+from glasslog.detection.grading import Grade, recompute_grade
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examination import GradedFinding
 from glasslog.predicates.model import Model
@@ -101,10 +100,12 @@ def list_links(lineage: Lineage, examinations: Iterable[Examination]) -> list[Ex
     return [test for test in examinations if test.links and test.suspect.digest in lineage.nodes]
 
 
-def describe_link(one: Examination) -> str:
+def describe_link(test: Examination) -> str:
     """Describe a link that a test found, without implying its direction or that it was declared."""
-    values = {"suspect": one.suspect_called, "reference": one.reference_called, "author": one.author}
-    return say("finding.link", grade=say(f"finding.grade.{one.grade}"), test=say(f"finding.test.{one.test}"), **values)
+    values = {"suspect": test.suspect_called, "reference": test.reference_called, "author": test.author}
+    return say(
+        "finding.link", grade=say(f"finding.grade.{test.grade}"), test=say(f"finding.test.{test.test}"), **values
+    )
 
 
 def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None) -> Examination:
@@ -112,13 +113,13 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
 
     ``test`` is the log index of the later finding that tests this finding's measurement.
     """
-    said, recomputed = claim.predicate, work_out(claim.predicate)
-    suspect = _find_side(claims, claim, replace(said.suspect, name=said.suspect.name or claim.subjects[0].name))
-    reference = _find_side(claims, claim, said.reference)
+    finding, recomputed = claim.predicate, recompute_grade(claim.predicate)
+    suspect = _find_side(claims, claim, replace(finding.suspect, name=finding.suspect.name or claim.subjects[0].name))
+    reference = _find_side(claims, claim, finding.reference)
     if test is None:
-        brief = tell_finding(said, claim.author, recomputed, suspect.called, reference.called)
+        brief = describe_finding(finding, claim.author, recomputed, suspect.called, reference.called)
     else:
-        values = {"test": say(f"finding.test.{said.test}"), "suspect": suspect.called}
+        values = {"test": say(f"finding.test.{finding.test}"), "suspect": suspect.called}
         brief = say("finding.measured", author=claim.author, index=test, **values)
     brief = " ".join([brief, *_describe_interest(claims, claim, suspect, reference)])
     withdrawn = next(iter(claims.withdrawing(claim)), None)
@@ -126,10 +127,10 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
         values = {"since": withdrawn.predicate.since, "reason": withdrawn.predicate.reason}
         brief = say("finding.withdrawn", author=claim.author, told=brief, **values)
     return Examination(
-        claim.index, claim.time, claim.author, said.examiner.name, said.test, said.outcome,
-        recomputed.grade if withdrawn is None else "nothing", said.grade, suspect.node, reference.node, brief,
-        (*tell_worth(said, recomputed), *_describe_aliases(suspect), *_describe_aliases(reference)),
-        cut(said.says, _WORDS_MAX), cut(said.does_not_show, _WORDS_MAX), test is not None, suspect.called,
+        claim.index, claim.time, claim.author, finding.examiner.name, finding.test, finding.outcome,
+        recomputed.grade if withdrawn is None else "nothing", finding.grade, suspect.node, reference.node, brief,
+        (*describe_grade(finding, recomputed), *_describe_aliases(suspect), *_describe_aliases(reference)),
+        truncate(finding.says, _WORDS_MAX), truncate(finding.does_not_show, _WORDS_MAX), test is not None, suspect.called,
         reference.called,
     )  # fmt: skip
 
@@ -166,8 +167,8 @@ def _find_side(claims: Claims, finding: Claim[GradedFinding], resource: Resource
         name = own or (cited and cited.predicate.name) or (named and named.subjects[0].name) or resource.name or ""
         shown = cited or (entered[0] if len(entered) == 1 else None)
         node = Node(kind, digest, name) if shown is None else Node.of(kind, digest, shown)
-        return _Side(node, cut(name) or f"{digest.hex()[:16]}…", entered)
-    return _Side(Node(PartKind.MODEL, b"", name_alone(resource)), name_alone(resource))
+        return _Side(node, truncate(name) or f"{digest.hex()[:16]}…", entered)
+    return _Side(Node(PartKind.MODEL, b"", name_resource(resource)), name_resource(resource))
 
 
 def _list_looking_for(claims: Claims, root: bytes) -> Iterator[Claim[GradedFinding]]:
@@ -207,8 +208,8 @@ def _describe_interest(claims: Claims, claim: Claim[GradedFinding], suspect: _Si
 def _describe_aliases(side: _Side) -> Iterator[str]:
     """Yield the other names under which authors attested the suspect or reference."""
     for entry in side.entered[:_ENTERED_MAX]:
-        if cut(entry.predicate.name) != side.called:
-            yield say("finding.entered", called=side.called, author=entry.author, name=cut(entry.predicate.name))
+        if truncate(entry.predicate.name) != side.called:
+            yield say("finding.entered", called=side.called, author=entry.author, name=truncate(entry.predicate.name))
 
 
 def _to_value(node: Node, called: str) -> dict[str, object]:

@@ -281,8 +281,8 @@ def describe_releases(lineage: Lineage, date: DateOf) -> list[str]:
         line = f"release {claim.predicate.purl}, attested by {claim.author} on {date(claim.index, claim.time)}"
         line += f"{format_log_indices([claim.index])}: {claim.predicate.license}"
         if withdrawal is not None:
-            said = withdrawal.predicate
-            line += f"; WITHDRAWN since {said.since}, reason: {said.reason}{format_log_indices([withdrawal.index])}"
+            notice = withdrawal.predicate
+            line += f"; WITHDRAWN since {notice.since}, reason: {notice.reason}{format_log_indices([withdrawal.index])}"
         lines.append(line)
     return lines
 
@@ -430,19 +430,19 @@ class _Walk:
         for work in works:
             models: list[tuple[str, Resource]] = []
             datasets: list[tuple[str, Resource]] = []
-            match said := work.predicate:
+            match predicate := work.predicate:
                 case Model():
-                    models = [(said.base_model_relation or "base", base) for base in said.base_model]
-                    for part in said.operations if not said.base_model else ():
+                    models = [(predicate.base_model_relation or "base", base) for base in predicate.base_model]
+                    for part in predicate.operations if not predicate.base_model else ():
                         if part.name == "part" and (count := (part.parameters or {}).get("others")):
-                            fact = say("lineage.missing.tensors", count=count, name=said.name)
+                            fact = say("lineage.missing.tensors", count=count, name=predicate.name)
                             self._lineage.missing.append((fact, work.index))
                 case TrainingRun():
-                    models = [] if said.parent is None else [("continued-from", said.parent)]
-                    datasets = [("trained-on", dataset) for dataset in said.datasets]
+                    models = [] if predicate.parent is None else [("continued-from", predicate.parent)]
+                    datasets = [("trained-on", dataset) for dataset in predicate.datasets]
                 case Dataset():
-                    models = [("generated-by", model) for model in said.generated_by]
-                    datasets = [("made-from", dataset) for dataset in said.derived_from]
+                    models = [("generated-by", model) for model in predicate.generated_by]
+                    datasets = [("made-from", dataset) for dataset in predicate.derived_from]
             for key, model in models:
                 yield PartKind.MODEL, key, work, model, resolve(view, work, Model, model)
             for key, dataset in datasets:

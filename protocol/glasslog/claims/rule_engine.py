@@ -122,13 +122,13 @@ def check_candidates(
     results = [(candidate, list(check(candidate))) for candidate in resolved.candidates]
     best = min(results, key=lambda pair: [sum(j.outcome is bad for j in pair[1]) for bad in _BAD], default=None)
     for result in results:
-        for judged in result[1]:
-            if result is best and (judged.outcome not in _BAD or resolved.basis in (Basis.ID, Basis.OWN)):
-                yield judged
-            elif judged.outcome in _BAD:
+        for instance in result[1]:
+            if result is best and (instance.outcome not in _BAD or resolved.basis in (Basis.ID, Basis.OWN)):
+                yield instance
+            elif instance.outcome in _BAD:
                 outcome = Outcome.UNABLE if result is best else Outcome.NOT_APPLICABLE
-                fact = f"{judged.fact}, according to an attestation of {result[0].author} that is not cited"
-                yield replace(judged, outcome=outcome, fact=fact)
+                fact = f"{instance.fact}, according to an attestation of {result[0].author} that is not cited"
+                yield replace(instance, outcome=outcome, fact=fact)
 
 
 @dataclass(frozen=True, slots=True)
@@ -226,22 +226,22 @@ class Result:
                 return outcome
         return Outcome.NOT_APPLICABLE
 
-    def add(self, judged: RuleInstance) -> None:
+    def add(self, instance: RuleInstance) -> None:
         """Record one instance.
 
         Failures displace undetermined instances, so that a flood of those cannot hide a failure.
         """
-        self.counts[judged.outcome] += 1
-        if judged.outcome in (Outcome.PASS, Outcome.NOT_APPLICABLE):
-            if judged.fact and len(self.notes) < KEPT_MAX and all(note.fact != judged.fact for note in self.notes):
-                self.notes.append(judged)
+        self.counts[instance.outcome] += 1
+        if instance.outcome in (Outcome.PASS, Outcome.NOT_APPLICABLE):
+            if instance.fact and len(self.notes) < KEPT_MAX and all(note.fact != instance.fact for note in self.notes):
+                self.notes.append(instance)
             return
         if len(self.kept) < KEPT_MAX:
-            self.kept.append(judged)
-        elif judged.outcome is Outcome.FAIL and self.counts[Outcome.FAIL] <= KEPT_MAX:
+            self.kept.append(instance)
+        elif instance.outcome is Outcome.FAIL and self.counts[Outcome.FAIL] <= KEPT_MAX:
             for place, kept in enumerate(self.kept):
                 if kept.outcome is Outcome.UNABLE:
-                    self.kept[place] = judged
+                    self.kept[place] = instance
                     return
 
     def to_value(self) -> dict[str, object]:
@@ -257,7 +257,7 @@ class Result:
             "shows": rule.shows,
             "does_not_show": rule.does_not_show,
             "counts": {outcome.value: self.counts[outcome] for outcome in (Outcome.PASS, Outcome.FAIL, Outcome.UNABLE)},
-            "instances": [{"result": judged.outcome.value, **judged.to_value()} for judged in self.kept],
+            "instances": [{"result": instance.outcome.value, **instance.to_value()} for instance in self.kept],
             "notes": [note.to_value() for note in self.notes],
         }
 

@@ -2,10 +2,6 @@
 
 This only reports attested terms; the custody rules check whether they were respected (Q7). Conditions are taken from
 the licence texts, and identifiers are SPDX's (https://spdx.org/licenses/, list 3.27).
-
-Look up the conditions of common model and data licences, given as SPDX expressions (Q8).
-
-Conditions are taken from the licence texts; identifiers are SPDX's (https://spdx.org/licenses/, list 3.27).
 """
 
 from __future__ import annotations

@@ -24,7 +24,7 @@ from glasslog.claims.rule_engine import (
     RuleInstance,
     Severity,
 )
-from glasslog.detection.telling import cut
+from glasslog.detection.finding_text import truncate
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.model import Model
 from glasslog.predicates.training import TrainingRun, TrainingSegment
@@ -139,7 +139,7 @@ class Judgement:
 
     def to_value(self) -> dict[str, object]:
         """Return the JSON object of a report; ``dates`` are those of all entries that a rule names."""
-        concerned = {index for result in self.results for judged in result.kept for index in judged.indices}
+        concerned = {index for result in self.results for instance in result.kept for index in instance.indices}
         return {
             "rule_set": RULE_SET,
             "verdicts": {
@@ -180,9 +180,11 @@ def check_cases(claims: Claims, report: Report, cases: Sequence[Case]) -> Judgem
     results: list[Result] = []
     for rule in _list_rules():
         found = (
-            judged for case in (cases if rule.question is Question.CLAIMS else [whole]) for judged in rule.check(case)
+            instance
+            for case in (cases if rule.question is Question.CLAIMS else [whole])
+            for instance in rule.check(case)
         )
-        kept = (judged for judged in found if not judged.indices or not within.isdisjoint(judged.indices))
+        kept = (instance for instance in found if not instance.indices or not within.isdisjoint(instance.indices))
         results.append(_collect(whole.claims, rule, dict.fromkeys(kept)))
     return Judgement(report, claims.logged, tuple(results))
 
@@ -193,8 +195,8 @@ def _list_rules() -> list[CustodyRule]:
 
 def _collect(claims: Claims, rule: CustodyRule, found: Iterable[RuleInstance]) -> Result:
     result = Result(rule)
-    for judged in found:
-        result.add(judged)
+    for instance in found:
+        result.add(instance)
     if rule.question is not Question.LEDGER:
         result.kept, result.notes = (
             [attribute_instance(claims, j) for j in listed] for listed in (result.kept, result.notes)
@@ -202,15 +204,19 @@ def _collect(claims: Claims, rule: CustodyRule, found: Iterable[RuleInstance]) -
     return result
 
 
-def attribute_instance(claims: Claims, judged: RuleInstance) -> RuleInstance:
+def attribute_instance(claims: Claims, instance: RuleInstance) -> RuleInstance:
     """Return a rule instance with the author and model of the attestation that it is attributed to."""
-    index = next(iter(judged.indices), None) if judged.charged is None else judged.charged
+    index = next(iter(instance.indices), None) if instance.charged is None else instance.charged
     claim = None if index is None else claims.everyone.logged.at(index)
     if claim is None:
-        return judged
+        return instance
     model = _name_model(claims.by(claim.author), claim)
-    subject = f"{claim.predicate.NAME} “{cut(claim.subjects[0].called)}”" if model is None else f"model “{cut(model)}”"
-    return replace(judged, author=claim.author, model=model, subject=subject)
+    subject = (
+        f"{claim.predicate.NAME} “{truncate(claim.subjects[0].called)}”"
+        if model is None
+        else f"model “{truncate(model)}”"
+    )
+    return replace(instance, author=claim.author, model=model, subject=subject)
 
 
 def _name_model(own: Claims, claim: Claim[Predicate]) -> str | None:

@@ -10,8 +10,8 @@ from hashlib import sha256
 
 from glasslog.claims.attestations import Claims
 from glasslog.claims.claim import Claim, digest_of
-from glasslog.detection.case import LOGGED_MAX, Entry, OpenedCase
-from glasslog.detection.tries import Counted
+from glasslog.detection.watermark.case_file import LOGGED_MAX, Entry, OpenedCase
+from glasslog.detection.watermark.multiple_testing import LogCounts
 from glasslog.errors import MissingError
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.examination import GradedFinding
@@ -45,7 +45,7 @@ def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] 
         raise MissingError("COINS-15", f"the log has no watermark key commitment with id {watermark_id.hex()}")
     plan = claims.stated(WatermarkPlan, digest_of(stated[0].predicate.plan, STATEMENT))
     commitment = digest_of(stated[0].predicate.secret, SEALED) or b""
-    sealed = [(claim, at) for claim in stated if (at := claims.shelf.sealed(claim.author, commitment)) is not None]
+    sealed = [(claim, at) for claim in stated if (at := claims.store.sealed(claim.author, commitment)) is not None]
     if plan is None or not sealed:
         what = "plan" if plan is None else "sealed entry"
         raise MissingError("COINS-15", f"the log does not have the {what} that the watermark key commitment names")
@@ -77,7 +77,7 @@ def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] 
 
 def count_attempts(
     claims: Claims, case: OpenedCase, suspect: Mapping[str, bytes], reference: Mapping[str, bytes]
-) -> Counted:
+) -> LogCounts:
     """Return the counts and dates from a complete log that a watermark test depends on (specs/coins.md, B17)."""
     owners = _list_owners(claims, case.owner)
     shown = min(_list_reveals(claims, case), default=None)
@@ -87,8 +87,8 @@ def count_attempts(
     firsts = _find_first(claims, suspect), _find_first(claims, suspect, besides=owners)
     entries = {claim.index: _to_entry(claim) for claim in (*findings, *firsts) if claim is not None}
     compared = _find_first(claims, reference)
-    sealed = Counter(author for author, index, _ in claims.shelf.seals() if case.born < index < until)
-    return Counted(
+    sealed = Counter(author for author, index, _ in claims.store.seals() if case.born < index < until)
+    return LogCounts(
         size=claims.size,
         owners=frozenset(owners),
         statements=sum(claim.author in owners and claim.index < until for claim in claims.every(WatermarkCommitment)),
@@ -119,7 +119,7 @@ def _list_beacons(claims: Claims, institute: str | None, commitment: int) -> lis
     Copies logged by other authors are ignored. Otherwise an owner who dislikes its key could log a copy in the same
     height and get the next beacon.
     """
-    height, entered = claims.shelf.height_of(commitment), dict[bytes, Claim[Beacon]]()
+    height, entered = claims.store.height_of(commitment), dict[bytes, Claim[Beacon]]()
     for beacon in claims.every(Beacon):
         if height is None or beacon.author != institute:
             continue
@@ -152,7 +152,7 @@ def _find_height_start(claims: Claims, index: int) -> int:
     """
 
     def find_end(at: int) -> int:
-        height = claims.shelf.height_of(at)
+        height = claims.store.height_of(at)
         return claims.size if height is None else height.size
 
     return bisect_left(range(index), find_end(index), key=find_end)

@@ -100,16 +100,16 @@ class Gate:
             None  # its template is built only when another item comes: most commands submit just one
         )
 
-    def hold(self, items: Sequence[bytes], waivers: Collection[str] = ()) -> None:
+    def check(self, items: Sequence[bytes], waivers: Collection[str] = ()) -> None:
         """Require that the well-formed items of a submission pass the check, apart from waived findings.
 
         Raises:
             GateError: GATE-nn, with the faults of all items.
         """
-        if faults := self.judge(items, waivers=waivers):
+        if faults := self.find_faults(items, waivers=waivers):
             raise GateError(faults, len(items))
 
-    def judge(self, items: Sequence[bytes], first: int = 0, waivers: Collection[str] = ()) -> list[Fault]:
+    def find_faults(self, items: Sequence[bytes], first: int = 0, waivers: Collection[str] = ()) -> list[Fault]:
         """Return the findings that are not waived; the items are counted from ``first``."""
         faults = list[Fault]()
         if self._are_alike(items):

@@ -1,9 +1,4 @@
-"""Predicates about members themselves: identity, keys, compromises, voting rules, search indexes and disclosures.
-
-An institute vouches for the search index that lies beside the log (specs/search.md, J8).
-
-What was sealed has been shown to somebody.
-"""
+"""Predicates about network members: identity, keys, compromises, voting rules, search indexes and disclosures."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""The model predicate, and references to public base models that are pinned by commit instead of attested (Q13).
-
-A pinned base: a public model cited by repository, commit and content root, without an attestation (Q13).
-"""
+"""The model predicate, and references to public base models that are pinned by commit instead of attested (Q13)."""
 
 from __future__ import annotations
 
@@ -91,7 +88,7 @@ class Operation:
 
 @record
 class Derivation:
-    """How the model's tensors follow from other tensors, by a recipe that anyone with the files can redo."""
+    """A reproducible recipe that derives the model's tensors from other tensors."""
 
     sources: tuple[Commitment, ...] = member("The content roots of the tensors that the recipe reads.")
     recipe: Commitment | None = member("SHA-256 of the recipe; omitted if there is none.", default=None)

@@ -1,7 +1,4 @@
-"""Predicates for training: a run's plan (as SLSA provenance), and the hash-chained segments of its steps.
-
-A stretch of a training run: its steps by one root, chained to the stretch before.
-"""
+"""Predicates for training: a run's plan (as SLSA provenance), and the hash-chained segments of its steps."""
 
 from __future__ import annotations
 

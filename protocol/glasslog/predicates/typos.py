@@ -39,16 +39,16 @@ def _count_typos(name: str, other: str) -> int | None:
     return edits if edits <= most else None
 
 
-def edit_distance(one: str, other: str, most: int) -> int:
+def edit_distance(text: str, other: str, most: int) -> int:
     """Return the edit distance, counting an adjacent swap as one edit; any number above ``most`` if it exceeds that."""
-    if abs(len(one) - len(other)) > most:
+    if abs(len(text) - len(other)) > most:
         return most + 1
     before, row = list[int](), list(range(len(other) + 1))
-    for i, letter in enumerate(one, 1):
+    for i, letter in enumerate(text, 1):
         before, above, row = row, before, [i]
         for j, expected in enumerate(other, 1):
             edits = min(before[j] + 1, row[j - 1] + 1, before[j - 1] + (letter != expected))
-            if i > 1 and j > 1 and letter == other[j - 2] and one[i - 2] == expected:
+            if i > 1 and j > 1 and letter == other[j - 2] and text[i - 2] == expected:
                 edits = min(edits, above[j - 2] + 1)
             row.append(edits)
         if min(row) > most:

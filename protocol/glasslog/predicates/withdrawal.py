@@ -1,8 +1,6 @@
 """The withdrawal predicate, and the rules for which attestations it applies to (specs/claims.md, Q14).
 
 A withdrawn attestation stays in the log, which is append-only (V8).
-
-Which attestations a withdrawal applies to (specs/claims.md, Q14).
 """
 
 from __future__ import annotations

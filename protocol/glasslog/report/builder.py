@@ -1,13 +1,4 @@
-"""Build the report document from an audit and the custody rules' results (specs/report.md).
-
-Long lists are truncated (G3).
-
-The graded findings of a report, by suspect and examiner, cut where there are many (specs/report.md, G3 and G12).
-
-That the numbers are the suspect's stays the examiner's word, and a report says so (specs/findings.md, Z6).
-
-The lineage of the asked model as it stands in a report: cut where it is long, with its depth for a drawing (G3).
-"""
+"""Build the report document from an audit and the custody rules' results, truncating long lists (report.md, G3)."""
 
 from __future__ import annotations
 

@@ -1,9 +1,4 @@
-"""Write the report's summary in plain sentences: verdicts, competing claims, attestations and limitations.
-
-Several authors' claims on the same weights, as reports, drawings and commands show them (Q6, G1).
-
-What a statement about a model says, in a plain sentence or two: the terms that a reader asks for first.
-"""
+"""Write the report's summary in plain sentences: verdicts, competing claims, attestations and limitations."""
 
 from __future__ import annotations
 
@@ -20,7 +15,7 @@ from glasslog.claims.attribution import Claimant
 from glasslog.claims.claim import Claim
 from glasslog.claims.findings import Examination
 from glasslog.claims.lineage import Lineage
-from glasslog.detection.telling import cut
+from glasslog.detection.finding_text import truncate
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.examination import Finding
@@ -44,9 +39,9 @@ _GAPS_MAX = 2
 _SIGNATURE_RULES = {"AUDIT-13", "AUDIT-16"}  # these fail if the checkpoint's signatures do not satisfy the trust policy
 
 
-def describe_claim(said: Predicate) -> str:
+def describe_claim(predicate: Predicate) -> str:
     """Summarise a predicate in a sentence or two; empty if its type name says enough."""
-    return cut(" ".join(filter(None, _describe_parts(said))), DESCRIPTION_MAX)
+    return truncate(" ".join(filter(None, _describe_parts(predicate))), DESCRIPTION_MAX)
 
 
 def _describe_parts(predicate: Predicate) -> tuple[str, ...]:  # noqa: PLR0911 - one for each predicate
@@ -138,7 +133,7 @@ def show_claims(lineage: Lineage, report: Report) -> ShownClaims | None:
 
 
 def _show_claimant(claimant: Claimant, date: DateOf) -> ShownClaim:
-    origins = [say("model.origin.run", name=cut(run.predicate.name)) for run in claimant.runs]
+    origins = [say("model.origin.run", name=truncate(run.predicate.name)) for run in claimant.runs]
     origins += [describe_base(relation, base) for relation, base in claimant.bases]
     withdrawals = [
         say("model.claims.withdrawn", since=claim.predicate.since, reason=claim.predicate.reason)
@@ -148,7 +143,7 @@ def _show_claimant(claimant: Claimant, date: DateOf) -> ShownClaim:
     first, unstated = claimant.first, say("model.claims.unstated")
     entered = date(first.index, first.time)
     return ShownClaim(
-        claimant.author, cut(claimant.name), _join([cut(licence) for licence in claimant.licences]) or unstated,
+        claimant.author, truncate(claimant.name), _join([truncate(licence) for licence in claimant.licences]) or unstated,
         _join(origins) or unstated, _join(withdrawals) or say("model.claims.standing"), first.index, entered.moment,
         entered.basis,
     )  # fmt: skip
@@ -176,15 +171,15 @@ def list_stated(
     return tuple([_stated(judgement, claim, briefs.get(claim.index)) for claim in found[:STATED_MAX]]), len(found)
 
 
-def _stated(judgement: Judgement, claim: Claim[Predicate], told: str | None) -> ShownAttestation:
+def _stated(judgement: Judgement, claim: Claim[Predicate], brief: str | None) -> ShownAttestation:
     what, report, at = claim.predicate.NAME, judgement.report, claim.index
     date, sentence = report.date(at, claim.time), None
     by = report.no_later_than(at, date)
     if judgement.ledger is Verdict.INTACT and at < report.published:
         named = say("what.predicate", predicate=what, index=at)
         sentence = standing_sentence(report, leaf=at, time=claim.time, author=claim.author, said=named)
-    content = describe_claim(claim.predicate) if told is None else told
-    for withdrawal in judgement.claims.withdrawing(claim)[:1] if told is None else ():
+    content = describe_claim(claim.predicate) if brief is None else brief
+    for withdrawal in judgement.claims.withdrawing(claim)[:1] if brief is None else ():
         since, reason = withdrawal.predicate.since, withdrawal.predicate.reason
         content = say("model.withdrawn", author=claim.author, since=since, reason=reason, told=content or what)
     return ShownAttestation(

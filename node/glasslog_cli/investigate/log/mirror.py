@@ -171,7 +171,7 @@ def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *,
     with open_source(source) as upstream, show_progress("mirroring", "mirrored") as progress:
         threads = _THREADS if "://" in source else 1
         try:
-            mirrored = sync_mirror(upstream, folder, trusted, progress, threads=threads, wish=site_options)
+            mirrored = sync_mirror(upstream, folder, trusted, progress, threads=threads, site_options=site_options)
         except ForkedError as fork:
             raise ForkedError(fork.code, fork.fact, fork.sides, proven=fork.proven, policy=policy) from fork
     if json:

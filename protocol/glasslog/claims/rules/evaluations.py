@@ -163,7 +163,7 @@ def seal_mismatch(case: Case) -> Iterator[RuleInstance]:
     claims = case.claims
     bars = _sealed_bars(case)
     for bar in bars:
-        sealed_at = claims.shelf.sealed(bar.author, bar.commitment)
+        sealed_at = claims.store.sealed(bar.author, bar.commitment)
         if sealed_at is None:
             yield undetermined(f"no sealed entry of {bar.author} has the announced commitment", bar.leaf)
         else:

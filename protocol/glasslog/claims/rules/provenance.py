@@ -22,7 +22,7 @@ from glasslog.claims.rule_engine import (
     rule,
     undetermined,
 )
-from glasslog.detection.checking import work_out
+from glasslog.detection.grading import recompute_grade
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examination import Finding, GradedFinding
@@ -49,7 +49,7 @@ def dangling_reference(case: Case) -> Iterator[RuleInstance]:
             mention for mention in list_mentions(claim.predicate) if mention.names and _is_lost(claims, claim, mention)
         ]
         for mention in lost:
-            if any(index > claim.index for index in claims.shelf.about((mention.algorithm, mention.digest))):
+            if any(index > claim.index for index in claims.store.about((mention.algorithm, mention.digest))):
                 why = "which had no attestation when this one was logged"
             elif mention.algorithm not in (STATEMENT, HEAD):
                 why = "which has no attestation in the log"
@@ -64,14 +64,14 @@ def dangling_reference(case: Case) -> Iterator[RuleInstance]:
 
 
 def _is_lost(claims: Claims, claim: Claim[Predicate], mention: Mention) -> bool:
-    algorithm, digest, shelf = mention.algorithm, mention.digest, claims.shelf
+    algorithm, digest, store = mention.algorithm, mention.digest, claims.store
     if algorithm == STATEMENT:
-        return not shelf.named(digest) and shelf.is_foreign(digest) is not True
+        return not store.named(digest) and store.is_foreign(digest) is not True
     if algorithm == HEAD and digest in claim.digests(HEAD):
         return False
     if isinstance(claim.predicate, TrainingSegment) and digest == digest_of(claim.predicate.checkpoint, TENSORS):
         return False
-    if any(index < claim.index for index in shelf.about((algorithm, digest))[:1]):
+    if any(index < claim.index for index in store.about((algorithm, digest))[:1]):
         return False
     own = claims.by(claim.author)
     if any(other.index != claim.index for other in own.logged.about(algorithm, digest)):
@@ -132,19 +132,19 @@ def undeclared_derivation(case: Case) -> Iterator[RuleInstance]:
         rate = finding.predicate.null_calibration.false_positive_rate
         fact = f"{finding.author} links {suspect.hex()[:16]} with {reference.hex()[:16]} (false positive rate {rate})"
         pair = Node(PartKind.MODEL, suspect), Node(PartKind.MODEL, reference)
-        for author, judged in _check_link(case, finding, pair, fact) if finding.predicate.outcome == "linked" else ():
-            if author == finding.author or judged.outcome is Outcome.PASS:
-                yield judged
+        for author, instance in _check_link(case, finding, pair, fact) if finding.predicate.outcome == "linked" else ():
+            if author == finding.author or instance.outcome is Outcome.PASS:
+                yield instance
             else:
                 yield replace(
-                    out_of_scope(f"{fact}, in a finding without a grade", *judged.indices), charged=judged.charged
+                    out_of_scope(f"{fact}, in a finding without a grade", *instance.indices), charged=instance.charged
                 )
     for graded in case.checks(GradedFinding):
         examined = examine(case.claims.everyone.logged, graded) if graded.predicate.outcome == "linked" else None
         if examined is not None and examined.grade == "evidence":
             yield from (
-                judged
-                for _, judged in _check_link(
+                instance
+                for _, instance in _check_link(
                     case, graded, (examined.suspect, examined.reference), describe_link(examined)
                 )
             )
@@ -192,7 +192,7 @@ def _list_above(own: Claims, node: Node) -> set[bytes]:
 def overstated_finding(case: Case) -> Iterator[RuleInstance]:
     """Recompute each graded finding from its own numbers."""
     for finding in case.checks(GradedFinding):
-        faults = work_out(finding.predicate).faults
+        faults = recompute_grade(finding.predicate).faults
         fact = f"{finding.author} overstates its finding. {' '.join(faults)}".rstrip(".")
         suspects = [*case.checked(Model, finding.digest(TENSORS)), *case.checked(Dataset, finding.digest(RECORDS))]
         at = (finding.index, *(claim.index for claim in suspects if case.scope is not None))
@@ -240,7 +240,7 @@ def unopened_seals(case: Case) -> Iterator[RuleInstance]:
     """Count each author's sealed entries that the author has not revealed."""
     if case.scope is not None:
         return
-    for _, index, is_open in case.claims.shelf.seals():
+    for _, index, is_open in case.claims.store.seals():
         if is_open:
             yield passed(index)
     for author, count, first in count_unrevealed(case.claims):
@@ -258,7 +258,7 @@ def unopened_seals(case: Case) -> Iterator[RuleInstance]:
 )
 def unreadable_statement(case: Case) -> Iterator[RuleInstance]:
     """List the attestations that do not match their type's schema."""
-    for index, why in case.claims.shelf.unreadable() if case.scope is None else ():
+    for index, why in case.claims.store.unreadable() if case.scope is None else ():
         yield failed(why, index)
     if case.scope or len(case.claims):
         yield passed()

@@ -155,10 +155,10 @@ def summary_mismatch(case: Case) -> Iterator[RuleInstance]:
             cited = {(node.digest, view.author) for node, view in lineage.cited}
             for digest, datasets in lineage.datasets.items():
                 for dataset in datasets:
-                    for judged in _compare(summary, None, [dataset]):
-                        note = f"{judged.fact}, according to an attestation of {dataset.author} that is not cited"
+                    for instance in _compare(summary, None, [dataset]):
+                        note = f"{instance.fact}, according to an attestation of {dataset.author} that is not cited"
                         found.append(
-                            judged if (digest, dataset.author) in cited else out_of_scope(note, *judged.indices)
+                            instance if (digest, dataset.author) in cited else out_of_scope(note, *instance.indices)
                         )
         for source in summary.predicate.sources:
             for reference in source.datasets:
@@ -168,7 +168,7 @@ def summary_mismatch(case: Case) -> Iterator[RuleInstance]:
                     fact = f"dataset {named.digest.hex()[:16]}, which the summary lists, is not in the log"
                     found.append(undetermined(fact, summary.index))
         yield from dict.fromkeys(found)
-        if all(judged.outcome is Outcome.NOT_APPLICABLE for judged in found):
+        if all(instance.outcome is Outcome.NOT_APPLICABLE for instance in found):
             yield passed(summary.index)
 
 

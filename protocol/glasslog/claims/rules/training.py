@@ -174,15 +174,15 @@ def replay_diverged(case: Case) -> Iterator[RuleInstance]:
             at = (replay.index, run.index)
             if "diverged" in worst:
                 place = f" at step {where[0]}" if where else ""
-                judged = failed(
+                instance = failed(
                     f"the replay by {replay.author} diverged{place} (environment: {replay.predicate.same_environment})",
                     *at,
                 )
             elif "unable" in worst:
-                judged = undetermined(f"{replay.author} could not replay a sampled segment", *at)
+                instance = undetermined(f"{replay.author} could not replay a sampled segment", *at)
             else:
-                judged = passed(*at)
-            yield replace(judged, charged=run.index)
+                instance = passed(*at)
+            yield replace(instance, charged=run.index)
 
 
 def _list_replayed(case: Case, replay: Claim[Replay]) -> list[Claim[TrainingRun]]:
