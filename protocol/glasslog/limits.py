@@ -18,7 +18,7 @@ BLOCK_ENTRIES_MAX = 4_096
 BLOCK_BYTES_MAX = 1 << 20  # the body: every entry and the header, each behind its uint16 length
 HEADER_LEAF_BYTES_MAX = 1_024
 
-# --- heights (specs/agreement.md, A2) -----------------------------------------------------------
+# --- heights (specs/consensus.md, A2) -----------------------------------------------------------
 HEIGHT_ENTRIES_MAX = 65_536
 HEIGHT_BYTES_MAX = 16 << 20
 CLOCK_SKEW_MS_MAX = 10_000

@@ -9,7 +9,7 @@ from citations import CITED, ROOT, SPECS, STATED, find_citations, read_prose, re
 
 # Each file and the letter of the rules it states.
 NORMATIVE = {
-    "agreement.md": "A",
+    "consensus.md": "A",
     "log.md": "L",
     "times.md": "O",
     "storage.md": "S",

@@ -1,4 +1,4 @@
-"""What a simulated network's honest validators do, as events of specs/agreement_trace.qnt.
+"""What a simulated network's honest validators do, as events of specs/consensus_trace.qnt.
 
 The recorder sits at the simulation's two seams. Where a replica is made, its answers to every event are seen as they
 come: what it now knows. In the transcript they are seen as they are carried out: what is now durable and what has left.
@@ -44,7 +44,7 @@ from system.simulation.invariants import Violation
 from system.simulation.swarm import Swarm
 from system.simulation.transcript import Transcript
 
-CHUNK = 16  # as in agreement_trace.qnt
+CHUNK = 16  # as in consensus_trace.qnt
 MODELLED = (OwnVote, SavedCertificate, FinalHeight, StateRecovered)
 
 Argument = int | bytes | bool | frozenset[int] | frozenset[tuple[int, int, bytes]] | tuple[bytes, ...]
@@ -347,7 +347,7 @@ def write_traces(folder: Path, traces: list[Trace]) -> Path:
     """A file with these traces as data of the module ``recorded``, and the model to follow them."""
     (network,) = {trace.network for trace in traces}
     validators, faulty, losers = network
-    specs = relative(SPECS / "agreement_trace", folder)
+    specs = relative(SPECS / "consensus_trace", folder)
     lines = [f'  import traceEvents.* from "{specs}"']
     for number, trace in enumerate(traces):
         chunks = [trace.events[at : at + CHUNK] for at in range(0, len(trace.events), CHUNK)]

@@ -1,4 +1,4 @@
-"""The voting rules as a model (specs/agreement.qnt): its scenarios, its invariants, and what must break them."""
+"""The voting rules as a model (specs/consensus.qnt): its scenarios, its invariants, and what must break them."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from system.formal.tool import SPECS, Quint, write_module
 
 pytestmark = pytest.mark.xdist_group("quint")  # one process checks them all
 SAMPLES = float(os.environ.get("GLASSLOG_FORMAL_SAMPLES", "1"))  # times as many: for long runs
-INSTANCES, SCENARIOS = "agreement_instances.qnt", "agreement_scenarios.qnt"
+INSTANCES, SCENARIOS = "consensus_instances.qnt", "consensus_scenarios.qnt"
 # Every model run is repeatable: a seed, and the simulator that needs no download.
 SIMULATOR = ("--backend=typescript", "--seed=1")
 
@@ -91,12 +91,12 @@ WEAKENED = {
 @pytest.mark.parametrize("rule", WEAKENED)
 def test_rule_taken_from_the_model_is_missed(quint: Quint, tmp_path: Path, rule: str) -> None:
     text, weaker, invariant = WEAKENED[rule]
-    model = (SPECS / "agreement.qnt").read_text()
+    model = (SPECS / "consensus.qnt").read_text()
     assert model.count(text) == 1
-    (tmp_path / "agreement.qnt").write_text(model.replace(text, weaker))
+    (tmp_path / "consensus.qnt").write_text(model.replace(text, weaker))
     shutil.copy(SPECS / INSTANCES, tmp_path / INSTANCES)
     module = write_module(tmp_path, INSTANCES, "four")
-    module.write_text(re.sub(r'from "[^"]*/agreement"', 'from "./agreement"', module.read_text()))
+    module.write_text(re.sub(r'from "[^"]*/consensus"', 'from "./consensus"', module.read_text()))
     step = "stepToEnd" if rule.startswith("Y") else "step"
     status, said = explore(quint, module, invariant, 150, 80, step=step)
     assert status != 0, said

@@ -55,7 +55,7 @@ class Verdict:
 def follow(quint: Quint, folder: Path, traces: list[Trace]) -> Verdict:
     """Take the model through each event; every one must be possible, and what holds at the end must be safe."""
     steps = sum(len(trace.events) + 1 for trace in traces)
-    hidden = [f"conformance::agreement::{name}" for name in HIDDEN] + ["recorded::conformance::traces"]
+    hidden = [f"conformance::consensus::{name}" for name in HIDDEN] + ["recorded::conformance::traces"]
     status, said = quint(
         "run", str(write_traces(folder, traces)), "--backend=typescript", "--init=begin", "--step=follow", "--seed=1",
         "--max-samples=1", f"--max-steps={steps}", "--invariant=endsSafe", "--witnesses", "conforms",

@@ -22,7 +22,7 @@ from glasslog.timestamps import format_timestamp
     Severity.CRITICAL,
     question=Question.LEDGER,
     holds="no author signs two blocks with the same number",
-    cites="specs/log.md L6, specs/agreement.md A14",
+    cites="specs/log.md L6, specs/consensus.md A14",
     shows="The author's key signed two conflicting histories of its attestations.",
     does_not_show="Which history was intended, or that the owner controlled the key.",
 )

@@ -1,4 +1,4 @@
-// How validators vote, as a model that a machine explores. The rules A1 to A16 are those of agreement.md.
+// How validators vote, as a model that a machine explores. The rules A1 to A16 are those of consensus.md.
 //
 // Modelled: A1 to A6 on votes, certificates and views; A8, durable before visible, with a crash at any moment; A10, lost
 // state; A15, certificates of QUORUM = n - f. A message once sent may reach anybody at any later time, or never.
@@ -8,7 +8,7 @@
 // Not modelled, so not shown here: time (a timer may end whenever its view is entered, so nothing is said of liveness), what
 // a height appends (A9, A17: a proposal is its view and its parent), the next epoch (A13), evidence (A14), cosignatures, who asks
 // whom for what (A7, A18: knowledge simply arrives). The simulator samples behaviours up to a bound; it proves nothing.
-module agreement {
+module consensus {
   const N: int // validators, numbered from 0; the leader of view v is number v mod N (A15)
   const QUORUM: int
   const FAULTY: Set[int]

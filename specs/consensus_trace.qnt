@@ -1,4 +1,4 @@
-// Recorded behaviour against the model in agreement.qnt: every event has to be possible where it stands, and the validator
+// Recorded behaviour against the model in consensus.qnt: every event has to be possible where it stands, and the validator
 // it belongs to must then stand where the model says. The first number is the validator; kinds are those of A16.
 
 module traceEvents {
@@ -29,14 +29,14 @@ module conformance {
   pure val CHUNK = 16
   const RECORDED: { n: int, faulty: Set[int], losers: Set[int], traces: List[List[List[Event]]] }
 
-  import agreement(
+  import consensus(
     N = RECORDED.n,
     QUORUM = RECORDED.n - (RECORDED.n - 1) / 3,
     FAULTY = RECORDED.faulty,
     LOSERS = RECORDED.losers,
     MAX_VIEW = 1000000,
     SIDES = 0
-  ).* from "./agreement"
+  ).* from "./consensus"
 
   var traces: List[List[List[Event]]] // those of RECORDED, so that they are worked out once
   var at: (int, int) // which trace, and how many of its events conform

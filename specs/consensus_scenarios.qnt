@@ -1,8 +1,8 @@
-// Single behaviours of the model in agreement.qnt, step by step: what must be possible, and what must not.
+// Single behaviours of the model in consensus.qnt, step by step: what must be possible, and what must not.
 
 // Validator 3 is faulty and leads view 3; 0, 1 and 2 lead views 4, 1 and 2.
 module scenarios {
-  import agreement(N = 4, QUORUM = 3, FAULTY = Set(3), LOSERS = Set(), MAX_VIEW = 9, SIDES = 2).* from "./agreement"
+  import consensus(N = 4, QUORUM = 3, FAULTY = Set(3), LOSERS = Set(), MAX_VIEW = 9, SIDES = 2).* from "./consensus"
 
   pure def on(view: int, parentView: int, parent: int): Proposal =
     { view: view, parentView: parentView, parent: parent }
@@ -91,7 +91,7 @@ module scenarios {
 
 // Validator 1 loses everything after it voted in view 1 (A10). The three others go on.
 module lossScenarios {
-  import agreement(N = 4, QUORUM = 3, FAULTY = Set(), LOSERS = Set(1), MAX_VIEW = 9, SIDES = 2).* from "./agreement"
+  import consensus(N = 4, QUORUM = 3, FAULTY = Set(), LOSERS = Set(1), MAX_VIEW = 9, SIDES = 2).* from "./consensus"
 
   pure def certificateOf(kind: Kind, view: int, digest: int): Certificate = { view: view, kind: kind, digest: digest }
   pure val OTHERS = Set(0, 2, 3)
@@ -143,7 +143,7 @@ module lossScenarios {
 
 // Five validators with q = 2f + 1: the shortest fork. One faulty leader, each half of the others makes another height final.
 module forkScenario {
-  import agreement(N = 5, QUORUM = 3, FAULTY = Set(1), LOSERS = Set(), MAX_VIEW = 1, SIDES = 2).* from "./agreement"
+  import consensus(N = 5, QUORUM = 3, FAULTY = Set(1), LOSERS = Set(), MAX_VIEW = 1, SIDES = 2).* from "./consensus"
 
   run half(one: int, other: int, digest: int): bool = {
     val signers = Set(1, one, other)
