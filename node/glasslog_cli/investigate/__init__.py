@@ -1,1 +1,1 @@
-"""FILL."""
+"""Commands that examine models, datasets and logs: ``model``, ``dataset``, ``watermark`` and ``log``."""

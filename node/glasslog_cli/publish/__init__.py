@@ -1,1 +1,1 @@
-"""FILL."""
+"""Commands that record, attest, seal and publish: ``record``, ``publish``, ``attest`` and ``vault``."""

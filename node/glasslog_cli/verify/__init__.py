@@ -1,1 +1,1 @@
-"""FILL."""
+"""The ``verify`` and ``audit`` commands, with the verifiers for each type of proof."""

@@ -1,1 +1,1 @@
-"""FILL."""
+"""The ``log`` commands that search, list, compare, mirror and report on a log, and manage its trust policy."""

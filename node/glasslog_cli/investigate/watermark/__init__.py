@@ -1,1 +1,1 @@
-"""FILL."""
+"""The ``watermark`` commands, which detect distillation with a committed SynthID-Text watermark."""

@@ -1,1 +1,0 @@
-"""The lab's commands, one module a package."""

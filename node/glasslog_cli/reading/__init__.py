@@ -1,1 +1,0 @@
-"""Commands of auditors: they read a log, and trust nobody."""
