@@ -17,8 +17,8 @@ from glasslog.detection.grading import recompute_grade
 from glasslog.predicates.examination import GradedFinding
 from glasslog.statement import from_json
 from glasslog_cli.app import build_app
-from glasslog_lab.coins.huggingface import CoinsProcessor
-from glasslog_lab.coins.key import ServingKey
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.watermark.huggingface import WatermarkProcessor
 from support.bigram_models import SIZE, WORDS, draw_chances, save_model
 from support.watermark_ledger import OWNER, Trial
 
@@ -46,7 +46,7 @@ def serve(folder: Path, name: str, *, coins: bool = False, **settings: Any) -> N
     """Write the answers of a group and others, and save a student of the group's."""
     own = transformers.AutoModelForCausalLM.from_pretrained(folder / "own")
     tokenizer = transformers.AutoTokenizer.from_pretrained(folder / "own")
-    processor = CoinsProcessor.read(folder / "lab.key", tokenizer)
+    processor = WatermarkProcessor.read(folder / "lab.key", tokenizer)
     prompts = [f"{WORDS[3 + at % 50]} {WORDS[3 + at // 50]}" for at in range(2 * COUNT)]
     torch.manual_seed(3)
     inputs = tokenizer(prompts, return_tensors="pt")

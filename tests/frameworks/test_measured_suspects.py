@@ -20,10 +20,9 @@ from glasslog.detection.watermark.score_table import Table, make_table
 from glasslog.detection.watermark.scoring import apply_tournament, correlate, derive_g_values
 from glasslog.predicates.schema import dump_record
 from glasslog_host.errors import OperatingError
-from glasslog_lab.coins.language_models import LanguageModel
-from glasslog_lab.coins.plan import read_plan
-from glasslog_lab.coins.stating import describe_plan
-from glasslog_lab.coins.suspects import Measuring
+from glasslog_lab.detection.watermark.language_models import LanguageModel
+from glasslog_lab.detection.watermark.plan import describe_plan, read_plan
+from glasslog_lab.detection.watermark.suspect_measurement import SuspectMeasurement
 from support.bigram_models import SIZE, WORDS, Chances, draw_chances, save_model
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
@@ -66,7 +65,7 @@ def plan(models: Callable[[str], Path], tmp_path_factory: pytest.TempPathFactory
 
 def measure(plan: Path, suspect: object, reference: Path, kept: Path, **how: Any) -> tuple[Table, list[str]]:
     notes = list[str]()
-    measuring = Measuring(read_plan(plan), str(suspect), str(reference), kept, note=notes.append, **how)
+    measuring = SuspectMeasurement(read_plan(plan), str(suspect), str(reference), kept, note=notes.append, **how)
     return Table.decode(measuring.measure().encode()), notes
 
 

@@ -23,9 +23,9 @@ from typer.testing import CliRunner
 from glasslog.detection.watermark.score_table import make_table
 from glasslog.detection.watermark.scoring import apply_tournament, correlate, derive_g_values
 from glasslog_cli.app import build_app
-from glasslog_lab.coins.huggingface import CoinsProcessor
-from glasslog_lab.coins.key import ServingKey
-from glasslog_lab.coins.places import Text
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.token_eligibility import SequenceState
+from glasslog_lab.watermark.huggingface import WatermarkProcessor
 from support.paths import SPECS
 from support.web_server import run_server
 
@@ -65,19 +65,19 @@ def key_file(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return path
 
 
-def ask(model: Any, tokenizer: Any, processor: CoinsProcessor, **options: Any) -> Any:
+def ask(model: Any, tokenizer: Any, processor: WatermarkProcessor, **options: Any) -> Any:
     inputs = tokenizer(["ab cd ef", "Rome"], padding=True, padding_side="left", return_tensors="pt")
     torch.manual_seed(1)
     return processor.generate(model, **inputs, return_dict_in_generate=True, **SAMPLED | options)
 
 
 def test_coins_come_after_temperature_and_cuts(model: Any, tokenizer: Any, key_file: Path) -> None:
-    processor = CoinsProcessor.read(key_file, tokenizer)
+    processor = WatermarkProcessor.read(key_file, tokenizer)
     settings = {"temperature": 0.7, "top_k": 20, "top_p": 0.95}
     plain = ask(model, tokenizer, processor, coins=False, **settings)
     served = ask(model, tokenizer, processor, **settings)
     inputs = tokenizer(["ab cd ef", "Rome"], padding=True, padding_side="left", return_tensors="pt").input_ids
-    expected = CoinsProcessor(processor.coins)(inputs, plain.scores[0])
+    expected = WatermarkProcessor(processor.coins)(inputs, plain.scores[0])
     assert torch.equal(served.scores[0], expected)
     assert torch.equal(served.logits[0], plain.logits[0])
     assert not torch.equal(expected, plain.scores[0])
@@ -92,7 +92,7 @@ def test_coins_come_after_temperature_and_cuts(model: Any, tokenizer: Any, key_f
     ids=["greedy", "several answers", "beams", "switched off", "a format", "greedy by its settings"],
 )  # fmt: skip
 def test_no_coin_on_such_a_request(model: Any, tokenizer: Any, key_file: Path, options: dict[str, Any]) -> None:
-    processor = CoinsProcessor.read(key_file, tokenizer)
+    processor = WatermarkProcessor.read(key_file, tokenizer)
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")
         served = ask(model, tokenizer, processor, **options)
@@ -102,7 +102,7 @@ def test_no_coin_on_such_a_request(model: Any, tokenizer: Any, key_file: Path, o
 
 
 def test_positional_arguments_reach_the_model(model: Any, tokenizer: Any, key_file: Path) -> None:
-    processor, ids = CoinsProcessor.read(key_file, tokenizer), tokenizer("ab cd", return_tensors="pt").input_ids
+    processor, ids = WatermarkProcessor.read(key_file, tokenizer), tokenizer("ab cd", return_tensors="pt").input_ids
     settings = transformers.GenerationConfig(**SAMPLED, return_dict_in_generate=True)
     served, plain = (processor.generate(model, ids, settings, coins=coins).scores[0] for coins in (True, False))
     assert torch.equal(served, processor(ids, plain))
@@ -114,7 +114,7 @@ def test_scores_keep_their_type_and_match_the_reference(dtype: str, tokenizer: A
     torch.manual_seed(0)
     ids, scores = torch.arange(5, 37)[:, None], (torch.randn(32, len(tokenizer)) / 2).to(getattr(torch, dtype))
     scores[:, :5] = -torch.inf  # only words are left
-    found = CoinsProcessor.read(key_file, tokenizer)(ids, scores)
+    found = WatermarkProcessor.read(key_file, tokenizer)(ids, scores)
     assert found.dtype == scores.dtype
     for previous, before, after in zip(range(5, 37), scores.double(), found.double(), strict=True):
         expected = apply_tournament(before.softmax(0).tolist(), derive_g_values(KEY.key, previous, len(before)))
@@ -124,27 +124,27 @@ def test_scores_keep_their_type_and_match_the_reference(dtype: str, tokenizer: A
 @pytest.fixture
 def tokens_read(monkeypatch: pytest.MonkeyPatch) -> list[int]:
     """Every token that a text reads."""
-    read, extend = list[int](), Text.extend
+    read, extend = list[int](), SequenceState.extend
 
-    def count(text: Text, tokens: Iterable[int]) -> None:
+    def count(text: SequenceState, tokens: Iterable[int]) -> None:
         read.extend(new := [*tokens])
         extend(text, new)
 
-    monkeypatch.setattr(Text, "extend", count)
+    monkeypatch.setattr(SequenceState, "extend", count)
     return read
 
 
 def test_rejected_draft_tokens_are_rolled_back(tokenizer: Any, key_file: Path, tokens_read: list[int]) -> None:
-    processor, scores = CoinsProcessor.read(key_file, tokenizer), torch.randn(1, len(tokenizer)) / 4
+    processor, scores = WatermarkProcessor.read(key_file, tokenizer), torch.randn(1, len(tokenizer)) / 4
     for draft, is_open in (("", True), (" `", False), (" ` cd", False), (" ef gh", True)):
         ids = torch.tensor([[5] * 50 + [3 if word == "`" else 5 + WORDS.index(word) for word in draft.split()]])
         assert torch.equal(processor(ids, scores), scores) is not is_open
     assert len(tokens_read) == 50 + 4
-    assert torch.equal(processor(ids, scores), CoinsProcessor(processor.coins)(ids, scores))
+    assert torch.equal(processor(ids, scores), WatermarkProcessor(processor.coins)(ids, scores))
 
 
 def test_answers_lean_to_their_key_alone(model: Any, tokenizer: Any, key_file: Path) -> None:
-    processor = CoinsProcessor.read(key_file, tokenizer)
+    processor = WatermarkProcessor.read(key_file, tokenizer)
     inputs = tokenizer(["ab", "cd", "ef", "gh"], return_tensors="pt")
     torch.manual_seed(2)
     answers = processor.generate(model, **inputs, do_sample=True, top_k=0, max_new_tokens=300, min_new_tokens=300)
@@ -155,7 +155,7 @@ def test_answers_lean_to_their_key_alone(model: Any, tokenizer: Any, key_file: P
 
 
 def test_settings_hold_nothing_of_the_key(tokenizer: Any, key_file: Path) -> None:
-    processor = CoinsProcessor.read(key_file, tokenizer)
+    processor = WatermarkProcessor.read(key_file, tokenizer)
     settings = transformers.GenerationConfig(do_sample=True, watermarking_config=processor)
     assert settings.to_dict()["watermarking_config"] is processor  # not copied, with thousands of rows
     assert KEY.key.hex() not in repr(settings.to_dict()) + repr(processor) + repr(processor.to_dict())
@@ -208,14 +208,14 @@ def vllm(monkeypatch: pytest.MonkeyPatch, key_file: Path) -> Iterator[Any]:
         monkeypatch.setitem(sys.modules, module.__name__, module)
         for parent in ("vllm", "vllm.v1", "vllm.v1.worker", "vllm.v1.worker.gpu", f"vllm.v1.{name}"):
             monkeypatch.setitem(sys.modules, parent, ModuleType(parent))
-    monkeypatch.delitem(sys.modules, "glasslog_lab.coins.vllm", raising=False)
+    monkeypatch.delitem(sys.modules, "glasslog_lab.watermark.vllm", raising=False)
     other = key_file.with_name("group.key")
     if not other.exists():
         ServingKey(b"\x09" * 32, bytes(32), "text", 6, group="mill").write(other)
     monkeypatch.setenv("GLASSLOG_COINS_KEY", f"{key_file}:{other}")
     monkeypatch.setenv("GLASSLOG_COINS_TRUST_REQUESTS", "1")
-    yield importlib.import_module("glasslog_lab.coins.vllm")
-    sys.modules.pop("glasslog_lab.coins.vllm")
+    yield importlib.import_module("glasslog_lab.watermark.vllm")
+    sys.modules.pop("glasslog_lab.watermark.vllm")
 
 
 @pytest.fixture
@@ -232,7 +232,7 @@ def params(**said: Any) -> Any:
 def expect(tokenizer: Any, key_file: Path, words: str, logits: Any) -> Any:
     """A row under the coins of a key, after this text."""
     inputs = tokenizer([words], return_tensors="pt").input_ids
-    return CoinsProcessor.read(key_file, tokenizer)(inputs, logits[None])[0]
+    return WatermarkProcessor.read(key_file, tokenizer)(inputs, logits[None])[0]
 
 
 def test_vllm_first_interface(vllm: Any, config: Any, tokenizer: Any, key_file: Path) -> None:
@@ -332,7 +332,7 @@ def test_vllm_speculative_decoding_reads_only_new_tokens(
         )  # fmt: skip
         found = processor.apply(logits, ctx)
         assert len(tokens_read) == most
-        expected = CoinsProcessor.read(key_file, tokenizer)(tokens[:, : place + 1], logits[:1])
+        expected = WatermarkProcessor.read(key_file, tokenizer)(tokens[:, : place + 1], logits[:1])
         torch.testing.assert_close(found[:1], expected)
         assert not torch.equal(found[0], logits[0])
 

@@ -20,9 +20,9 @@ from typer.testing import CliRunner
 from glasslog.detection.watermark.keyless import digest_day
 from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
-from glasslog_lab.coins.answers import Gathered, read_answers, read_output
-from glasslog_lab.coins.asking import SAMPLES_MAX, Interface, gather, open_client
-from glasslog_lab.coins.settings import Settings
+from glasslog_lab.detection.watermark.api_client import SAMPLES_MAX, ApiEndpoint, collect_outputs, open_client
+from glasslog_lab.detection.watermark.model_outputs import SavedOutputs, read_output, read_usable_outputs
+from glasslog_lab.detection.watermark.plan_settings import Settings
 from support.web_server import Reply, run_server
 
 Body: TypeAlias = dict[str, Any]
@@ -51,7 +51,7 @@ def with_logprobs(response: Body, tokens: Sequence[str]) -> Body:
 
 
 @contextmanager
-def serve(script: Callable[[Body], Reply]) -> Generator[tuple[Interface, list[Body]]]:
+def serve(script: Callable[[Body], Reply]) -> Generator[tuple[ApiEndpoint, list[Body]]]:
     """Give a chat API, and its requests. Each has its ``prompt``, and as ``repeat`` how often that came before."""
     requests = list[Body]()
 
@@ -69,12 +69,12 @@ def serve(script: Callable[[Body], Reply]) -> Generator[tuple[Interface, list[Bo
             self.wfile.write(answer.body[: answer.sent])
 
     with run_server(Handler) as address:
-        yield Interface(f"{address}/v1/chat/completions", "suspect", waiting=tenacity.wait_none()), requests
+        yield ApiEndpoint(f"{address}/v1/chat/completions", "suspect", waiting=tenacity.wait_none()), requests
 
 
-def run(interface: Interface, folder: Path, temperature: str = "1") -> Gathered:
-    gather(interface, (), PROMPTS, Settings(length=LENGTH, temperature=temperature), folder / "outputs.jsonl")
-    return read_answers(folder / "outputs.jsonl", LENGTH).arrange(PROMPTS)
+def run(interface: ApiEndpoint, folder: Path, temperature: str = "1") -> SavedOutputs:
+    collect_outputs(interface, (), PROMPTS, Settings(length=LENGTH, temperature=temperature), folder / "outputs.jsonl")
+    return read_usable_outputs(folder / "outputs.jsonl", LENGTH).arrange(PROMPTS)
 
 
 @pytest.mark.parametrize(
@@ -144,7 +144,7 @@ def test_a_run_without_usable_outputs_fails_and_spoils_nothing(tmp_path: Path) -
     with serve(lambda body: reply(chat(TEXT if body["model"] == "right" else ""))) as (interface, _):
         with pytest.raises(OperatingError, match="no usable output for 16 prompts in a row: 16 empty"):
             run(interface, tmp_path)
-        assert len(run(Interface(interface.url, "right"), tmp_path).answers) == len(PROMPTS)
+        assert len(run(ApiEndpoint(interface.url, "right"), tmp_path).answers) == len(PROMPTS)
 
 
 def test_a_run_that_lacks_most_outputs_fails(tmp_path: Path) -> None:
@@ -215,7 +215,7 @@ def test_azure_keeps_its_query_and_gets_an_api_key(route: str, tmp_path: Path) -
     token = secrets.token_hex(16)
     with serve(lambda _body: reply(chat())) as (interface, requests):
         base = interface.url.partition("/v1")[0]
-        run(Interface(f"{base}/openai/deployments/d{route}?api-version=2024-10-21", "d", token), tmp_path)
+        run(ApiEndpoint(f"{base}/openai/deployments/d{route}?api-version=2024-10-21", "d", token), tmp_path)
     assert {(request["path"], request["api-key"]) for request in requests} == {
         ("/openai/deployments/d/chat/completions?api-version=2024-10-21", token)
     }
@@ -228,7 +228,7 @@ def test_refusals_and_errors_in_a_file_of_0_2_are_requested_again(tmp_path: Path
         asked = {"url": interface.url, "model": "suspect"}
         rows = [{"prompt": prompt, **row, "asked": asked} for prompt, row in zip(PROMPTS, old, strict=True)]
         (tmp_path / "outputs.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rows))
-        assert "1 refused, 1 failed, 1 empty" in read_answers(tmp_path / "outputs.jsonl").notes[-1]
+        assert "1 refused, 1 failed, 1 empty" in read_usable_outputs(tmp_path / "outputs.jsonl").notes[-1]
         assert run(interface, tmp_path).answers == [(prompt, TEXT) for prompt in PROMPTS]
     assert sorted(request["prompt"] for request in requests) == PROMPTS[17:]
 

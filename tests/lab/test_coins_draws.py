@@ -17,11 +17,15 @@ from glasslog.detection.watermark.scoring import apply_tournament, derive_g_valu
 from glasslog.predicates.rights import ApiUsage
 from glasslog.statement import from_json
 from glasslog_cli.app import build_app
-from glasslog_lab.coins.draws import Answered, Measuring, Server
-from glasslog_lab.coins.key import ServingKey
-from glasslog_lab.coins.measuring import Passage, Scores, Tokens
-from glasslog_lab.coins.places import Text, Vocabulary
-from glasslog_lab.coins.serving import Coins
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.keyless_measurement import (
+    KeylessMeasurement,
+    SamplingDistribution,
+    TokenizedOutput,
+)
+from glasslog_lab.detection.watermark.logits_update import Watermarker
+from glasslog_lab.detection.watermark.pair_scores import Passage, Scores, Tokens
+from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Vocabulary
 
 V, LENGTH = 40, 30
 SILENT = np.arange(V) == 0  # ends an answer
@@ -69,19 +73,19 @@ BASE = make_model(1)
 TEACHER = change(BASE**0.5 * make_model(2) ** 0.5)
 
 
-def serve(chances: Scores, count: int, seed: int) -> list[Answered]:
+def serve(chances: Scores, count: int, seed: int) -> list[TokenizedOutput]:
     """Answers as a server draws them, each to a prompt of its own. What ended one does not show."""
     random, sums = np.random.default_rng(seed), chances.cumsum(1)
-    answers = list[Answered]()
+    answers = list[TokenizedOutput]()
     for number in range(count):
         words = [1 + number % (V - 1)]
         while len(words) <= LENGTH and (word := min(V - 1, int(np.searchsorted(sums[words[-1]], random.random())))):
             words.append(word)
-        answers.append(Answered([seed, number, words[0]], words[1:]))
+        answers.append(TokenizedOutput([seed, number, words[0]], words[1:]))
     return answers
 
 
-def teach(answers: Sequence[Answered], share: float = 0.3) -> Bigrams:
+def teach(answers: Sequence[TokenizedOutput], share: float = 0.3) -> Bigrams:
     """A student of the base that learned so much from answers."""
     counts = BASE * 5
     for one in answers:
@@ -89,12 +93,14 @@ def teach(answers: Sequence[Answered], share: float = 0.3) -> Bigrams:
     return Bigrams(BASE * (1 - share) + share * counts / counts.sum(1, keepdims=True))
 
 
-def look(suspect: Bigrams, group: Sequence[Answered], others: Sequence[Answered], server: Server) -> KeylessResult:
-    return evaluate(*Measuring(server, Bigrams(BASE), suspect).measure(group, others), skip_day_check())
+def look(
+    suspect: Bigrams, group: Sequence[TokenizedOutput], others: Sequence[TokenizedOutput], server: SamplingDistribution
+) -> KeylessResult:
+    return evaluate(*KeylessMeasurement(server, Bigrams(BASE), suspect).measure(group, others), skip_day_check())
 
 
 GROUP, OTHERS = serve(TEACHER, 300, 1), serve(TEACHER, 300, 2)
-SERVER = Server(Bigrams(TEACHER), SILENT)
+SERVER = SamplingDistribution(Bigrams(TEACHER), SILENT)
 
 
 def test_a_student_of_the_group_is_found_and_others_are_not() -> None:
@@ -122,7 +128,7 @@ def test_temperature_cuts_and_coins_are_made_again() -> None:
     heated = change(TEACHER, heat=0.8)
     cut = np.where(heated >= np.sort(heated, 1)[:, -20:-19], heated, 0)
     cut /= cut.sum(1, keepdims=True)
-    coins = Coins(KEY, WORDS)
+    coins = Watermarker(KEY, WORDS)
     with np.errstate(divide="ignore"):
         scores = coins.favour(np.log(cut), [*_read_each()])
     served = np.exp(scores) / np.exp(scores).sum(1, keepdims=True)
@@ -133,15 +139,18 @@ def test_temperature_cuts_and_coins_are_made_again() -> None:
     def keep(scores: Scores) -> Scores:
         return np.where(scores >= np.sort(scores, 1)[:, -20:-19], scores, -np.inf)
 
-    right = Server(Bigrams(TEACHER), SILENT, 0.8, [keep], coins)
+    right = SamplingDistribution(Bigrams(TEACHER), SILENT, 0.8, [keep], coins)
     assert look(teach(group), group, others, right).rules[0].state == "held"
-    for wrong in (Server(Bigrams(TEACHER), SILENT, 0.8, [keep]), Server(Bigrams(TEACHER), SILENT, 0.8, [], coins)):
+    for wrong in (
+        SamplingDistribution(Bigrams(TEACHER), SILENT, 0.8, [keep]),
+        SamplingDistribution(Bigrams(TEACHER), SILENT, 0.8, [], coins),
+    ):
         assert look(teach(group), group, others, wrong).outcome == "unable"
 
 
-def _read_each() -> Iterator[Text]:
+def _read_each() -> Iterator[SequenceState]:
     for word in range(V):
-        text = Text(WORDS)
+        text = SequenceState(WORDS)
         text.extend([word])
         yield text
 
@@ -163,25 +172,25 @@ def test_the_mean_is_one_although_no_end_is_seen_and_rows_are_written_twice() ->
     """Where a student thinks little of ending, each end that is left out would else speak against it."""
     teacher = np.array([[0.5, 0.3, 0.2], [0.4, 0.5, 0.1], [0.6, 0.2, 0.2]])
     suspect = Bigrams(np.array([[0.01, 0.9, 0.09], [0.01, 0.19, 0.8], [0.01, 0.39, 0.6]]))
-    server = Server(Bigrams(teacher), np.array([True, False, False]))
-    measuring, mean = Measuring(server, Bigrams(teacher), suspect), 0.0
+    server = SamplingDistribution(Bigrams(teacher), np.array([True, False, False]))
+    measuring, mean = KeylessMeasurement(server, Bigrams(teacher), suspect), 0.0
     for first, chance in list_answers(teacher, 1, 2):
         for second, other in list_answers(teacher, 1, 2):
-            twice = [Answered([1], first), Answered([1], second)] * 2
+            twice = [TokenizedOutput([1], first), TokenizedOutput([1], second)] * 2
             mean += chance * other * 10 ** sum_fits(measuring.measure(twice)[0].fits).log10_e
     assert mean == pytest.approx(1)
 
 
 def test_long_answers_are_read_in_pieces_and_to_the_end_of_what_models_read() -> None:
-    whole = Measuring(SERVER, Bigrams(BASE), teach(GROUP))
+    whole = KeylessMeasurement(SERVER, Bigrams(BASE), teach(GROUP))
     pieces = replace(whole, scores_at_once=7 * V)
     one, other = (sum_fits(each.measure(GROUP[:50])[0].fits) for each in (whole, pieces))
     assert one.places == other.places == sum(len(each.drawn) for each in GROUP[:50])
     assert one.surplus == pytest.approx(other.surplus)
     assert one.gains == pytest.approx(other.gains)
-    short = Measuring(SERVER, Bigrams(BASE), teach(GROUP), longest=3 + 5).measure(GROUP[:50])[0]
+    short = KeylessMeasurement(SERVER, Bigrams(BASE), teach(GROUP), longest=3 + 5).measure(GROUP[:50])[0]
     assert max(one.places for one in short.fits) == 5
-    assert Measuring(SERVER, Bigrams(BASE), teach(GROUP), longest=3).measure(GROUP[:50])[0].fits == []
+    assert KeylessMeasurement(SERVER, Bigrams(BASE), teach(GROUP), longest=3).measure(GROUP[:50])[0].fits == []
 
 
 def write_rows(path: Path, rows: Sequence[object]) -> Path:

@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 
 from glasslog.detection.watermark.score_table import Table, make_table
 from glasslog.detection.watermark.scoring import apply_tournament, correlate, derive_g_value, derive_g_values
-from glasslog_lab.coins.choices import tabulate_choices, weigh_chances
-from glasslog_lab.coins.measuring import PairSums, Passage, Scores, Tokens, measure_passages
+from glasslog_lab.detection.watermark.candidate_scores import compute_log_odds, tabulate_choices
+from glasslog_lab.detection.watermark.pair_scores import PairSums, Passage, Scores, Tokens, measure_passages
 from support.example_counts import few
 
 V, KEPT = 40, 16
@@ -198,7 +198,7 @@ def test_labels_lean_to_one_coin_an_input() -> None:
 
 
 def test_a_model_that_is_sure_of_everything_does_not_outweigh_the_rest() -> None:
-    assert weigh_chances(1.0, 0.0) == pytest.approx(13.8, abs=0.1)
-    assert weigh_chances(0.2, 0.4) == pytest.approx(-math.log(2))
+    assert compute_log_odds(1.0, 0.0) == pytest.approx(13.8, abs=0.1)
+    assert compute_log_odds(0.2, 0.4) == pytest.approx(-math.log(2))
     with pytest.raises(ValueError):
         tabulate_choices({}, [1.0, 2.0], [1.0])

@@ -14,9 +14,9 @@ from typer.testing import CliRunner, Result
 from glasslog.detection.watermark.scoring import derive_g_value
 from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
-from glasslog_lab.coins.key import ServingKey
-from glasslog_lab.coins.picking import tell_apart
-from glasslog_lab.coins.plan import Choice, read_plan
+from glasslog_lab.detection.watermark.candidate_selection import find_difference
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.plan import Choice, read_plan
 
 RECORDS = 40
 
@@ -147,4 +147,4 @@ def test_tables_and_plain_text(tmp_path: Path) -> None:
     ],
 )  # fmt: skip
 def test_what_two_versions_share(first: Any, second: Any, choice: Choice | None) -> None:
-    assert tell_apart(first, second) == choice
+    assert find_difference(first, second) == choice

@@ -16,9 +16,8 @@ from glasslog.predicates.values import TENSORS, Commitment
 from glasslog.predicates.watermark import WatermarkPlan
 from glasslog.statement import to_json
 from glasslog_host.errors import OperatingError
-from glasslog_lab.coins.plan import Choice, read_plan
-from glasslog_lab.coins.settings import NamedList, Settings
-from glasslog_lab.coins.stating import list_differences, state_plan
+from glasslog_lab.detection.watermark.plan import Choice, attest_plan, list_differences, read_plan
+from glasslog_lab.detection.watermark.plan_settings import Settings, SuspectList
 from glasslog_lab.sealing.vault import Vault
 from surface.outputs import run_command
 
@@ -161,7 +160,7 @@ def test_settings_are_read_or_refused(folder: Path, tmp_path: Path) -> None:
     plan = read_plan(folder)
     assert plan.settings == replace(Settings(), layers=4, temperature="0.7")
     assert plan.references == (root, "07" * 32)
-    assert plan.suspects == NamedList(bytes.fromhex(root), 3)
+    assert plan.suspects == SuspectList(bytes.fromhex(root), 3)
     for text, fact in (
         ("layer = 4", "has the setting 'layer', which there is not. Next: write layers"),
         ("layers = 9", "layers is 9, and a whole number from 1 to 8 is meant"),
@@ -209,7 +208,7 @@ def test_coins_new_names_the_file_that_is_missing(folder: Path, tmp_path: Path) 
 def test_the_statement_fixes_what_a_measurement_uses(folder: Path) -> None:
     (folder / "prompts.jsonl").write_text('"Once upon a time"\n')
     root = b"\1" * 32
-    stated = WatermarkPlan.read(state_plan(read_plan(folder), root))
+    stated = WatermarkPlan.read(attest_plan(read_plan(folder), root))
     assert list_differences(read_plan(folder), stated) == []
     (folder / "plan.toml").write_text(
         f'skipped = 4\nreferences = ["{"00" * 32}"]\nsuspects = {{list = "{"00" * 32}", count = 2}}'

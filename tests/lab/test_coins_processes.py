@@ -29,9 +29,9 @@ from glasslog_cli.publish.beacon import list_beacons, open_own_log
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import write_private
 from glasslog_lab.client import Client
-from glasslog_lab.coins import preparing
-from glasslog_lab.coins.beacons import PERIOD_MS, Entered, enter_beacon, keep_hourly
-from glasslog_lab.coins.key import ServingKey
+from glasslog_lab.detection.watermark import key_setup
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.randomness_beacon import PERIOD_MS, BeaconEntry, publish_hourly, submit_beacon
 from glasslog_lab.sealing.vault import Vault
 from glasslog_reader.listing import CheckedLog
 from glasslog_store import Store
@@ -129,7 +129,7 @@ def test_random_bytes_follow_one_another_whatever_happens(network: testnets.Test
 
     def enter_at_once() -> None:
         with Client(str(node.config_path)) as client:
-            enter_beacon(client, Entered(bytes.fromhex(first["statement"]), first["index"], 0))
+            submit_beacon(client, BeaconEntry(bytes.fromhex(first["statement"]), first["index"], 0))
 
     threads = [Thread(target=enter_at_once) for _ in range(2)]
     for thread in threads:
@@ -138,7 +138,7 @@ def test_random_bytes_follow_one_another_whatever_happens(network: testnets.Test
         thread.join()
     assert check_chain(node, node.name) == 3
 
-    def find_known() -> Entered | None:
+    def find_known() -> BeaconEntry | None:
         """Return the oldest ones: a reader may be behind, and the node's own keys lead on from there."""
         with open_own_log(str(node.config_path)) as source:
             oldest = list(list_beacons(CheckedLog(source), node.name))[-1]
@@ -149,7 +149,7 @@ def test_random_bytes_follow_one_another_whatever_happens(network: testnets.Test
     assert known is not None
     moments = iter([0, 10, 10, PERIOD_MS - 1, PERIOD_MS, PERIOD_MS + 1, 3 * PERIOD_MS])
     begins = known.time // PERIOD_MS * PERIOD_MS + PERIOD_MS
-    told: list[Entered] = []
+    told: list[BeaconEntry] = []
     complaints: list[OperatingError] = []
 
     def now_ms() -> int:
@@ -159,7 +159,7 @@ def test_random_bytes_follow_one_another_whatever_happens(network: testnets.Test
             raise KeyboardInterrupt from None
 
     with Client(str(node.config_path), patience=0, transport=Stumbling(2)) as client, pytest.raises(KeyboardInterrupt):
-        keep_hourly(
+        publish_hourly(
             client, find_known, tell=told.append, complain=complaints.append, now_ms=now_ms, sleep=lambda _: None
         )
     assert [error.code for error in complaints] == ["CLIENT-01"], "said once, and asked again"
@@ -241,7 +241,7 @@ def test_no_crash_enters_anything_twice(
             raise KeyboardInterrupt
         write(path, data, replace=replace)
 
-    monkeypatch.setattr(preparing, "write_private", crash)
+    monkeypatch.setattr(key_setup, "write_private", crash)
     statuses = list[int]()
     while not statuses or statuses[-1]:
         statuses.append(run_command(f"{words} --node {lab.config_path}")[0])

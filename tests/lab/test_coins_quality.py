@@ -12,9 +12,16 @@ import pytest
 
 from glasslog.detection.watermark.scoring import derive_g_values
 from glasslog_host.errors import OperatingError
-from glasslog_lab.coins.key import ServingKey
-from glasslog_lab.coins.quality import Places, Quality, Task, find_margin, measure_quality, read_tasks
 from glasslog_lab.datasets.options import Notes
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.quality import (
+    EntropyTotals,
+    Quality,
+    Task,
+    find_margin,
+    measure_quality,
+    read_tasks,
+)
 
 KEY = ServingKey(b"\x07" * 32, bytes(32), "text", 6)
 
@@ -57,7 +64,7 @@ class Stand:
     name = "stand-in"
 
     def __init__(self, *, serves: bool) -> None:
-        self.serves, self.places = serves, Places()
+        self.serves, self.places = serves, EntropyTotals()
 
     def answer(self, prompts: Sequence[str], seed: int, *, coins: bool) -> list[str]:
         return [self._write(random.Random(f"{seed} {prompt}"), coins and self.serves) for prompt in prompts]

@@ -11,10 +11,10 @@ import pytest
 
 from glasslog.detection.watermark.scoring import apply_tournament, derive_g_values
 from glasslog_host.errors import OperatingError
-from glasslog_lab.coins import serving
-from glasslog_lab.coins.key import ServingKey
-from glasslog_lab.coins.places import Text, Vocabulary
-from glasslog_lab.coins.serving import Coins
+from glasslog_lab.detection.watermark import logits_update
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.logits_update import Watermarker
+from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Vocabulary
 
 numpy: Any = pytest.importorskip("numpy", reason="numpy is not installed")
 
@@ -47,8 +47,8 @@ def make_key(number: int, **other: Any) -> ServingKey:
     return ServingKey(number.to_bytes(32, "big"), **members)
 
 
-def read(*tokens: str) -> Text:
-    text = Text(VOCABULARY)
+def read(*tokens: str) -> SequenceState:
+    text = SequenceState(VOCABULARY)
     text.extend(map(TEXTS.index, tokens))
     return text
 
@@ -65,10 +65,10 @@ def spread(scores: Any) -> list[float]:
     return list(weights / weights.sum())
 
 
-def is_left(chances: dict[str, float], text: Text) -> bool:
+def is_left(chances: dict[str, float], text: SequenceState) -> bool:
     """Whether no coin of twenty keys falls here."""
     scores = score(chances)
-    return all((Coins(make_key(key), VOCABULARY).favour(scores, [text]) == scores).all() for key in range(20))
+    return all((Watermarker(make_key(key), VOCABULARY).favour(scores, [text]) == scores).all() for key in range(20))
 
 
 EVEN = dict.fromkeys(WORDS, 0.1)
@@ -78,7 +78,7 @@ EVEN = dict.fromkeys(WORDS, 0.1)
 def test_coins_are_those_of_the_reference(seed: int) -> None:
     weights = [0.1 + random.Random(seed).random() for _ in WORDS]
     chances = [one / sum(weights) for one in weights]
-    found = Coins(make_key(seed), VOCABULARY).favour(score(dict(zip(WORDS, chances, strict=True))), [read(" so")])
+    found = Watermarker(make_key(seed), VOCABULARY).favour(score(dict(zip(WORDS, chances, strict=True))), [read(" so")])
     expected = apply_tournament(chances, derive_g_values(make_key(seed).key, TEXTS.index(" so"), len(WORDS)))
     assert spread(found)[: len(WORDS)] == pytest.approx(expected, rel=1e-9)
     assert max(abs(one - other) for one, other in zip(chances, expected, strict=True)) > 0.01
@@ -87,7 +87,9 @@ def test_coins_are_those_of_the_reference(seed: int) -> None:
 def test_chances_stay_on_average_over_keys() -> None:
     chances = {" so": 0.3, " we": 0.3, " walk": 0.2, " Paris": 0.15, ".": 0.05}
     keys = 3_000
-    rows = [spread(Coins(make_key(one), VOCABULARY).favour(score(chances), [read(" and")])) for one in range(keys)]
+    rows = [
+        spread(Watermarker(make_key(one), VOCABULARY).favour(score(chances), [read(" and")])) for one in range(keys)
+    ]
     for text, chance in chances.items():
         at = [row[TEXTS.index(text)] for row in rows]
         deviation = float(numpy.std(at))
@@ -111,7 +113,7 @@ def test_no_coin_where_one_answer_stands_out_or_no_words_do(chances: dict[str, f
 
 def test_what_is_rare_stays_rare() -> None:
     chances = {" so": 0.4, " we": 0.3, " and": 0.2999, " rest": 0.0001}
-    found = [spread(Coins(make_key(one), VOCABULARY).favour(score(chances), [read(" run")])) for one in range(50)]
+    found = [spread(Watermarker(make_key(one), VOCABULARY).favour(score(chances), [read(" run")])) for one in range(50)]
     assert {round(row[TEXTS.index(" rest")], 9) for row in found} == {0.0001}
 
 
@@ -165,7 +167,7 @@ def test_coins_fall_on_words_in_lower_case(text: str, is_word: bool) -> None:
      ("we <|tool_calls_begin|> a <|tool_calls_end|> b", False), ("[TOOL_CALLS] so", True)],
 )  # fmt: skip
 def test_closed_lines(line: str, closed: bool) -> None:
-    text = Text(Vocabulary([line]))
+    text = SequenceState(Vocabulary([line]))
     text.extend([0])
     assert text.is_closed is closed
 
@@ -177,8 +179,8 @@ def test_rows_are_drawn_once(monkeypatch: pytest.MonkeyPatch) -> None:
         drawn.append(previous)
         return derive_g_values(key, previous, size)
 
-    monkeypatch.setattr(serving, "derive_g_values", draw)
-    coins = Coins(make_key(1), VOCABULARY)
+    monkeypatch.setattr(logits_update, "derive_g_values", draw)
+    coins = Watermarker(make_key(1), VOCABULARY)
     scores = numpy.repeat(score(EVEN), 3, axis=0)
     for _ in range(3):
         coins.favour(scores, [read(" so"), read(" we"), read(" so")])
@@ -186,7 +188,7 @@ def test_rows_are_drawn_once(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_each_row_has_its_own_text_and_temperature() -> None:
-    coins, scores = Coins(make_key(3), VOCABULARY), numpy.repeat(score(EVEN | {" so": 0.3}), 3, axis=0)
+    coins, scores = Watermarker(make_key(3), VOCABULARY), numpy.repeat(score(EVEN | {" so": 0.3}), 3, axis=0)
     before = scores.copy()
     found = coins.favour(scores, [None, read(" so"), read(" so")], [1.0, 0.5, 1.0])
     assert (scores == before).all()
@@ -199,8 +201,8 @@ def test_each_row_has_its_own_text_and_temperature() -> None:
 def test_more_scores_than_tokens_and_tokens_nobody_knows() -> None:
     wide = numpy.pad(score(EVEN), ((0, 0), (0, 9)), constant_values=-math.inf)
     text = read(" so")
-    narrow = Coins(make_key(5), VOCABULARY).favour(score(EVEN), [text])
-    assert (Coins(make_key(5), VOCABULARY).favour(wide, [text])[:, : len(TEXTS)] == narrow).all()
+    narrow = Watermarker(make_key(5), VOCABULARY).favour(score(EVEN), [text])
+    assert (Watermarker(make_key(5), VOCABULARY).favour(wide, [text])[:, : len(TEXTS)] == narrow).all()
     text.extend([len(TEXTS) + 3])
     assert not text.is_closed
 
@@ -208,14 +210,14 @@ def test_more_scores_than_tokens_and_tokens_nobody_knows() -> None:
 def test_key_stays_out_of_sight_and_for_its_use(tmp_path: Path) -> None:
     key = make_key(0xC0FFEE)
     key.write(tmp_path / "lab.key")
-    coins = Coins.read(tmp_path / "lab.key", VOCABULARY)
+    coins = Watermarker.read(tmp_path / "lab.key", VOCABULARY)
     assert key.key.hex() not in repr(coins) + repr(key) + repr(vars(coins)["_row"])
     with pytest.raises(OperatingError, match="COINS-13"):
-        Coins(make_key(1, use="labels"), VOCABULARY)
+        Watermarker(make_key(1, use="labels"), VOCABULARY)
     (tmp_path / "lab.key").chmod(0o644)
     with pytest.raises(OperatingError, match="SEAL-20"):
-        Coins.read(tmp_path / "lab.key", VOCABULARY)
+        Watermarker.read(tmp_path / "lab.key", VOCABULARY)
 
 
 def test_no_coin_without_a_token_before() -> None:
-    assert is_left(EVEN, Text(VOCABULARY))
+    assert is_left(EVEN, SequenceState(VOCABULARY))

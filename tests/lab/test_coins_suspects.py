@@ -28,11 +28,10 @@ from glasslog.predicates.values import STATEMENT, TENSORS, Commitment
 from glasslog.statement import from_json, to_json
 from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
-from glasslog_lab.coins.answers import read_answers
-from glasslog_lab.coins.asking import Interface, gather
-from glasslog_lab.coins.plan import read_plan
-from glasslog_lab.coins.settings import Settings
-from glasslog_lab.coins.stating import state_plan
+from glasslog_lab.detection.watermark.api_client import ApiEndpoint, collect_outputs
+from glasslog_lab.detection.watermark.model_outputs import read_usable_outputs
+from glasslog_lab.detection.watermark.plan import attest_plan, read_plan
+from glasslog_lab.detection.watermark.plan_settings import Settings
 from glasslog_lab.sealing.vault import Vault
 from support.web_server import run_server
 
@@ -99,7 +98,7 @@ def test_labels_are_measured_from_what_a_classifier_gives(form: str, plan: Path,
     table = Table.decode((tmp_path / "table").read_bytes())
     assert (table.layers, len(table), table.about["places"], table.about["access"]) == (1, 200, 200, "logits")
     assert correlate(table, KEY).z > 10
-    stated = read_statement(state_plan(read_plan(plan), bytes(32)))
+    stated = read_statement(attest_plan(read_plan(plan), bytes(32)))
     assert table.about["plan"] == json.loads(json.dumps(dump_record(stated), default=bytes.hex)), "as a test has it"
     assert json.loads(done.stdout)["sha256"] == sha256((tmp_path / "table").read_bytes()).hexdigest()
 
@@ -236,20 +235,20 @@ def test_log_probabilities_of_texts_are_asked_for_first_kept_and_asked_for_once(
 
     kept = tmp_path / "answers.jsonl"
     with serve(answer) as (address, asked):
-        interface = Interface(address, "suspect", "a-token", waiting=AT_ONCE)
-        gather(interface, TEXTS, PROMPTS, Settings(), kept)
+        interface = ApiEndpoint(address, "suspect", "a-token", waiting=AT_ONCE)
+        collect_outputs(interface, TEXTS, PROMPTS, Settings(), kept)
         assert {(one["path"], one["model"], one["authorization"]) for one in asked} == {
             ("/v1/completions", "suspect", "Bearer a-token")
         }
         whole = kept.read_bytes()
         kept.write_bytes(whole[:-9])  # stopped as it wrote
         asked.clear()
-        gather(interface, TEXTS, PROMPTS, Settings(), kept)
+        collect_outputs(interface, TEXTS, PROMPTS, Settings(), kept)
         assert [one["prompt"] for one in asked if "echo" in one] == TEXTS[1:], "nothing is paid for twice"
         assert kept.read_bytes() == whole
         with pytest.raises(OperatingError, match="another suspect"):
-            gather(Interface(address, "somebody"), TEXTS, PROMPTS, Settings(), kept)
-    found = read_answers(kept)
+            collect_outputs(ApiEndpoint(address, "somebody"), TEXTS, PROMPTS, Settings(), kept)
+    found = read_usable_outputs(kept)
     assert [(one.prompt, one.text) for one in found.answers] == [(one, " so") for one in TEXTS]
     assert found.is_echo
     assert [(one.token, one.start) for one in found.told[1]] == [("another", 0), (" text", 7), (" so", 12)]
@@ -263,9 +262,11 @@ def test_a_suspect_that_only_converses_goes_on_with_the_prompts(tmp_path: Path) 
 
     kept = tmp_path / "answers.jsonl"
     with serve(answer) as (address, asked):
-        gather(Interface(f"{address}/v1/chat/completions", "suspect"), TEXTS, PROMPTS, Settings(length=9), kept)
+        collect_outputs(
+            ApiEndpoint(f"{address}/v1/chat/completions", "suspect"), TEXTS, PROMPTS, Settings(length=9), kept
+        )
     assert {(one["path"], one["max_tokens"]) for one in asked} == {("/v1/chat/completions", 9)}
-    found = read_answers(kept)
+    found = read_usable_outputs(kept)
     assert [(one.prompt, one.text) for one in found.answers] == [(one, f"about {one}") for one in PROMPTS]
     assert not found.is_echo
     assert not any(found.told)
@@ -283,7 +284,7 @@ def test_a_suspect_that_only_converses_goes_on_with_the_prompts(tmp_path: Path) 
 )
 def test_an_interface_that_is_none_is_refused_at_once(status: int, said: Any, fact: str, tmp_path: Path) -> None:
     with serve(lambda _body: (status, said)) as (address, asked), pytest.raises(OperatingError) as refused:
-        gather(Interface(address, "suspect"), TEXTS, PROMPTS, Settings(), tmp_path / "kept.jsonl")
+        collect_outputs(ApiEndpoint(address, "suspect"), TEXTS, PROMPTS, Settings(), tmp_path / "kept.jsonl")
     assert fact in refused.value.fact
     assert len(asked) <= 6
     assert not (tmp_path / "kept.jsonl").exists()
@@ -300,6 +301,6 @@ def test_an_interface_that_is_none_is_refused_at_once(status: int, said: Any, fa
 )
 def test_rows_that_are_no_answers_are_refused(row: object, fact: str, tmp_path: Path) -> None:
     with pytest.raises(OperatingError) as refused:
-        read_answers(write_json(tmp_path / "a.jsonl", [{"prompt": "x", "answer": "y"}, row]))
+        read_usable_outputs(write_json(tmp_path / "a.jsonl", [{"prompt": "x", "answer": "y"}, row]))
     assert refused.value.code == "COINS-22"
     assert f"row 2 {fact}" in refused.value.fact

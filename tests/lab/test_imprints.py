@@ -19,13 +19,29 @@ from glasslog.predicates.examination import GradedFinding
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.statement import Statement, encode_statement
 from glasslog_host.errors import OperatingError
-from glasslog_lab.imprints.chance import MATCH, compare_signs, correct
-from glasslog_lab.imprints.findings import Searched, Suspect, state_findings, tell_outcome, tell_reasons
-from glasslog_lab.imprints.judging import Traced
-from glasslog_lab.imprints.signs import EPOCH, choose, count_signs, draw_directions, read_signs
-from glasslog_lab.imprints.statements import LoggedImprint, LoggedImprints, read_logged, state_imprint
-from glasslog_lab.imprints.taking import PUBLIC, SEALED, Imprinted, TakenImprint, take_imprint
-from glasslog_lab.imprints.tracing import trace_weights
+from glasslog_lab.detection.fingerprint.attestations import (
+    LoggedFingerprint,
+    LoggedFingerprints,
+    read_logged,
+    state_imprint,
+)
+from glasslog_lab.detection.fingerprint.extraction import (
+    PUBLIC,
+    SEALED,
+    MatrixSigns,
+    ModelFingerprint,
+    compute_fingerprint,
+)
+from glasslog_lab.detection.fingerprint.findings import (
+    SearchedLog,
+    Suspect,
+    describe_exclusions,
+    describe_outcome,
+    make_findings,
+)
+from glasslog_lab.detection.fingerprint.model_matching import ModelMatch, trace_weights
+from glasslog_lab.detection.fingerprint.significance import MATCH, compare_signs, sidak_correction
+from glasslog_lab.detection.fingerprint.simhash import EPOCH, choose, count_signs, draw_directions, read_signs
 from glasslog_lab.weights.files import OpenFile
 from glasslog_lab.weights.measuring import measure
 from support.fingerprint_models import LAYERS, OTHER, OWNER, Weights, draw, make_model, quantise, save
@@ -47,29 +63,29 @@ class Log:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        self.entries = list[LoggedImprint]()
+        self.entries = list[LoggedFingerprint]()
 
     def add(self, author: str, weights: Weights, *, first: Weights | None = None, dimensions: int = PUBLIC) -> None:
-        made = take_imprint(
+        made = compute_fingerprint(
             save(self.folder / f"model-{len(self.entries)}.safetensors", weights), dimensions=dimensions
         )
         self.state(author, state_imprint(made, made.measured.name))
         if first is not None:
             like = {one.name for one in made.matrices}
-            begun = take_imprint(save(self.folder / "first.safetensors", first), like=like)
+            begun = compute_fingerprint(save(self.folder / "first.safetensors", first), like=like)
             self.state(author, state_imprint(made, made.measured.name, begun))
 
     def add_by_hand(self, author: str, weights: Weights) -> None:
         """State an imprint as another program might: of every matrix, formulas among them."""
         path = save(self.folder / "by-hand.safetensors", weights)
-        matrices = list[Imprinted]()
+        matrices = list[MatrixSigns]()
         for one in weights.values():
             rows, columns = one.shape
             sides = [side[choose(EPOCH, len(side))] for side in (one, one.T)]
             first, second = (read_signs(side, EPOCH, count_signs(side.shape[1], PUBLIC)) for side in sides)
-            matrices.append(Imprinted(rows, columns, (first, second)))
+            matrices.append(MatrixSigns(rows, columns, (first, second)))
         measured = measure(path)
-        made = TakenImprint(measured, measured.content_root or b"", matrices, {}, PUBLIC)
+        made = ModelFingerprint(measured, measured.content_root or b"", matrices, {}, PUBLIC)
         self.state(author, state_imprint(made, "by hand"))
 
     def state(self, author: str, statement: Statement) -> None:
@@ -77,23 +93,23 @@ class Log:
         assert entry is not None
         self.entries.append(entry)
 
-    def trace(self, weights: Weights | Path, **how: Any) -> list[Traced]:
+    def trace(self, weights: Weights | Path, **how: Any) -> list[ModelMatch]:
         """Return what a suspect has in common with each imprint, the owner's last."""
         path = weights if isinstance(weights, Path) else save(self.folder / "suspect.safetensors", weights)
         trained, initial = ([one for one in self.entries if (one.first is None) is known] for known in (True, False))
-        imprints = LoggedImprints(trained, initial, 0)
+        imprints = LoggedFingerprints(trained, initial, 0)
         return trace_weights(path, imprints, show=lambda _: nullcontext(lambda _: None), **how)[1]
 
-    def tell(self, traced: Traced) -> list[str]:
+    def tell(self, traced: ModelMatch) -> list[str]:
         authors = {one.index: one.author for one in self.entries}
         searched, suspect = (
-            Searched("log", 99, bytes(32), True, authors),
+            SearchedLog("log", 99, bytes(32), True, authors),
             Suspect("suspect", b"\1" * 32, "An Institute"),
         )
-        (said,) = state_findings([traced], searched, suspect)
+        (said,) = make_findings([traced], searched, suspect)
         assert not {"taken", "stolen", "distilled from"} & set(str(said).lower().split())
         assert GradedFinding.read(said).grade in ("lead", "nothing")
-        return [tell_outcome(traced), *tell_reasons(traced, searched, suspect)]
+        return [describe_outcome(traced), *describe_exclusions(traced, searched, suspect)]
 
 
 @pytest.fixture
@@ -177,7 +193,7 @@ def test_a_copy_in_quantised_blocks_is_found(log: Log, kind: str) -> None:
         step()
     (traced,) = log.trace(path)
     assert (traced.outcome, traced.hits) == ("linked", LAYERS)
-    assert len(take_imprint(path).matrices) == LAYERS
+    assert len(compute_fingerprint(path).matrices) == LAYERS
 
 
 def test_strangers_have_nothing_in_common(log: Log) -> None:
@@ -236,8 +252,8 @@ def test_how_seldom_strangers_are_linked_is_told_with_which_they_were(log: Log) 
     """F10: these two are strangers, and such ones are linked every time. The rate is of others."""
     first = make_model(42)
     log.add(OWNER, make_model(1, first=first))
-    searched, suspect = Searched("log", 99, bytes(32), True, {}), Suspect("suspect", b"\1" * 32, "An Institute")
-    (statement,) = state_findings(log.trace(make_model(2, first=first)), searched, suspect)
+    searched, suspect = SearchedLog("log", 99, bytes(32), True, {}), Suspect("suspect", b"\1" * 32, "An Institute")
+    (statement,) = make_findings(log.trace(make_model(2, first=first)), searched, suspect)
     said = GradedFinding.read(statement)
     (rate,) = [line for line in describe_grade(said, recompute_grade(said)) if "at most 1 %" in line]
     assert "small readers of digits" in rate
@@ -286,7 +302,7 @@ def test_rebuilt_weights_have_to_be_those_that_the_model_began_from(log: Log) ->
     """F8: not only by the root that the owner stated beside the signs of others."""
     first, model = make_model(42), make_model(1, first=make_model(42))
     log.add(OWNER, model)
-    made, begun = (take_imprint(save(log.folder / "any.safetensors", one)) for one in (model, first))
+    made, begun = (compute_fingerprint(save(log.folder / "any.safetensors", one)) for one in (model, first))
     rebuilt = save(log.folder / "rebuilt.safetensors", make_model(7))
     root = measure(rebuilt).content_root or b""
     log.state(OWNER, state_imprint(made, "model", replace(begun, root=root)))
@@ -486,7 +502,7 @@ def test_directions_are_drawn_once_however_few_rows_come_at_a_time(monkeypatch: 
         drawn.append(data)
         return shake_256(data)
 
-    monkeypatch.setattr("glasslog_lab.imprints.signs.shake_256", draw_again)
+    monkeypatch.setattr("glasslog_lab.detection.fingerprint.simhash.shake_256", draw_again)
     parts = [draw_directions("another", first, first + 16, 64) for first in range(0, 4096, 16)]
     assert (np.concatenate(parts) == draw_directions("another", 0, 4096, 64)).all()
     assert len(drawn) < 12
@@ -509,7 +525,7 @@ def test_content_root_and_imprint_are_of_one_reading(tmp_path: Path, monkeypatch
 
     count("read_at", len)
     count("read_into", int)
-    made = take_imprint(path)
+    made = compute_fingerprint(path)
     assert path.stat().st_size <= read[0] < 1.1 * path.stat().st_size
     assert made.root == measure(path).content_root
     assert len(made.matrices) == 24
@@ -520,7 +536,7 @@ def test_a_statement_holds_it(tmp_path: Path, dimensions: int) -> None:
     model = {
         f"{at}.{kind}": draw(at, *shape) for at in range(12) for kind, shape in enumerate([(1024, 100), (64, 1040)])
     }
-    made = take_imprint(save(tmp_path / "model.safetensors", model), dimensions=dimensions)
+    made = compute_fingerprint(save(tmp_path / "model.safetensors", model), dimensions=dimensions)
     statement = state_imprint(made, "model")
     assert len(encode_statement(statement)) < 60_000
     entry = read_logged(statement, 1, OWNER)
@@ -534,7 +550,7 @@ def test_a_statement_holds_it(tmp_path: Path, dimensions: int) -> None:
 
 def test_what_strangers_log_as_an_imprint_stops_nobody(log: Log) -> None:
     log.add(OWNER, make_model(1))
-    made = take_imprint(log.folder / "model-0.safetensors")
+    made = compute_fingerprint(log.folder / "model-0.safetensors")
     said = state_imprint(made, "model")
     wrong = {"signs": "AAAA", "matrices": [{"rows": 1 << 40, "columns": 7}], "dimensions": 0, "method": "matrices-v9"}
     for member, value in wrong.items():
@@ -548,7 +564,7 @@ def test_one_memory_under_two_names_and_shapes_counts_once(log: Log) -> None:
     opcodes, storages = make_state_dict({name: Given("F32", (256, 128), one.tobytes()) for name, one in model.items()})
     opcodes["tied"] = tensor_opcodes("F32", "0", 256 * 128, 0, (128, 256), (256, 1))
     (log.folder / "tied.pt").write_bytes(make_torch_zip(opcodes, storages))
-    made = take_imprint(log.folder / "tied.pt")
+    made = compute_fingerprint(log.folder / "tied.pt")
     assert {(one.rows, one.columns) for one in made.matrices} <= {(256, 128), (128, 256)}
     log.state(OWNER, state_imprint(made, "tied"))
     (traced,) = log.trace(log.folder / "tied.pt")
@@ -577,17 +593,17 @@ def test_too_few_matrices_are_refused(tmp_path: Path) -> None:
     with pytest.raises(
         OperatingError, match=r"IMPRINT-01 .* has 2 matrices that an imprint could be made of, and 3 are"
     ):
-        take_imprint(path)
+        compute_fingerprint(path)
     packed = {f"{at}.qweight": Given("I32", (256, 128), draw(at).tobytes()) for at in range(8)}
     (tmp_path / "packed.safetensors").write_bytes(make_safetensors(packed))
     with pytest.raises(OperatingError, match="its numbers are of I32"):
-        take_imprint(tmp_path / "packed.safetensors")
+        compute_fingerprint(tmp_path / "packed.safetensors")
 
 
 def test_the_best_of_many_is_worth_less() -> None:
-    assert correct(6.5, 1) == 6.5
-    assert 5.5 < correct(6.5, 100) < 6.0
-    assert correct(40, 1000) > 39
-    assert abs(correct(1.0, 50)) > 1  # the best of fifty is as a rule higher
+    assert sidak_correction(6.5, 1) == 6.5
+    assert 5.5 < sidak_correction(6.5, 100) < 6.0
+    assert sidak_correction(40, 1000) > 39
+    assert abs(sidak_correction(1.0, 50)) > 1  # the best of fifty is as a rule higher
     signs = np.random.default_rng(1).random((48, 64)) > 0.5
     assert compare_signs(signs, signs) > 5 * MATCH

@@ -25,7 +25,7 @@ from glasslog_lab.datasets import arrow
 from glasslog_lab.datasets.index import RecordsIndex
 from glasslog_lab.datasets.measure import DatasetMeasured, measure_dataset
 from glasslog_lab.datasets.options import ReadOptions
-from glasslog_lab.overlap.texts import SequenceKeying
+from glasslog_lab.detection.overlap.record_texts import SequenceKeying
 from support.native_switch import needs_kernel
 from support.warc_files import write_warc
 

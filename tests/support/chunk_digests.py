@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from glasslog.records import Blinding
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets.pieces import Keying, Piece, join_keyed
-from glasslog_lab.overlap.texts import SequenceKeying
+from glasslog_lab.detection.overlap.record_texts import SequenceKeying
 
 PLAIN = Keying(blinding=None, normal=True, normal_fields=())
 _BLINDING = Blinding(bytes(range(32)))

@@ -16,7 +16,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets import resuming, sources, spreading
 from glasslog_lab.datasets.measure import Means, measure_dataset
 from glasslog_lab.datasets.options import ReadOptions
-from glasslog_lab.overlap.index import IndexMaker
+from glasslog_lab.detection.overlap.ngram_index import IndexMaker
 
 _WORDS = ["the", "quick", "brown", "fox", "jumps", "over", "a", "lazy", "dog", "while", "größer", "東京", "sleeps"]
 PIECE_BYTES = 4_096

@@ -40,8 +40,8 @@ from glasslog_lab.datasets.manifest import keep_manifest
 from glasslog_lab.datasets.measure import DatasetMeasured, Means, measure_dataset, open_blinding, read_measured
 from glasslog_lab.datasets.options import ReadOptions
 from glasslog_lab.datasets.statements import build_statement, check_facts, needs_manifest
+from glasslog_lab.detection.overlap.ngram_index import ENOUGH, ONE_IN, IndexMaker, IndexSummary, list_indexes
 from glasslog_lab.locations import Location, as_location, is_url
-from glasslog_lab.overlap.index import ENOUGH, ONE_IN, IndexMade, IndexMaker, list_indexes
 
 if TYPE_CHECKING:
     from glasslog.detection.overlap.case import OverlapCase
@@ -79,7 +79,7 @@ class IndexedDataset:
     index: Path
     secret: Path | None
     blinding: Blinding | None = field(repr=False)
-    overlap: IndexMade | None = None
+    overlap: IndexSummary | None = None
 
     @property
     def records_root(self) -> bytes:
@@ -253,7 +253,7 @@ class _OverlapPlan:
 
     def prepare(self, location: Location, index: Path, blinding: Blinding | None, options: ReadOptions) -> IndexMaker:
         """Return the index writer. Each sampling epoch has its own file beside the records index."""
-        from glasslog_lab.overlap.drawing import find_owner
+        from glasslog_lab.detection.overlap.challenge_sampling import find_owner
 
         case, path = self.case, location.path or Path(location.name)
         place = Path(f"{index}.overlap" + ("" if case is None else f"-{self.epoch.hex()[:8]}"))
@@ -315,7 +315,7 @@ def _finish_index(indexed: IndexedDataset, remarks: Sequence[str], named_secret:
         _note_overlap(indexed.overlap, note)
 
 
-def _note_overlap(index: IndexMade, note: OnNote) -> None:
+def _note_overlap(index: IndexSummary, note: OnNote) -> None:
     note(
         f"{index.kept} of its {index.sequences} n-grams are indexed in {index.path}: keep it, to respond to challenges"
     )

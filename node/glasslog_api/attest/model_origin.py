@@ -18,7 +18,7 @@ from glasslog_lab.locations import Location, as_location
 if TYPE_CHECKING:
     from glasslog_lab.derivation.linking import Link, Weights
     from glasslog_lab.derivation.runs import Run
-    from glasslog_lab.derivation.searching import Search
+    from glasslog_lab.derivation.state_search import Search
     from glasslog_lab.weights.measuring import ModelMeasured
 
 OPERATIONS = "cast", "merged-adapter", "average", "moving-average"
@@ -103,9 +103,9 @@ def find_model_origin(
 
 def _link(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str | None) -> Link:
     from glasslog_lab.derivation.linking import link_found
-    from glasslog_lab.derivation.names import is_adapter
     from glasslog_lab.derivation.planner import Planner
-    from glasslog_lab.derivation.searching import Search
+    from glasslog_lab.derivation.state_search import Search
+    from glasslog_lab.derivation.tensor_names import is_adapter
 
     planner = Planner()
     search, adapts = Search(model, runs, planner), is_adapter(model.measured.tensors)
@@ -148,7 +148,7 @@ def _check_sources(model: Weights, link: Link, sources: Sequence[Weights], opera
 
 def _name_operation(sources: Sequence[Weights], operation: str | None) -> str:
     """Return the operation that the caller named, or else the one that the sources suggest."""
-    from glasslog_lab.derivation.names import is_adapter
+    from glasslog_lab.derivation.tensor_names import is_adapter
 
     if any(is_adapter(source.measured.tensors) for source in sources) and len(sources) > 1:
         return operation or "merged-adapter"
@@ -157,8 +157,8 @@ def _name_operation(sources: Sequence[Weights], operation: str | None) -> str:
 
 def _recompute(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str) -> Link:
     from glasslog_lab.derivation.linking import link_average, link_files
-    from glasslog_lab.derivation.names import is_adapter
     from glasslog_lab.derivation.planner import Planner
+    from glasslog_lab.derivation.tensor_names import is_adapter
 
     adapters = [source for source in sources if is_adapter(source.measured.tensors)]
     models = [source for source in sources if source not in adapters]
@@ -178,7 +178,7 @@ def _attest_unchecked(
 ) -> Link:
     """Attest an operation without recomputing it, on the sources' recorded states or else the run's last state."""
     from glasslog_lab.derivation.planner import Planner
-    from glasslog_lab.derivation.searching import Search
+    from glasslog_lab.derivation.state_search import Search
 
     recorded, roots = list[RecordedState](), list[bytes]()
     for source in sources:
@@ -225,7 +225,7 @@ def _explain_no_origin(model: Weights, runs: Sequence[Run], search: Search) -> N
 
 def _list_bases(model: Weights, link: Link, sources: Sequence[Weights]) -> list[Weights]:
     """Return the sources to cite as base models: all but the run's own adapters and checkpoints."""
-    from glasslog_lab.derivation.names import is_adapter
+    from glasslog_lab.derivation.tensor_names import is_adapter
 
     names = {operation.name for operation in link.fields["operations"]}
     if not link.fields["recorded"] or is_adapter(model.measured.tensors) or names.isdisjoint(OPERATIONS):
@@ -249,7 +249,7 @@ def _cite(source: Weights) -> Resource:
 
 def _write_proof(model: Weights, link: Link, path: Path | None) -> list[str]:
     """Write the proof of the model's step if a path is given, and return the command that verifies it."""
-    from glasslog_lab.derivation.guessing import is_state
+    from glasslog_lab.derivation.state_guessing import is_state
 
     if path is None:
         return []

@@ -15,8 +15,8 @@ from glasslog_api.arguments import OnNote
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import TextError, parse_table, quote
 from glasslog_lab.derivation.linking import link_files, link_model, link_start
-from glasslog_lab.derivation.names import is_adapter
 from glasslog_lab.derivation.planner import Planner
+from glasslog_lab.derivation.tensor_names import is_adapter
 from glasslog_lab.derivation.weights import Weights
 from glasslog_lab.locations import Location, resolve
 from glasslog_lab.recorder.environment import DATASETS, SAME_RUN

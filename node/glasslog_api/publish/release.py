@@ -391,12 +391,12 @@ def _find_provenance(request: _Request, measured: ModelMeasured, *, is_optional:
 
 
 def _take_fingerprint(request: _Request, measured: ModelMeasured) -> Statement | None:
-    from glasslog_lab.imprints.statements import state_imprint
-    from glasslog_lab.imprints.taking import take_imprint
+    from glasslog_lab.detection.fingerprint.attestations import state_imprint
+    from glasslog_lab.detection.fingerprint.extraction import compute_fingerprint
 
     location = request.location
     try:
-        taken = take_imprint(location, main=request.main, on_read=request.count_bytes(location))
+        taken = compute_fingerprint(location, main=request.main, on_read=request.count_bytes(location))
     except OperatingError as error:
         if error.code != "IMPRINT-01":
             raise

@@ -39,10 +39,10 @@ from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files import read_small, write_private, write_whole
 from glasslog_lab.datasets.measure import open_blinding
 from glasslog_lab.datasets.options import READING
+from glasslog_lab.detection.overlap.challenge_sampling import DataFiles, measure_texts, sample_challenge
+from glasslog_lab.detection.overlap.ngram_index import OverlapIndex, blind_index, list_indexes
+from glasslog_lab.detection.overlap.record_texts import SequenceSet
 from glasslog_lab.locations import Location, as_location
-from glasslog_lab.overlap.drawing import DataFiles, draw_questions, measure_texts
-from glasslog_lab.overlap.index import OverlapIndex, blind_index, list_indexes
-from glasslog_lab.overlap.texts import SequenceSet
 from glasslog_lab.progress import show_stages
 
 IndexFile = Annotated[Path, typer.Option("--index", help="The n-gram index that `attest dataset --overlap` wrote.")]
@@ -85,7 +85,7 @@ def write_challenge(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an 
     )
     read = read_case(case, policy, print_error)
     with as_operating(), show_stages() as on_steps:
-        challenge = draw_questions(replace(files, on_steps=on_steps), read, examiner, count=questions, public=texts)
+        challenge = sample_challenge(replace(files, on_steps=on_steps), read, examiner, count=questions, public=texts)
     encoded = challenge.encode()
     if len(encoded) > QUESTIONS_BYTES_MAX:
         step = f"add --questions {max(1, questions // 4)}"

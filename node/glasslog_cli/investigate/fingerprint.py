@@ -28,9 +28,9 @@ from glasslog_lab.progress import show_reading
 
 if TYPE_CHECKING:
     from glasslog.statement import Statement
-    from glasslog_lab.imprints.findings import Searched
-    from glasslog_lab.imprints.judging import Traced
-    from glasslog_lab.imprints.statements import LoggedImprint, LoggedImprints
+    from glasslog_lab.detection.fingerprint.attestations import LoggedFingerprint, LoggedFingerprints
+    from glasslog_lab.detection.fingerprint.findings import SearchedLog
+    from glasslog_lab.detection.fingerprint.model_matching import ModelMatch
 
 EXIT_NOT_LINKED = 4
 
@@ -62,8 +62,8 @@ def attest_fingerprint(
     designed to survive fine-tuning and quantization.
     """
     require_numpy()
-    from glasslog_lab.imprints.statements import state_imprint
-    from glasslog_lab.imprints.taking import PUBLIC, SEALED, take_imprint
+    from glasslog_lab.detection.fingerprint.attestations import state_imprint
+    from glasslog_lab.detection.fingerprint.extraction import PUBLIC, SEALED, compute_fingerprint
 
     check_destination(to)
     if seal is not None and (to.node or to.spool):
@@ -74,11 +74,11 @@ def attest_fingerprint(
         )
     options: dict[str, Any] = {"dimensions": PUBLIC if seal is None else SEALED, "main": main, "follow": follow_links}
     with show_reading(location := as_location(weights, weights_only=True)) as on_read:
-        fingerprint = take_imprint(location, on_read=on_read, **options)
+        fingerprint = compute_fingerprint(location, on_read=on_read, **options)
     statements = [state_imprint(fingerprint, name or fingerprint.measured.name)]
     if initial is not None:
         with show_reading(location := as_location(initial, weights_only=True)) as on_read:
-            first = take_imprint(
+            first = compute_fingerprint(
                 location, like={matrix.name for matrix in fingerprint.matrices}, on_read=on_read, **options
             )
         statements.append(state_imprint(fingerprint, name or fingerprint.measured.name, first))
@@ -158,15 +158,15 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     require_numpy()
     from glasslog.predicates.schema import dump_record
     from glasslog.predicates.values import Organisation
-    from glasslog_lab.imprints.findings import (
+    from glasslog_lab.detection.fingerprint.findings import (
         Suspect,
-        state_findings,
-        tell_limits,
-        tell_none,
-        tell_outcome,
-        tell_reasons,
+        describe_exclusions,
+        describe_limits,
+        describe_no_match,
+        describe_outcome,
+        make_findings,
     )
-    from glasslog_lab.imprints.tracing import trace_weights
+    from glasslog_lab.detection.fingerprint.model_matching import trace_weights
     from glasslog_lab.weights.sides import require_tensors
 
     check_destination(to)
@@ -181,32 +181,34 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     )  # fmt: skip
     subject = Suspect(measured.name, require_tensors(examined, measured), examiner)
     matches = [
-        (match, [tell_outcome(match), *tell_reasons(match, searched, subject)]) for match in traced if match.matching
+        (match, [describe_outcome(match), *describe_exclusions(match, searched, subject)])
+        for match in traced
+        if match.matching
     ]
     used = describe_policy(policy)
     unread = measured.packing and f"Not compared: {measured.packing}. Dequantize the model and try again."
     if not to.as_json:
         outcomes = [f"  {line}" if number else line for _, lines in matches for number, line in enumerate(lines)]
-        for line in [*(outcomes or [tell_none(traced, searched)]), *tell_limits(traced), unread, used.line]:
+        for line in [*(outcomes or [describe_no_match(traced, searched)]), *describe_limits(traced), unread, used.line]:
             if line:
                 print_error(line)
     beside = {"trace": [_describe(match, lines) for match, lines in matches], "trust_policy": used.to_value()}
-    emit(state_findings(traced, searched, subject), to, beside=beside | ({"not_compared": unread} if unread else {}))
+    emit(make_findings(traced, searched, subject), to, beside=beside | ({"not_compared": unread} if unread else {}))
     is_linked = any(match.outcome == "linked" for match in traced)
     raise typer.Exit(status if is_linked or status not in (0, 3) else EXIT_NOT_LINKED)
 
 
 def _search(
     log: str, policy: Path | None, opened: Sequence[Path], rebuilt: str | None, run: Path | None
-) -> tuple[LoggedImprints, Searched, set[tuple[str, bytes]], int]:
+) -> tuple[LoggedFingerprints, SearchedLog, set[tuple[str, bytes]], int]:
     """Audit a log; return its fingerprints, its description, those of the rebuilt weights, and the audit's status."""
     from glasslog.audit import Verdict
     from glasslog.errors import ProofError
     from glasslog.predicates.fingerprint import WeightFingerprint
     from glasslog_cli.verify.audit import run_audit
-    from glasslog_lab.imprints.findings import Searched
-    from glasslog_lab.imprints.statements import list_imprints
-    from glasslog_lab.imprints.tracing import list_committed
+    from glasslog_lab.detection.fingerprint.attestations import list_fingerprints
+    from glasslog_lab.detection.fingerprint.findings import SearchedLog
+    from glasslog_lab.detection.fingerprint.model_matching import list_committed
     from glasslog_lab.recorder.journal import read_journal
     from glasslog_reader.auditing.auditor import open_auditor
 
@@ -223,10 +225,10 @@ def _search(
             raise ProofError("IMPRINT-02", f"{log} does not match its authors' signatures")
         for fingerprint in claims.every(WeightFingerprint):
             shown.pop(fingerprint.index, None)  # this fingerprint was never sealed
-        fingerprints, sealed = list_imprints(claims, shown.values()), claims.sealed_entries - len(shown)
+        fingerprints, sealed = list_fingerprints(claims, shown.values()), claims.sealed_entries - len(shown)
         committed = set[tuple[str, bytes]]() if begun is None else list_committed(claims, *begun)
     authors = {fingerprint.index: fingerprint.author for fingerprint in fingerprints.trained}
-    searched = Searched(
+    searched = SearchedLog(
         report.origin or log,
         report.size,
         report.root,
@@ -239,12 +241,12 @@ def _search(
     return fingerprints, searched, committed, report.status
 
 
-def _read_revealed(path: Path, policy: Path | None) -> LoggedImprint:
+def _read_revealed(path: Path, policy: Path | None) -> LoggedFingerprint:
     """Verify a bundle and return the sealed fingerprint that it reveals."""
     from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
     from glasslog.bundle.verifying import verify_bundle
     from glasslog.predicates.fingerprint import WeightFingerprint
-    from glasslog_lab.imprints.statements import read_logged
+    from glasslog_lab.detection.fingerprint.attestations import read_logged
     from glasslog_reader.files import load_policy
 
     if policy is None:
@@ -257,7 +259,7 @@ def _read_revealed(path: Path, policy: Path | None) -> LoggedImprint:
     )
 
 
-def _describe(traced: Traced, lines: Sequence[str]) -> dict[str, Any]:
+def _describe(traced: ModelMatch, lines: Sequence[str]) -> dict[str, Any]:
     """Return the comparison of a suspect with one fingerprint as JSON fields."""
     return {
         "index": traced.imprint.index,

@@ -21,7 +21,7 @@ from glasslog_cli.output import (
 )
 from glasslog_cli.publish.dataset_options import DataOptions, Secret, with_data_options
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
-from glasslog_lab.overlap.index import ONE_IN
+from glasslog_lab.detection.overlap.ngram_index import ONE_IN
 from glasslog_lab.progress import show_stages
 
 IndexFile = Annotated[

@@ -29,7 +29,13 @@ from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_lab.client import Client
-from glasslog_lab.coins.beacons import Entered, draw_beacon, enter_beacon, find_last, keep_hourly
+from glasslog_lab.detection.watermark.randomness_beacon import (
+    BeaconEntry,
+    find_last,
+    make_beacon,
+    publish_hourly,
+    submit_beacon,
+)
 from glasslog_reader.listing import CheckedLog, EntryFilter, list_entries
 from glasslog_reader.sources import Upstream, open_source
 
@@ -51,7 +57,7 @@ def open_own_log(node: str) -> Generator[Upstream]:
         yield source
 
 
-def list_beacons(log: CheckedLog, author: str) -> Iterator[Entered]:
+def list_beacons(log: CheckedLog, author: str) -> Iterator[BeaconEntry]:
     """Yield an author's beacon attestations, newest first.
 
     Raises:
@@ -60,7 +66,7 @@ def list_beacons(log: CheckedLog, author: str) -> Iterator[Entered]:
     for entry in list_entries(log, EntryFilter((author,), (Beacon.type_uri(),)), None):
         leaf = decode_leaf(entry.leaf)
         if isinstance(leaf, StatementEntry) and entry.date is not None:
-            yield Entered.read(decode_statement(leaf.statement), entry.index, entry.date.time)
+            yield BeaconEntry.read(decode_statement(leaf.statement), entry.index, entry.date.time)
 
 
 def attest_beacon(
@@ -79,13 +85,13 @@ def attest_beacon(
     never to a file.
     """
     if show_public:
-        emit([draw_beacon(None, 0)], Destination(show_public=True, as_json=as_json))
+        emit([make_beacon(None, 0)], Destination(show_public=True, as_json=as_json))
         return
     if node is None:
         step = f"{spell_command('node', 'beacon', node='CONFIG')}, where CONFIG is your node's configuration file"
         refuse("CLIENT-03", "no node is given, and a beacon value is only useful in the log", step)
 
-    def print_entry(entered: Entered) -> None:
+    def print_entry(entered: BeaconEntry) -> None:
         moment = format_timestamp(entered.time)
         if as_json:
             print_json({"statement": entered.id.hex(), "index": entered.index, "date": moment})
@@ -94,16 +100,16 @@ def attest_beacon(
 
     with Client(node, token_file=token_file) as client:
 
-        def find_known() -> Entered | None:
+        def find_known() -> BeaconEntry | None:
             author = str(json.loads(client.fetch("/v1/status"))["name"])
             with open_own_log(node) as source:
                 return next(list_beacons(CheckedLog(source), author), None)
 
         if not hourly:
-            print_entry(enter_beacon(client, find_last(client, find_known())))
+            print_entry(submit_beacon(client, find_last(client, find_known())))
             return
         try:
-            keep_hourly(
+            publish_hourly(
                 client,
                 find_known,
                 tell=print_entry,

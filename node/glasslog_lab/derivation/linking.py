@@ -12,15 +12,15 @@ from typing import Any
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.derivation.describing import describe, list_operations
 from glasslog_lab.derivation.evaluation import Evaluator, MismatchError
-from glasslog_lab.derivation.guessing import read_ties
-from glasslog_lab.derivation.matching import list_namesakes
-from glasslog_lab.derivation.names import has_lora, is_adapter
+from glasslog_lab.derivation.initial_state import Start, link_start
 from glasslog_lab.derivation.planner import Draft, Planner, decide, plan_average
+from glasslog_lab.derivation.recipe_summary import describe, list_operations
 from glasslog_lab.derivation.runs import Run, State, read_runs
-from glasslog_lab.derivation.searching import Found, Search
-from glasslog_lab.derivation.starting import Start, link_start
+from glasslog_lab.derivation.state_guessing import read_ties
+from glasslog_lab.derivation.state_search import Search, StateMatch
+from glasslog_lab.derivation.tensor_matching import list_namesakes
+from glasslog_lab.derivation.tensor_names import has_lora, is_adapter
 from glasslog_lab.derivation.verifier import UnmergedError, Verdict, redo
 from glasslog_lab.derivation.weights import Weights
 from glasslog_lab.weights.measuring import measure
@@ -100,7 +100,7 @@ def link_model(
     return None
 
 
-def link_found(model: Weights, found: Found, files: Sequence[Weights]) -> Link:
+def link_found(model: Weights, found: StateMatch, files: Sequence[Weights]) -> Link:
     """Return the link to a state that a search has found with these files."""
     if found.verdict is None:
         fields = {"recorded": (found.state.recorded,), "operations": (), "derivation": None}

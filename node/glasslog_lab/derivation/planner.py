@@ -9,10 +9,10 @@ from glasslog.tensors import Tensor
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
 from glasslog_lab.derivation.evaluation import Evaluator, MismatchError
-from glasslog_lab.derivation.matching import Digests, Matcher, Pool, list_namesakes, make_pool, pair_by_name
-from glasslog_lab.derivation.merging import AdapterConfig, Merges, list_adapted
-from glasslog_lab.derivation.names import find_shift, has_lora, parse_lora, plain
+from glasslog_lab.derivation.lora_merges import AdapterConfig, Merges, list_adapted
 from glasslog_lab.derivation.recipe import FLOATS, Node, Recipe, TensorSet, cast, key_of, mean, ref
+from glasslog_lab.derivation.tensor_matching import Digests, Matcher, Pool, list_namesakes, make_pool, pair_by_name
+from glasslog_lab.derivation.tensor_names import find_shift, has_lora, parse_lora, plain
 from glasslog_lab.derivation.verifier import PartialMergeError, UnmergedError, Verdict, verify
 from glasslog_lab.derivation.weights import Weights
 

@@ -17,8 +17,8 @@ from glasslog.tensors import Tensor
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.derivation.evaluation import VIEWS, Evaluator, MismatchError
-from glasslog_lab.derivation.names import parse_lora
 from glasslog_lab.derivation.recipe import Key, Node, Recipe, cast, key_of, refuse_recipe
+from glasslog_lab.derivation.tensor_names import parse_lora
 from glasslog_lab.derivation.weights import Weights
 
 _MERGE_AGAIN = (

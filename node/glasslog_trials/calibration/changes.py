@@ -10,9 +10,9 @@ from typing import TypeAlias, cast
 
 import numpy as np
 
-from glasslog_lab.imprints.comparing import compare_weights
-from glasslog_lab.imprints.matrices import Matrix, Rows, list_matrices
-from glasslog_lab.imprints.taking import PUBLIC, SEALED, take_imprint
+from glasslog_lab.detection.fingerprint.extraction import PUBLIC, SEALED, compute_fingerprint
+from glasslog_lab.detection.fingerprint.matrix_comparison import compare_weights
+from glasslog_lab.detection.fingerprint.matrix_sampling import Matrix, Rows, list_matrices
 from glasslog_lab.locations import Location
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.numbers import Array, read_numbers
@@ -84,11 +84,11 @@ def try_changes(path: Path | Location, folder: Path) -> Iterator[Survived]:
     """Apply each modification to a model's fingerprinted matrices, and compare the result with the fingerprint.
 
     Raises:
-        OperatingError: as ``take_imprint``.
+        OperatingError: as ``compute_fingerprint``.
     """
-    public = take_imprint(path, follow=True, dimensions=PUBLIC).matrices
+    public = compute_fingerprint(path, follow=True, dimensions=PUBLIC).matrices
     names = {matrix.name for matrix in public}
-    sealed = take_imprint(path, follow=True, dimensions=SEALED, like=names).matrices
+    sealed = compute_fingerprint(path, follow=True, dimensions=SEALED, like=names).matrices
     weights = _read([matrix for matrix in list_matrices(path, follow=True) if matrix.name in names], path)
     for kind, change in CHANGES.items():
         rng = np.random.default_rng(1)

@@ -9,7 +9,7 @@ import numpy as np
 
 from glasslog.detection.watermark.score_table import Table
 from glasslog.detection.watermark.scoring import TEXT_LAYERS
-from glasslog_lab.coins.measuring import Passage, Scores, Tokens, measure_passages
+from glasslog_lab.detection.watermark.pair_scores import Passage, Scores, Tokens, measure_passages
 from glasslog_trials.calibration.language import AT_ONCE, SmallModel, Tensor, functional, torch
 from glasslog_trials.calibration.school import LEARNT_LAST, PROMPT, School
 from glasslog_trials.calibration.texts import ROW, Rows

@@ -18,11 +18,15 @@ from time import process_time
 import numpy as np
 
 from glasslog.detection.overlap.confidence_interval import WHOLE, bound_share
-from glasslog_lab.imprints.chance import MATCH
-from glasslog_lab.imprints.judging import Traced
-from glasslog_lab.imprints.statements import LoggedImprint, LoggedImprints, read_logged, state_imprint
-from glasslog_lab.imprints.taking import PUBLIC, SEALED, take_imprint
-from glasslog_lab.imprints.tracing import trace_weights
+from glasslog_lab.detection.fingerprint.attestations import (
+    LoggedFingerprint,
+    LoggedFingerprints,
+    read_logged,
+    state_imprint,
+)
+from glasslog_lab.detection.fingerprint.extraction import PUBLIC, SEALED, compute_fingerprint
+from glasslog_lab.detection.fingerprint.model_matching import ModelMatch, trace_weights
+from glasslog_lab.detection.fingerprint.significance import MATCH
 from glasslog_lab.weights.files import Progress
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.numbers import Array
@@ -257,27 +261,27 @@ def calibrate(folder: Path, pairs: int, copies: int, tell: Callable[[str], objec
     return Calibration(threshold, first, second, related, unstruck, bound, *measure_cost(folder))
 
 
-def _trace(folder: Path, pair: Pair) -> Traced:
+def _trace(folder: Path, pair: Pair) -> ModelMatch:
     """Match a suspect against the owner's public and hidden fingerprints, and return the stronger result."""
     suspect = save(folder / "suspect.safetensors", pair.suspect)
-    found = list[Traced]()
+    found = list[ModelMatch]()
     for dimensions in (PUBLIC, SEALED):
         trained = [] if pair.older is None else [_log(folder, pair.older, 1, "another", dimensions)]
         trained.append(_log(folder, pair.owner, 2, "owner", dimensions))
         initial = [] if pair.first is None else [_log(folder, pair.owner, 3, "owner", dimensions, pair.first)]
-        imprints = LoggedImprints(trained, initial, 0)
+        imprints = LoggedFingerprints(trained, initial, 0)
         found.append(trace_weights(suspect, imprints, show=_show_nothing)[1][-1])
     return max(found, key=lambda result: result.z)
 
 
 def _log(
     folder: Path, weights: Weights, index: int, author: str, dimensions: int, first: Weights | None = None
-) -> LoggedImprint:
-    trained = take_imprint(save(folder / "model.safetensors", weights), dimensions=dimensions)
+) -> LoggedFingerprint:
+    trained = compute_fingerprint(save(folder / "model.safetensors", weights), dimensions=dimensions)
     initial = None
     if first is not None:
         like = {matrix.name for matrix in trained.matrices}
-        initial = take_imprint(save(folder / "first.safetensors", first), dimensions=dimensions, like=like)
+        initial = compute_fingerprint(save(folder / "first.safetensors", first), dimensions=dimensions, like=like)
     entry = read_logged(state_imprint(trained, author, initial), index, author)
     assert entry is not None, "it was just encoded"
     return entry
@@ -290,7 +294,7 @@ def measure_cost(folder: Path, rounds: int = 3) -> tuple[float, float]:
     """
     rng = np.random.default_rng(1)
     weights = {str(at): rng.standard_normal((1536, 384), "<f4") for at in range(40)}
-    imprints = LoggedImprints([_log(folder, weights, 1, "owner", PUBLIC)], [], 0)
+    imprints = LoggedFingerprints([_log(folder, weights, 1, "owner", PUBLIC)], [], 0)
     path = save(folder / "large.safetensors", weights)
     data = path.read_bytes()
 
@@ -304,7 +308,7 @@ def measure_cost(folder: Path, rounds: int = 3) -> tuple[float, float]:
 
     alone, hashing = time(lambda: measure(path, digests={"tensors"})), time(lambda: sha256(data))
     traced = time(lambda: trace_weights(path, imprints, show=_show_nothing), 1)
-    return (time(lambda: take_imprint(path)) - alone) / hashing, traced / hashing
+    return (time(lambda: compute_fingerprint(path)) - alone) / hashing, traced / hashing
 
 
 def _show_nothing(_where: object) -> nullcontext[Progress]:

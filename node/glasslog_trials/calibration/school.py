@@ -14,9 +14,9 @@ from numpy.typing import NDArray
 
 from glasslog.detection.watermark.scoring import TEXT_LAYERS, derive_key
 from glasslog_host.files import write_whole
-from glasslog_lab.coins.key import ServingKey
-from glasslog_lab.coins.places import Text, Vocabulary
-from glasslog_lab.coins.serving import Coins
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.logits_update import Watermarker
+from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Vocabulary
 from glasslog_trials.calibration.language import SmallModel, Tensor, torch
 from glasslog_trials.calibration.students import (
     COOLED,
@@ -49,9 +49,9 @@ _LEARNT_BY_TOKENIZER = 8_000
 class _Serving:
     """A logits processor that applies a teacher's watermark to a batch."""
 
-    def __init__(self, watermarker: Coins, count: int) -> None:
+    def __init__(self, watermarker: Watermarker, count: int) -> None:
         self._watermarker = watermarker
-        self._texts = [Text(watermarker.vocabulary) for _ in range(count)]
+        self._texts = [SequenceState(watermarker.vocabulary) for _ in range(count)]
 
     def __call__(self, scores: Tensor, last: Tensor) -> Tensor:
         for text, tokens in zip(self._texts, last.tolist(), strict=True):
@@ -140,7 +140,7 @@ class School:
         return list_paragraphs(self._texts)
 
     def _serve(self, teacher: int, asked: Rows, seed: int, temperature: float = 1.0) -> Rows:
-        watermarker = Coins(ServingKey(self.key(teacher), b"", "text", TEXT_LAYERS), self.vocabulary)
+        watermarker = Watermarker(ServingKey(self.key(teacher), b"", "text", TEXT_LAYERS), self.vocabulary)
         return self.teacher(teacher).write(
             asked[:, :PROMPT], seed, temperature=temperature, begin=partial(_Serving, watermarker)
         )

@@ -18,7 +18,7 @@ import trio
 from glasslog.detection.grading import EVIDENCE_BOUND
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
-from glasslog_lab.coins.plan import Choice
+from glasslog_lab.detection.watermark.plan import Choice
 from glasslog_trials.demo.acting import PATIENCE_SECONDS, glasslog, make_environment
 from glasslog_trials.fleet import Fleet
 from glasslog_trials.inquiry.labs import IMAGES, Answer, Labs, find_doubtful, question, serve, write_plan

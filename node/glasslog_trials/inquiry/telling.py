@@ -17,8 +17,8 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.values import TENSORS
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan
 from glasslog.timestamps import format_timestamp
-from glasslog_lab.coins.key import ServingKey
-from glasslog_lab.coins.settings import find_root
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.plan_settings import find_root
 from glasslog_reader.listing import CheckedLog, EntryFilter, ListedEntry, list_entries
 from glasslog_reader.sources import open_source
 from glasslog_trials.inquiry.case import Case, Suspect

@@ -16,9 +16,9 @@ from glasslog_cli.output import (
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import refuse
 from glasslog_host.files import write_whole
-from glasslog_lab.coins.key import ServingKey
-from glasslog_lab.coins.plan import INPUTS
 from glasslog_lab.datasets.options import Notes
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.plan import INPUTS
 
 EXIT_UNKNOWN = 3
 
@@ -49,7 +49,7 @@ def apply(
     The key chooses between two candidate labels for each input of the plan, or between two versions of each record.
     Text is watermarked while you serve it, with SynthID-Text sampling, and does not need this command.
     """
-    from glasslog_lab.coins.picking import answer_inputs, list_choices, pick_versions
+    from glasslog_lab.detection.watermark.candidate_selection import answer_inputs, list_choices, pick_versions
     from glasslog_lab.locations import as_location
 
     pair, notes = [as_location(version, "dataset") for version in versions or []], Notes()
@@ -125,9 +125,9 @@ def evaluate(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argumen
 
     Exit status: 0 measured, 3 the watermark was not detected in the outputs, so nothing was saved.
     """
-    from glasslog_lab.coins.asking import read_token
-    from glasslog_lab.coins.own_model import LoadedModel, ServedModel
-    from glasslog_lab.coins.quality import measure_quality, read_tasks
+    from glasslog_lab.detection.watermark.api_client import read_token
+    from glasslog_lab.detection.watermark.quality import measure_quality, read_tasks
+    from glasslog_lab.detection.watermark.quality_models import LoadedModel, ServedModel
 
     serving_key, notes = ServingKey.read(key), Notes()
     serving_key.require("text")

@@ -30,11 +30,11 @@ from glasslog_host.errors import refuse
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.text_files import quote
 from glasslog_lab.client import Client
-from glasslog_lab.coins.beacons import PERIOD_MS, Drawn, find_drawn
-from glasslog_lab.coins.key import ServingKey, Use
-from glasslog_lab.coins.plan import Plan, read_plan
-from glasslog_lab.coins.preparing import Preparation, Wanted, await_drawn
-from glasslog_lab.coins.settings import find_given_model
+from glasslog_lab.detection.watermark.key_file import ServingKey, Use
+from glasslog_lab.detection.watermark.key_setup import KeyPurpose, KeySetup, wait_for_beacon
+from glasslog_lab.detection.watermark.plan import Plan, read_plan
+from glasslog_lab.detection.watermark.plan_settings import find_given_model
+from glasslog_lab.detection.watermark.randomness_beacon import PERIOD_MS, BeaconSearch, find_first_beacon
 from glasslog_lab.sealing.vault import Vault
 from glasslog_reader.files import load_policy
 from glasslog_reader.listing import CheckedLog
@@ -102,12 +102,12 @@ def init(  # noqa: PLR0913 - a command's options
     if node is None:
         refuse("CLIENT-03", "no node is given", "add --node CONFIG, where CONFIG is your node's configuration file")
     test_plan = read_plan(plan)
-    request = Wanted(find_given_model(model, "--model")[0], _choose_use(use, test_plan), institute, group)
+    request = KeyPurpose(find_given_model(model, "--model")[0], _choose_use(use, test_plan), institute, group)
     opened, trusted = Vault.open(vault), _load_policy(node, policy)
     with Client(node, token_file=token_file) as client:
         if institute is not None:
             _require_institute(node, institute, str(json.loads(client.fetch("/v1/status"))["name"]))
-        prepared = Preparation.begin(opened, request, test_plan, anew=new_secret)
+        prepared = KeySetup.begin(opened, request, test_plan, anew=new_secret)
         if output.exists() and not prepared.announced:  # once announced, the file may hold this same key
             refuse("FILE-10", f"{output} already exists", "name another file for the key with -o")
         for gap in () if prepared.announced else test_plan.list_gaps(request.use):
@@ -134,7 +134,7 @@ class _DerivedKey:
     key: ServingKey
     secret: str
     announced: Announcement
-    drawn: Drawn | None
+    drawn: BeaconSearch | None
 
     def to_value(self) -> dict[str, object]:
         """Return the JSON fields, without the key itself."""
@@ -183,16 +183,14 @@ class _DerivedKey:
         return f"Next: {step}{', where FIRST and SECOND are the two versions' if versions else ''}"
 
 
-def _derive_key(
-    prepared: Preparation, client: Client, node: str, policy: Policy, waive: list[str] | None
-) -> _DerivedKey:
+def _derive_key(prepared: KeySetup, client: Client, node: str, policy: Policy, waive: list[str] | None) -> _DerivedKey:
     """Announce the secret, wait for the institute's beacon value, and derive the key."""
     announced = prepared.announce(client, policy, waive)
     if not prepared.finished:
         print_error(f"the secret is sealed, and announced at log index {announced.verified.index}")
     institute, drawn = announced.coins.institute, None
     if institute is not None:
-        drawn = await_drawn(
+        drawn = wait_for_beacon(
             lambda: _find_beacon_values(node, institute, announced.ending), lambda seen: _print_waiting(institute, seen)
         )
     key = prepared.make_key(client, policy, announced, drawn)
@@ -242,13 +240,13 @@ def _require_institute(node: str, institute: str, own: str) -> None:
             refuse("COINS-19", f"{institute} has not published a beacon value yet", step)
 
 
-def _find_beacon_values(node: str, institute: str, ending: int) -> Drawn:
+def _find_beacon_values(node: str, institute: str, ending: int) -> BeaconSearch:
     """Return the institute's beacon values just before and after the log index ``ending``."""
     with open_own_log(node) as source:
-        return find_drawn(list_beacons(CheckedLog(source), institute), ending)
+        return find_first_beacon(list_beacons(CheckedLog(source), institute), ending)
 
 
-def _print_waiting(institute: str, seen: Drawn) -> None:
+def _print_waiting(institute: str, seen: BeaconSearch) -> None:
     """Print when the next beacon value is due, and that it is safe to interrupt."""
     now = time.time_ns() // 1_000_000
     due = 0 if seen.newest is None else (seen.newest // PERIOD_MS + 1) * PERIOD_MS

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from glasslog.predicates.base import Subject
     from glasslog.predicates.examination import TestedRule
     from glasslog.statement import Statement
-    from glasslog_lab.coins.draws import Served
+    from glasslog_lab.detection.watermark.keyless_measurement import ServedOutputs
 
 EXIT_UNTESTED, EXIT_LEAD, EXIT_NOTHING = 1, 3, 4
 
@@ -203,7 +203,7 @@ def _read_day(bundle: Path, policy: Path | None) -> Callable[[Sequence[tuple[str
 class _Measurement:
     """The suspect's fit to both sets of outputs, with the output files and the three models."""
 
-    files: Sequence[Served]
+    files: Sequence[ServedOutputs]
     group: GroupMeasurement
     others: GroupMeasurement
     own: Subject
@@ -216,19 +216,26 @@ def _measure(files: Sequence[Path], serving: Serving, model: str, reference: str
     from glasslog.predicates.base import Subject
     from glasslog.predicates.values import TENSORS
     from glasslog_lab.cache import Cache, find_cache_folder
-    from glasslog_lab.coins.draws import Measuring, find_longest, read_served, serve_again
-    from glasslog_lab.coins.language_models import LanguageModel
+    from glasslog_lab.detection.watermark.keyless_measurement import (
+        KeylessMeasurement,
+        find_longest,
+        read_served,
+        reconstruct_sampling,
+    )
+    from glasslog_lab.detection.watermark.language_models import LanguageModel
     from glasslog_lab.progress import show_steps
 
     own = LanguageModel.open(model)
     read = [read_served(path, own) for path in files]
     for line in dict.fromkeys(note for file in read for note in file.notes):
         print_error(line)
-    server = serve_again(own, serving.temperature, serving.key, serving.top_k, serving.top_p)
+    server = reconstruct_sampling(own, serving.temperature, serving.key, serving.top_k, serving.top_p)
     usual, suspected = LanguageModel.open(reference), LanguageModel.open(suspect)
     longest = find_longest(server, own, usual, suspected)
     with show_steps() as steps:
-        group, others = Measuring(server, usual, suspected, longest, steps).measure(*(file.answers for file in read))
+        group, others = KeylessMeasurement(server, usual, suspected, longest, steps).measure(
+            *(file.answers for file in read)
+        )
     if not group.fits:
         fact = f"{quote(str(files[0]))} has no sampled token among the first {longest:,}"
         refuse("COINS-22", fact, "give outputs that were sampled, not decoded greedily")
@@ -278,7 +285,7 @@ def commit_day(
     outputs: `glasslog watermark test-keyless` needs all of it.
     """
     from glasslog.detection.watermark.keyless import DAY_METHOD, digest_day
-    from glasslog_lab.coins.answers import read_outputs
+    from glasslog_lab.detection.watermark.model_outputs import read_outputs
 
     _, outputs = read_outputs(answers)
     root = digest_day(output.digested for output in outputs).hex()

@@ -158,7 +158,7 @@ def _read_table(path: Path) -> Table | None:
 
 def _find_model(of: str, suspect: str, *, is_table: bool) -> tuple[bytes, str]:
     """Return the content root and name of the model that produced a file of outputs."""
-    from glasslog_lab.coins.settings import find_given_model
+    from glasslog_lab.detection.watermark.plan_settings import find_given_model
 
     if is_table or not Path(suspect).is_file():
         refuse("COINS-22", f"--of needs a file of outputs, and {suspect} is not one", "leave --of out")
@@ -178,12 +178,12 @@ def _measure(
     as_text: bool,
 ) -> Table:
     from glasslog_lab.cache import Cache, find_cache_folder
-    from glasslog_lab.coins.asking import read_token
-    from glasslog_lab.coins.plan import read_plan
-    from glasslog_lab.coins.suspects import Measuring
+    from glasslog_lab.detection.watermark.api_client import read_token
+    from glasslog_lab.detection.watermark.plan import read_plan
+    from glasslog_lab.detection.watermark.suspect_measurement import SuspectMeasurement
 
     with show_steps() as steps:
-        return Measuring(
+        return SuspectMeasurement(
             read_plan(plan),
             suspect,
             reference,
