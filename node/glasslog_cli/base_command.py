@@ -58,7 +58,9 @@ class Command(TyperCommand):
             self._replace(name, [argument], "PATH|URL" if name == "--log" else "FILE", argument.help)
         renamed = _RENAMED | {"--from": _RENAMED_FROM.get(self.entry.name)}
         for parameter in self.params:
-            if (name := renamed.get(parameter.opts[0])) and not getattr(parameter, "hidden", False):
+            if parameter.opts == ["--config"] and self.entry.name.startswith("log witness"):
+                parameter.opts.append("--node")  # the file need not be a node's, so help keeps --config
+            elif (name := renamed.get(parameter.opts[0])) and not getattr(parameter, "hidden", False):
                 parameter.opts = list(dict.fromkeys([name, *parameter.opts]))
 
     def _replace(self, name: str, parameters: list[Any], metavar: str, about: str) -> None:

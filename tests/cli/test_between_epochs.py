@@ -45,4 +45,4 @@ def test_what_may_have_been_taken_is_sent_again_only_where_that_does_no_harm() -
     with answering([None, None, {"epoch": 2}]) as node:
         with pytest.raises(RequestError, match="CLIENT-01"):
             node.post("/v1/submissions", b"", {})
-        assert node.post("/v1/epoch/change", b"", {}, again=True).json() == {"epoch": 2}
+        assert json.loads(node.post("/v1/epoch/change", b"", {}, again=True).body) == {"epoch": 2}

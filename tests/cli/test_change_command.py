@@ -14,13 +14,13 @@ from glasslog.membership import Membership
 from glasslog.reconfiguration.messages import Stopped
 from glasslog.reconfiguration.validation import check_approvals
 from glasslog_cli.__main__ import run
-from glasslog_cli.network.check_change import _find_open_ends, _Here, _list_old_keys
+from glasslog_cli.network.check_change import _find_open_ends, _list_old_keys, _LocalState
 from glasslog_cli.network.review_change import format_fingerprint
-from glasslog_host.approving import approve_change
-from glasslog_host.candidates import find_key
-from glasslog_host.change_file import load_change, write_change
 from glasslog_host.errors import OperatingError
+from glasslog_host.governance_approval import approve_change
 from glasslog_host.keys import Purpose, SecretKey, encode_key, key_path
+from glasslog_host.member_candidates import find_key
+from glasslog_host.reconfiguration_file import load_change, write_change
 from glasslog_store import Store
 from glasslog_trials.testnet import new_testnet
 from support.change_files import PRESENT, TIP, close, decide
@@ -92,7 +92,9 @@ def test_check_finds_what_was_certified_after_the_own_statement_was_sent() -> No
     """Y6: the statement that a node makes anew has the same token."""
     for view, problems in ((TIP.view, 0), (TIP.view + 1, 1)):
         closing = b64encode(close("v0", replace(TIP, view=view)).encode()).decode()
-        here = _Here({"name": "v0"}, {"closing": closing}, Epoch(PRESENT), frozenset(), size=TIP.size, handover={})
+        here = _LocalState(
+            {"name": "v0"}, {"closing": closing}, Epoch(PRESENT), frozenset(), size=TIP.size, handover={}
+        )
         assert len([*_find_open_ends(decide(), here)]) == problems
 
 
@@ -141,7 +143,7 @@ def test_old_keys_are_named_and_a_newcomer_s_are_not(tmp_path: Path) -> None:
     net = new_testnet(tmp_path / "net", validators=4, labs=0, time_ms=1_000)
     node = net.validators[0]
     epoch = Epoch(Membership(2, bytes(32), make_governed(4).members), 2)
-    here = _Here({}, {}, epoch, frozenset(), size=0, handover={})
+    here = _LocalState({}, {}, epoch, frozenset(), size=0, handover={})
     assert _list_old_keys(node.config, here) == []
     left = replace(here, logged=frozenset([net.genesis.membership.vote_key(0)]))  # its other keys are new ones
     assert _list_old_keys(node.config, left) == [key_path(node.config.keys, Purpose.VOTE)]

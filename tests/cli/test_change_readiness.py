@@ -12,7 +12,7 @@ import pytest
 from glasslog.consensus.durable_state import Epoch
 from glasslog.entry import Member, Role
 from glasslog_cli.__main__ import run
-from glasslog_cli.network.check_change import _find_missing, _find_old_rules, _Here, _warn_of_old_followers
+from glasslog_cli.network.check_change import _find_missing, _find_old_rules, _LocalState, _warn_of_old_followers
 from glasslog_trials.testnet import new_testnet
 from support.change_files import EMPTY, PRESENT
 from support.reconfigurations import candidate_of
@@ -44,12 +44,12 @@ def test_newcomer_in_a_member_s_country_can_ask_and_only_the_whole_change_is_jud
     assert run([*CHANGE, "propose", "--put", "candidate", "--drop", member.name, "-o", "change"]) == 0
 
 
-def seen_by(name: str, peers: dict[str, dict[str, Any]], standing: str = "votes") -> _Here:
+def seen_by(name: str, peers: dict[str, dict[str, Any]], standing: str = "votes") -> _LocalState:
     """Return what a node knows whose peers are all linked and at its height, but for what is said of them."""
     usual = {"connected": True, "height": 3, "standing": "votes", "rules": [1, 2]}
     names = {member.name for member in PRESENT.members} | {*peers}
     status = {"name": name, "height": 3, "peers": [{"name": each, **usual, **peers.get(each, {})} for each in names]}
-    return _Here(status, {"standing": standing}, Epoch(PRESENT), frozenset(), size=0, handover={})
+    return _LocalState(status, {"standing": standing}, Epoch(PRESENT), frozenset(), size=0, handover={})
 
 
 def test_newcomers_that_still_recover_from_their_copies_do_not_count_as_there() -> None:

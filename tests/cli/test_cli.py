@@ -20,11 +20,12 @@ from glasslog.consensus.effects import PublishedNote
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.statement import decode_statement, to_json
 from glasslog_cli.__main__ import run
-from glasslog_cli.app import COMMANDS, build_app
+from glasslog_cli.app import build_app
+from glasslog_cli.command_table import COMMANDS
 from glasslog_cli.output import EXIT_BROKEN, EXIT_BUG, EXIT_INTERRUPTED, EXIT_UNABLE, EXIT_UNREAD
 from glasslog_host.errors import StoreError
 from glasslog_lab.datasets.kernel import describe_kernel
-from glasslog_node.condition import Cause
+from glasslog_node.operations.status import Cause
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from glasslog_trials.testnet import new_testnet
@@ -330,7 +331,7 @@ def test_submit_reads_standard_input_and_tells_refusals(office: Office, tmp_path
     async def work(api: Api) -> None:
         shell = Shell(api, tmp_path)
         good = await shell("submit", "-", stdin=to_json(decode_statement(statement(1))))
-        assert good.stdout.endswith("1 statement(s) durably taken\n")
+        assert good.stdout.endswith("1 attestation(s) durably taken\n")
         bad = await shell("submit", "-", stdin='[{"_type": "x"}]')
         assert (bad.returncode, bad.stdout) == (2, "")
         assert bad.stderr.startswith("STMT-08 statement 0: ")

@@ -133,7 +133,7 @@ ARGUMENT_HELP = re.compile(r"\b(replicas?|mirror's|a log|tiles|policy)\b", re.IG
 def names_a_setting(parameter: Any) -> bool:
     if parameter.param_type_name == "argument":
         return parameter.name not in ("entry", "folder") and bool(ARGUMENT_HELP.search(parameter.help or ""))
-    return bool(FLAGS & set(parameter.opts)) and parameter.metavar != "DAY"
+    return parameter.expose_value and bool(FLAGS & set(parameter.opts)) and parameter.metavar != "DAY"
 
 
 def test_every_parameter_that_names_a_node_log_or_policy_has_a_decision() -> None:
@@ -145,7 +145,7 @@ def test_every_parameter_that_names_a_node_log_or_policy_has_a_decision() -> Non
         used |= {(key, parameter.name) for parameter in command.params}
         wanted = [parameter.name for parameter in command.params if names_a_setting(parameter)]
         undecided += [f"{name}: {parameter}" for parameter in wanted if parameter not in decisions]
-        if any("--node" in parameter.opts for parameter in command.params):
+        if any(parameter.name == "node" for parameter in command.params):
             assert not isinstance(decisions.get("node"), Default), f"a context would make {name} submit"
     assert undecided == []
     assert {(key, parameter) for key, decisions in DEFAULTS.items() for parameter in decisions} - used == set()
@@ -154,8 +154,8 @@ def test_every_parameter_that_names_a_node_log_or_policy_has_a_decision() -> Non
 def test_help_names_the_options_that_have_a_default_and_reads_no_context(cli: Cli) -> None:
     stored_file().parent.mkdir(parents=True)
     stored_file().write_text("damaged")
-    shown = cli("find --help")
-    assert (shown.status, "`glasslog context`: --in, --policy." in shown.out) == (0, True)
+    shown = cli("log search --help")
+    assert (shown.status, "`glasslog context`: --log, --policy." in shown.out) == (0, True)
     assert "glasslog context" not in cli("node restore --help").out
 
 

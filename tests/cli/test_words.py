@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from glasslog.predicates.registry import PREDICATES
-from glasslog_cli.app import COMMANDS, Words
+from glasslog_cli.command_table import COMMANDS, Words
 
 STATED_ELSEWHERE = {
     "search-index": "a validator states the index that it made",
@@ -120,7 +120,7 @@ def test_a_refusal_is_one_line_and_status_2_and_leaves_nothing(tmp_path: Path, a
 
 
 def test_help_of_every_word_can_be_read(tmp_path: Path) -> None:
-    for words in (("attest",), ("attest", "evaluation"), ("vault",), ("import",), ("seal-clock",)):
+    for words in (("attest",), ("attest", "evaluation"), ("vault",), ("attest", "import"), ("vault", "heartbeat")):
         done = run(tmp_path, *words, "--help")
         assert (done.returncode, done.stderr) == (0, "")
         assert "Usage: glasslog " + " ".join(words) in done.stdout

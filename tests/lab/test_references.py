@@ -24,10 +24,11 @@ from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import encode_statement, from_json, to_json
-from glasslog_api.references import References, say_resource
-from glasslog_cli.app import COMMANDS, build_app
-from glasslog_cli.lab.attest import make_command
-from glasslog_cli.lab.record import _data
+from glasslog_api.attest.references import References, parse_resource
+from glasslog_cli.app import build_app
+from glasslog_cli.command_table import COMMANDS
+from glasslog_cli.publish.generated_attest import make_command
+from glasslog_cli.publish.training_run import _data
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets.measure import measure_dataset
 from glasslog_lab.recorder import Memory, Recorder
@@ -224,13 +225,13 @@ def test_what_cannot_be_meant_is_refused(code: str, option: str, word: str, said
 def test_digests_are_read_as_other_tools_print_them() -> None:
     digest = sha256(b"x").digest()
     for word in (f"sha256:{digest.hex()}", f"SHA-256:{digest.hex().upper()}", f"a b=SHA256:{digest.hex()}"):
-        assert say_resource(word).digest == {"sha256": digest}
-    assert say_resource("gitCommit:" + "ab" * 20).digest == {"gitCommit": b"\xab" * 20}
-    assert say_resource("other:" + "ab" * 16).digest == {"other": b"\xab" * 16}
+        assert parse_resource(word).digest == {"sha256": digest}
+    assert parse_resource("gitCommit:" + "ab" * 20).digest == {"gitCommit": b"\xab" * 20}
+    assert parse_resource("other:" + "ab" * 16).digest == {"other": b"\xab" * 16}
     for word in (f"sha256:{digest.hex()[1:]}", "sha256:zz", digest.hex(), digest.hex().upper(), "ab" * 20):
         with pytest.raises(OperatingError, match="ATTEST-07"):
-            say_resource(word)
-    assert say_resource("https://example.org/?q=sha1:1").uri is not None
+            parse_resource(word)
+    assert parse_resource("https://example.org/?q=sha1:1").uri is not None
 
 
 def test_rows_that_look_like_statements_are_a_file(folder: Path) -> None:

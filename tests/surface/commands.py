@@ -15,18 +15,19 @@ from glasslog_cli.app import build_app
 
 
 def describe_commands() -> dict[str, Any]:
-    """Return what each command takes, by its words."""
-    return {" ".join(words): _describe(command) for words, command in _walk(typer.main.get_command(build_app()), ())}
+    """Return what each command takes, by its words, in the current spelling and in every hidden one."""
+    root = typer.main.get_command(build_app())
+    return {" ".join(words): _describe(command) for words, command in _walk(root, (), hidden=True)}
 
 
-def _walk(command: Any, words: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], Any]]:
+def _walk(command: Any, words: tuple[str, ...], *, hidden: bool = False) -> Iterator[tuple[tuple[str, ...], Any]]:
     if not hasattr(command, "list_commands"):
         yield words, command
         return
     context = typer.Context(command)
-    for name in command.list_commands(context):
+    for name in [*command.list_commands(context), *(command.entry.hidden if hidden else ())]:
         _, found, _ = command.resolve_command(context, [name])
-        yield from _walk(found, (*words, name))
+        yield from _walk(found, (*words, name), hidden=hidden)
 
 
 def _describe(command: Any) -> dict[str, Any]:
@@ -41,7 +42,9 @@ def _describe(command: Any) -> dict[str, Any]:
             continue
         options |= dict.fromkeys(parameter.opts, value)
         options |= dict.fromkeys(parameter.secondary_opts, value | {"off": True})
-        needs += [parameter.opts[0]] if parameter.required else []
+        names = [name for name in parameter.opts if name.startswith("--")]
+        oldest = "--config" if "--config" in names else names[-1]  # released spellings come last
+        needs += [oldest] if parameter.required else []
     return {"arguments": arguments, "options": options, "needs": needs}
 
 

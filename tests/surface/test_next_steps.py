@@ -1,4 +1,4 @@
-"""Every command that the source tells a person to run exists, with all that it needs: the next steps, above all.
+"""Every command that a message names exists, has all that it needs, and is in its current spelling.
 
 A command is spelled by ``spell_command``, or stands in a text: bare where it is to be typed, and then with all that it
 needs, or between backticks where it is only named.
@@ -9,43 +9,57 @@ from __future__ import annotations
 import ast
 import re
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from functools import cache
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from glasslog_cli.app import load_command
+from glasslog_cli.command_table import SUPERSEDED, build_tree
+from glasslog_cli.help_format import list_spellings
 from glasslog_host.commands import spell_command
 from support.paths import ROOT
-from surface.commands import describe_commands
 
-SPELLERS = {"spell_command": (), "spell_for_node": ("--config",)}
+SPELLERS = {"spell_command": (), "spell_for_node": ("--node",)}
 SOME = "SOMETHING"  # what only the running program knows
 NAMED = re.compile(r"(?<!a )(`?)glasslog ([a-z][^,;:`()]*)")
 
 
+ROOT_ENTRY = build_tree()
+
+
 @cache
-def commands() -> Mapping[str, Any]:
-    return describe_commands()
+def load_parameters(name: str) -> list[Any]:
+    return list(load_command(ROOT_ENTRY.descend(name.split())[0]).params)
 
 
 def find_fault(words: Sequence[str], *, whole: bool) -> str | None:
     """Return what is wrong with a command; it lacks nothing where it is ``whole``."""
-    taken = next((end for end in range(len(words), 0, -1) if " ".join(words[:end]) in commands()), 0)
-    if not taken:
-        is_group = any(name.startswith(f"{words[0]} ") for name in commands())
-        return None if is_group and (not whole or "--help" in words) else "there is no such command"
-    takes = commands()[" ".join(words[:taken])]
-    given = {word for word in words[taken:] if word.startswith("-")} - {"--help", "--"}
-    if unknown := given - takes["options"].keys():
-        return f"it has no {unknown.pop()}"
+    entry, rest = ROOT_ENTRY.descend(words)
+    typed = " ".join(words[: len(words) - len(rest)])
+    if typed != entry.name or typed in SUPERSEDED:
+        return f"write {'verify' if typed in SUPERSEDED else entry.name}"
+    if not entry.target:
+        is_named = not whole or "--help" in words or entry.name == "help" or SOME in rest[:1]
+        return None if is_named else "there is no such command"
+    parameters = load_parameters(entry.name)
+    by_name = {name: each for each in parameters for name in (*each.opts, *each.secondary_opts) if name[0] == "-"}
+    given = {word for word in rest if word.startswith("-")} - {"--help", "--"}
+    for name in sorted(given):
+        if name not in by_name:
+            return f"it has no {name}"
+        if by_name[name].hidden or name not in (*list_spellings(by_name[name]), *by_name[name].secondary_opts):
+            return f"{name} is an old spelling"
     if not whole or "--help" in words:
         return None
-    values = len(words) - taken - sum(1 if "takes" not in takes["options"][option] else 2 for option in given)
-    held = {f"argument {number}" for number in range(1, values + 1)}
-    same = [{name for name, one in takes["options"].items() if one is takes["options"][option]} for option in given]
-    lacks = [need for need in takes["needs"] if need not in held.union(*same)]
+    options = [by_name[name] for name in given]
+    values = len(rest) - sum(1 if option.is_flag else 2 for option in options)
+    values += sum(not option.expose_value and option.name != "node_option" for option in options)  # --log, --policy
+    arguments = [each for each in parameters if each.param_type_name == "argument"]
+    lacks = [f"argument {number}" for number, each in enumerate(arguments, 1) if each.required and number > values]
+    lacks += [each.opts[0] for each in by_name.values() if each.required and each not in options]
     return f"it lacks {lacks[0]}" if lacks else None
 
 
@@ -68,7 +82,7 @@ def list_commands(source: str) -> Iterator[tuple[int, list[str], bool]]:
     tree = ast.parse(source)
     passed = {id(node.value) for node in ast.walk(tree) if isinstance(node, ast.Expr)}  # docstrings
     passed |= {id(part) for node in ast.walk(tree) if isinstance(node, ast.JoinedStr) for part in node.values}
-    firsts = {name.partition(" ")[0] for name in commands()}
+    firsts = {*ROOT_ENTRY.children, *ROOT_ENTRY.hidden}
     for node in ast.walk(tree):
         text = None if id(node) in passed else read_text(node)
         for quoted, said in NAMED.findall(text or ""):
@@ -79,7 +93,7 @@ def list_commands(source: str) -> Iterator[tuple[int, list[str], bool]]:
             if isinstance(node.args[0], ast.Starred):
                 continue  # one speller in the other
             words = [read_text(part) or SOME for part in node.args]
-            options = ["in" if option.arg == "log" else option.arg for option in node.keywords if option.arg]
+            options = [option.arg for option in node.keywords if option.arg]
             named = [*(f"--{option.replace('_', '-')}" for option in options), *SPELLERS[node.func.id]]
             yield node.lineno, [*words, *(word for option in named for word in (option, SOME))], True
 
@@ -99,18 +113,25 @@ def test_every_command_that_is_named_exists_and_lacks_nothing() -> None:
 @pytest.mark.parametrize(
     ("source", "fault"),
     [
-        ("x = 'fetch it again: glasslog prove'", "it lacks argument 1"),
-        ("x = f'Next: glasslog prove {entry}'", "it lacks --output"),
-        ("x = f'Next: glasslog prove {entry} -o bundle'", None),
-        ("x = 'as `glasslog prove` writes it'", None),
+        ("x = 'fetch it again: glasslog log prove'", "it lacks argument 1"),
+        ("x = f'Next: glasslog log prove {entry}'", "it lacks --output"),
+        ("x = f'Next: glasslog log prove {entry} -o bundle'", None),
+        ("x = 'as `glasslog log prove` writes it'", None),
         ("x = 'as `glasslog proof show` writes it'", None),  # a word that begins no command is no command
-        ("x = 'as `glasslog prove --fast` writes it'", "it has no --fast"),
-        ("x = 'ask `glasslog witness` for it'", None),
-        ("x = 'glasslog witness'", "there is no such command"),
-        ("x = 'glasslog escrow split --help'", None),
-        ("spell_command('audit', log=log)", "it has no --in"),
+        ("x = 'as `glasslog log prove --fast` writes it'", "it has no --fast"),
+        ("x = 'ask `glasslog log witness` for it'", None),
+        ("x = 'glasslog log witness'", "there is no such command"),
+        ("x = 'glasslog vault escrow split --help'", None),
+        ("spell_command('audit', log=log)", None),
+        ("spell_command('audit', node=node)", "it has no --node"),
+        ("x = 'as `glasslog prove` writes it'", "write log prove"),
+        ("x = 'ask `glasslog coins` for it'", "write watermark"),
+        ("x = 'try `glasslog verify-tensor`'", "write verify"),
+        ("x = 'try `glasslog log list --in LOG`'", "--in is an old spelling"),
+        ("spell_command('node', 'status', url=url)", "--url is an old spelling"),
+        ("spell_command('node', 'run', config=config)", "--config is an old spelling"),
         ("spell_command('audit', policy=policy)", "it lacks argument 1"),
-        ("spell_command('node', 'run', config=config)", None),
+        ("spell_command('node', 'run', node=config)", None),
         ("spell_for_node('node', 'run')", None),
     ],
 )
@@ -122,4 +143,4 @@ def test_command_is_spelled_for_a_shell(monkeypatch: pytest.MonkeyPatch) -> None
     spelled = spell_command("audit", Path("-my copy"), policy=Path("it's"), state=None, evidence_out="x")
     assert spelled == """glasslog audit './-my copy' --policy 'it'"'"'s' --evidence-out x"""
     monkeypatch.setenv("GLASSLOG_COMMAND", "a checkout/deploy/run")
-    assert spell_command("find", "aa", log="copy") == "'a checkout/deploy/run' find aa --in copy"
+    assert spell_command("audit", log="copy") == "'a checkout/deploy/run' audit --log copy"

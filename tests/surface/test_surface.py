@@ -12,6 +12,8 @@ from typing import Any
 
 import pytest
 
+from glasslog_cli.__main__ import run
+from glasslog_cli.command_table import build_tree
 from support.paths import ROOT
 from surface.changed import list_unexplained
 from surface.comparing import list_losses
@@ -25,6 +27,18 @@ def test_released_code_surface_is_held(section: str) -> None:
     today = CODE[section]()
     losses = {name: list_unexplained(name, load_released(name)[section], today, section) for name in RELEASES}
     assert losses == {name: [] for name in RELEASES}
+
+
+def test_every_released_spelling_leads_to_a_command_silently(capsys: pytest.CaptureFixture[str]) -> None:
+    spellings = {spelling for release in RELEASES for spelling in load_released(release)["commands"]}
+    assert len(spellings) == 114
+    root = build_tree()
+    for spelling in spellings:
+        entry, rest = root.descend(spelling.split())
+        assert (bool(entry.target), list(rest)) == (True, []), spelling
+        assert run([*spelling.split(), "--help"]) == 0
+        shown = capsys.readouterr()
+        assert (f"Usage: glasslog {entry.name} " in shown.out, shown.err) == (True, ""), spelling
 
 
 @pytest.mark.parametrize("release", RELEASES)

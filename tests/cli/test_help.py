@@ -1,0 +1,210 @@
+"""The command tree as a user meets it: help, spellings, suggestions and completion."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import TypeAlias
+
+import pytest
+
+from glasslog_cli.__main__ import run
+from glasslog_cli.app import load_command
+from glasslog_cli.command_table import ALIASES, SUPERSEDED, build_tree
+from glasslog_cli.completion import list_candidates
+from glasslog_cli.help_format import list_spellings, read_examples
+from glasslog_cli.help_topics import VARIABLES
+from glasslog_trials.bench.replica import make_replica
+from support.paths import ROOT
+
+Cli: TypeAlias = Callable[[str], tuple[int, str, str]]
+ENTRIES = build_tree().list_descendants()
+LEAVES = [entry for entry in ENTRIES if entry.target]
+WITHOUT_JSON = {
+    "runs until it is stopped": {"node run", "node serve-public", "network testnet up", "log witness feed"},
+    "the output is the training program's": {"record"},
+    "runs from a timer, and must not show whether an entry is real": {"vault heartbeat"},
+    "prints a document in another format": {"attest export", "log policy export", "log witness policy", "completion"},
+}
+
+
+@pytest.fixture
+def cli(capsys: pytest.CaptureFixture[str]) -> Cli:
+    return lambda line: (run(shlex.split(line)), *capsys.readouterr())
+
+
+def test_every_help_fits_and_begins_with_an_example(cli: Cli) -> None:
+    for entry in [build_tree(), *ENTRIES]:
+        status, shown, _ = cli(f"{entry.name} -h")
+        assert status == 0, entry.name
+        assert shown.split("\n\n")[1].startswith("Examples:\n  # "), entry.name
+        assert [line for line in shown.splitlines() if len(line) > 100] == []
+        assert re.findall(r"<\w+[>\[. ]|\x1b|\bNone\b|``", shown) == [], entry.name
+        old = set(re.findall(r"--(?:config|url|in|show-public)(?![\w-])", shown))
+        assert old <= ({"--config"} if entry.name.startswith("log witness") else set()), entry.name
+
+
+def test_every_command_has_one_or_two_examples_of_itself_in_the_current_spelling() -> None:
+    examples = read_examples()
+    assert {name for name, _ in examples} == {"", *(entry.name for entry in LEAVES)}
+    for entry in LEAVES:
+        lines = [example.line for name, example in examples if name == entry.name]
+        assert len(lines) <= 2, entry.name
+        options = [option for option in load_command(entry).params if not option.hidden]
+        current = {spelling for option in options for spelling in (*list_spellings(option), *option.secondary_opts)}
+        for line in lines:
+            assert f"{line} ".startswith(f"glasslog {entry.name} ")
+            assert set(re.findall(r"(?<= )--?[a-z][\w-]*", line)) <= current, line
+
+
+def test_every_parameter_is_explained_and_every_result_is_available_as_json() -> None:
+    parameters = {entry.name: load_command(entry).params for entry in LEAVES}
+    assert [f"{name}: {each.name}" for name, own in parameters.items() for each in own if not each.help] == []
+    lacking = {name for name, own in parameters.items() if not any("--json" in each.opts for each in own)}
+    assert lacking == set[str]().union(*WITHOUT_JSON.values())
+
+
+def test_top_level_help_has_sections_and_hides_old_spellings(cli: Cli) -> None:
+    shown = cli("--help")[1]
+    headings = ["Examples", "Get started", "Publish", "Verify", "Investigate", "Operate", "More", "Options"]
+    assert re.findall(r"^(\w[\w ]*):$", shown, re.MULTILINE) == headings
+    assert not {*ALIASES, *SUPERSEDED} & {*re.findall(r"^  (\S+)  ", shown, re.MULTILINE)}
+    assert cli("help") == (0, shown, "")
+    assert cli("-V") == cli("--version")
+
+
+def test_help_marks_required_options_and_groups_long_lists(cli: Cli) -> None:
+    shown = " ".join(cli("log prove -h")[1].split())
+    assert re.search(r"-o, --output PATH [^\[]*\[required\]", shown)
+    assert "[required without a context]" in " ".join(cli("audit -h")[1].split())
+    blocks = cli("attest dataset -h")[1].split("\n\n")
+    assert max(len(re.findall(r"^  -", block, re.MULTILINE)) for block in blocks) <= 15
+
+
+def test_help_command_takes_a_command_in_either_spelling(cli: Cli) -> None:
+    expected = cli("log mirror sync --help")
+    assert "Usage: glasslog log mirror sync [OPTIONS] " in expected[1]
+    assert cli("help log mirror sync") == cli("help mirror sync") == cli("mirror sync -h") == expected
+    assert cli("help nothing")[0] == 2
+
+
+def test_help_topics(cli: Cli) -> None:
+    assert {*json.loads(cli("help exit-codes --json")[1])["exit_codes"]} == {
+        "0",
+        "1",
+        "2",
+        "3",
+        "70",
+        "75",
+        "130",
+        "141",
+    }
+    assert cli("help errors FILE-01") == cli("errors FILE-01")
+    for topic in ("exit-codes", "environment", "errors"):
+        assert max(map(len, cli(f"help {topic}")[1].splitlines())) <= 100
+    source = "".join(path.read_text() for path in ROOT.glob("node/glasslog_*/**/*.py") if path.stem != "help_topics")
+    internal = {"GLASSLOG_RECORD", "GLASSLOG_RECORD_NOTES", "GLASSLOG_RECORD_PATH"}  # from `record` to its child
+    used = set(re.findall(r'"(GLASSLOG_[A-Z_]+)"', source)) - internal
+    assert used == {name for name in VARIABLES if name.startswith("GLASSLOG_")}
+
+
+@pytest.mark.parametrize(
+    ("typed", "suggested"),
+    [
+        ("verfy", "'glasslog verify'"),
+        ("log lst", "'glasslog log list'"),
+        ("search", "'glasslog log search'"),
+        ("stauts", "'glasslog node status'"),
+        ("coin", "'glasslog watermark'"),
+    ],
+)
+def test_typo_gets_a_suggestion(cli: Cli, typed: str, suggested: str) -> None:
+    status, _, error = cli(typed)
+    assert (status, f"Did you mean {suggested}" in error) == (2, True), error
+
+
+def test_old_and_new_options_give_the_same_result(cli: Cli, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    make_replica(tmp_path, 10)
+    monkeypatch.chdir(tmp_path)
+    for old, new in (
+        ("trust show policy", "log policy show --policy policy"),
+        ("list --in replica --policy policy", "log list --log replica --policy policy"),
+        ("trust update policy replica -o next", "log policy update --policy policy replica -o next"),
+        ("trust update policy replica -o next", "log policy update policy --log replica -o next"),
+    ):
+        assert cli(f"{old} --json") == cli(f"{new} --json")
+        assert cli(new)[0] == 0
+    assert cli("audit --log replica --policy policy")[0] == 0
+    for old, node in (("--url", "unix:none"), ("--config", "none.toml")):
+        assert cli(f"status {old} {node}") == cli(f"node status --node {node}")
+
+
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ("audit", "Missing option '--log'"),
+        ("audit one --log other", "unexpected extra argument"),
+        ("node status --node unix:a --url unix:b", "given twice"),
+        ("node backup copy --node unix:a", "its configuration file, not an address"),
+    ],
+)
+def test_misused_node_or_log_is_a_usage_error(cli: Cli, line: str, message: str) -> None:
+    status, _, error = cli(line)
+    assert (status, message in error) == (2, True), error
+
+
+@pytest.mark.parametrize(
+    ("line", "candidates"),
+    [
+        ("v", ["vault", "verify"]),
+        ("log mirror ", ["export", "sync", "check"]),
+        ("mirror s", ["sync"]),
+        ("help e", ["exit-codes", "environment", "errors"]),
+        ("help log m", ["mirror"]),
+        ("node status --", ["--node", "--why", "--json", "--wait", "--help"]),
+        ("log prove 3 --format t", ["tlog-proof"]),
+        ("completion ", ["bash", "zsh", "fish"]),
+        ("log prove 3 -o ", []),
+        ("record -- python --", []),
+        ("nothing ", []),
+    ],
+)
+def test_completion_candidates(line: str, candidates: list[str]) -> None:
+    assert list(list_candidates(line.split(" "))) == candidates
+
+
+@pytest.mark.parametrize(
+    ("shell", "program"),
+    [
+        (
+            "bash",
+            (
+                'source <(glasslog completion bash); COMP_WORDS=(glasslog log mirror ""); COMP_CWORD=3; '
+                '_glasslog glasslog; printf "%s\\n" "${COMPREPLY[@]}"'
+            ),
+        ),
+        (
+            "zsh",
+            (
+                "compdef() { :; }; _describe() { print -l ${${(P)2}%%:*}; }; source <(glasslog completion zsh); "
+                'words=(glasslog log mirror ""); CURRENT=4; _glasslog'
+            ),
+        ),
+        ("fish", "glasslog completion fish | source; complete -C 'glasslog log mirror ' | cut -f1"),
+    ],
+)
+def test_completion_script_works_in_its_shell(shell: str, program: str) -> None:
+    if shutil.which(shell) is None:
+        pytest.skip(f"{shell} is not installed")
+    environment = os.environ | {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
+    done = subprocess.run(
+        [shell, "-c", program], env=environment, capture_output=True, text=True, timeout=120, check=True
+    )
+    assert sorted(done.stdout.split()) == ["check", "export", "sync"], done.stderr
