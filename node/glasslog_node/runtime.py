@@ -35,9 +35,9 @@ from glasslog.consensus.effects import (
     OperatorRequest,
     OwnBlock,
     PeerDown,
+    PeerMessage,
     PeerMisbehaved,
     PeerUp,
-    Received,
     RefusedAsDuplicate,
     RequestRefused,
     RollbackDetected,
@@ -268,7 +268,7 @@ class Runtime:
         if isinstance(block, Block):
             self.step(OwnBlock(block))
         else:
-            self.step(Received(self.name, BlockBody(block.header, block.entries)))
+            self.step(PeerMessage(self.name, BlockBody(block.header, block.entries)))
 
     async def _keep_time(self) -> None:
         while True:
@@ -321,7 +321,7 @@ class Runtime:
         if len(self.replica.duplicate_reporters) > known:  # the peer repeats its report every few seconds
             self._log.error("TWIN-01 refused: another process runs with this node's keys", peer=peer)
 
-    def _receive(self, peer: str, data: bytes, link: int = LINK_VERSION) -> list[Received]:
+    def _receive(self, peer: str, data: bytes, link: int = LINK_VERSION) -> list[PeerMessage]:
         """Rate-limit and decode a peer's message. All decoding errors are handled here."""
         if not self._rate_limiter.take(peer, data, trio.current_time()):
             self.metrics.dropped.labels(peer=peer).inc()
@@ -333,7 +333,7 @@ class Runtime:
         except ProtocolError as error:
             self.outbox.put([PeerMisbehaved(peer, error.code, error.fact)])
             return []
-        return [Received(peer, message)]
+        return [PeerMessage(peer, message)]
 
     async def _index_when_idle(self, index: SearchIndex) -> None:
         """Update the search index when the node is idle, because indexing a leaf costs more than finalizing it.

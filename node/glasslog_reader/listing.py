@@ -19,7 +19,7 @@ from typing import TypeVar
 from glasslog import codec, merkle
 from glasslog.audit.tiles import TrustedTiles
 from glasslog.block import decode_header_leaf
-from glasslog.bundle.builder import read_tenures
+from glasslog.bundle.builder import read_epoch_history
 from glasslog.claims.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
 from glasslog.cose import parse_signed_statement
 from glasslog.entry import (
@@ -185,7 +185,7 @@ class CheckedLog:
     @cached_property
     def epoch_history(self) -> EpochHistory:
         """The log's epochs; none while it is in its first one."""
-        return read_tenures(self._reader, self.size)
+        return read_epoch_history(self._reader, self.size)
 
     def followers(self) -> ClockRuleTracker | None:
         """Return which validators had declared the clock rule (O5) at each log index; None if the source lacks that."""

@@ -16,7 +16,7 @@ from functools import cached_property
 import lmdb
 
 from glasslog.block import Ref, decode_header_leaf
-from glasslog.bundle.builder import read_tenures
+from glasslog.bundle.builder import read_epoch_history
 from glasslog.consensus.durable_state import Epoch
 from glasslog.consensus.effects import PublishedNote
 from glasslog.consensus.messages import (
@@ -371,7 +371,7 @@ class Ledger:
 
     def votes_said(self, end: int) -> Iterable[tuple[int, bytes]]:
         """Return validators' rule declarations below leaf ``end``, with their indices. Scans each block once."""
-        self._tenures = read_tenures(self, self.size, self._tenures)
+        self._tenures = read_epoch_history(self, self.size, self._tenures)
         later = {validator.name for epoch_info in self._tenures for validator in epoch_info.members.validators}
         for name in later | {*self._validators}:
             self._scan_declarations(name)

@@ -14,9 +14,9 @@ from glasslog.consensus.effects import (
     Now,
     OperatorRequest,
     OwnVote,
+    PeerMessage,
     PeerUp,
     Persist,
-    Received,
     Record,
     Send,
     Tick,
@@ -82,7 +82,7 @@ class Bench:
         return self.apply(self.replica.step(self.now, event))
 
     def hear(self, peer: str, *messages: Message) -> list[Effect]:
-        return [effect for message in messages for effect in self.step(Received(peer, message))]
+        return [effect for message in messages for effect in self.step(PeerMessage(peer, message))]
 
     def wait(self, milliseconds: int) -> list[Effect]:
         effects = list[Effect]()

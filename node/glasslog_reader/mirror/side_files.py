@@ -9,7 +9,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from glasslog.audit.tiles import TrustedTiles
-from glasslog.bundle.builder import read_tenures
+from glasslog.bundle.builder import read_epoch_history
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import Genesis, decode_leaf
 from glasslog.errors import MissingError, ProofError, ProtocolError
@@ -68,7 +68,7 @@ def copy_epochs(upstream: Upstream, folder: LogFolder, trusted: TrustedTiles) ->
     genesis = decode_leaf(reader.entry(0) or b"")
     assert isinstance(genesis, Genesis), "the mirror was completed before"
     try:
-        epochs = Epochs(genesis, read_tenures(reader, trusted.size))
+        epochs = Epochs(genesis, read_epoch_history(reader, trusted.size))
     except MissingError:
         return None
     for before, after in pairwise(epochs.epoch_history):

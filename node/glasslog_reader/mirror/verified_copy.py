@@ -6,7 +6,7 @@ from functools import lru_cache
 
 from glasslog import merkle
 from glasslog.audit.tiles import TrustedTiles
-from glasslog.bundle.builder import read_tenures
+from glasslog.bundle.builder import read_epoch_history
 from glasslog.entry import MEMBERSHIP_START, Genesis
 from glasslog.errors import MissingError, ProofError, ProtocolError
 from glasslog.membership import read_genesis
@@ -81,4 +81,4 @@ class VerifiedCopy(TlogSource):
         while (leaf := reader.entry(len(founding))) is not None and leaf.startswith(MEMBERSHIP_START):
             founding.append(leaf)
         genesis, members = read_genesis(founding)
-        return genesis, read_tenures(reader, self.size) or (EpochMembership(members),)
+        return genesis, read_epoch_history(reader, self.size) or (EpochMembership(members),)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from itertools import takewhile
 
 from glasslog.audit.tiles import TrustedTiles
-from glasslog.bundle.builder import read_tenures
+from glasslog.bundle.builder import read_epoch_history
 from glasslog.checkpoint import Checkpoint
 from glasslog.consensus.cosigning import Cosigners
 from glasslog.entry import MembershipLeaf, decode_leaf
@@ -65,7 +65,7 @@ def list_missing_signers(log: Log, note: Note) -> list[str]:
     with log.open() as published:
         bundle = published.entries(0, tile_width(size, 0, 0))
         try:
-            epoch_history = read_tenures(SourceReader(published), size)
+            epoch_history = read_epoch_history(SourceReader(published), size)
         except ProtocolError:
             return []
     try:

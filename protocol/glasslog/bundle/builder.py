@@ -92,7 +92,7 @@ def make_bundle(reader: LedgerReader, index: int, opening: Opening | None = None
         ProofError: BUNDLE-09, the leaf is not published yet, or is not an author's entry.
     """
     note = _require_entry(reader, index)
-    return _BundleBuilder(reader, note, read_tenures(reader, _size_of(note))).bundle(index, opening).encode()
+    return _BundleBuilder(reader, note, read_epoch_history(reader, _size_of(note))).bundle(index, opening).encode()
 
 
 def make_dated_bundle(reader: DatedReader, index: int, opening: Opening | None = None) -> bytes:
@@ -113,7 +113,7 @@ class DatedBundles:
 
     def __init__(self, reader: DatedReader) -> None:
         self._reader = reader
-        self._tenures = cache(partial(read_tenures, reader))
+        self._tenures = cache(partial(read_epoch_history, reader))
         self._rules: dict[int, list[int]] = {}  # by the first index of a height
         self._builders: dict[bytes, _BundleBuilder] = {}  # by signed checkpoint
 
@@ -204,7 +204,7 @@ def _size_of(note: bytes) -> int:
     return Checkpoint.parse(Note.parse(note).text).size
 
 
-def read_tenures(reader: LedgerReader, size: int, known: EpochHistory = ()) -> EpochHistory:
+def read_epoch_history(reader: LedgerReader, size: int, known: EpochHistory = ()) -> EpochHistory:
     """Return the epochs of a log's first ``size`` leaves; empty if the log is in its first epoch.
 
     Raises:

@@ -46,7 +46,7 @@ class Now:
 
 
 @dataclass(frozen=True, slots=True)
-class Received:
+class PeerMessage:
     """A decoded message from an authenticated member. For local blocks, ``peer`` is the replica's own name."""
 
     peer: str
@@ -136,7 +136,7 @@ class ApplyChange:
 
 OperatorRequest: TypeAlias = Drain | Undrain | CloseNow | ApplyChange
 Event: TypeAlias = (
-    Received | OwnBlock | PeerUp | PeerDown | Tick | CosignatureMade | RefusedAsDuplicate | OperatorRequest
+    PeerMessage | OwnBlock | PeerUp | PeerDown | Tick | CosignatureMade | RefusedAsDuplicate | OperatorRequest
 )
 
 # --- durable records (each is one fact; a Persist is all-or-nothing) --------------------------------

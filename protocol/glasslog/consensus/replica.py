@@ -55,9 +55,9 @@ from glasslog.consensus.effects import (
     OwnBlock,
     OwnVote,
     PeerDown,
+    PeerMessage,
     PeerMisbehaved,
     PeerUp,
-    Received,
     Record,
     RefusedAsDuplicate,
     Report,
@@ -191,7 +191,7 @@ class Replica(ReplicaState):
         self.now = now
         is_news = False
         for event in events:
-            if is_news and not (isinstance(event, Received) and isinstance(event.message, _ROUTINE_MESSAGES)):
+            if is_news and not (isinstance(event, PeerMessage) and isinstance(event.message, _ROUTINE_MESSAGES)):
                 self._drive()  # so that requests are answered from up-to-date state
                 is_news = False
             if self._is_over:
@@ -205,7 +205,7 @@ class Replica(ReplicaState):
         try:
             return self._handle_event(event)
         except ProtocolError as error:
-            if not isinstance(event, Received):
+            if not isinstance(event, PeerMessage):
                 self.emit(PeerMisbehaved(self.config.name, error.code, error.fact))
             elif not self._is_of_another_epoch(event.peer, event.message):
                 self.emit(PeerMisbehaved(event.peer, error.code, error.fact))
@@ -266,7 +266,7 @@ class Replica(ReplicaState):
             ProtocolError: The event's message broke a rule, and was discarded.
         """
         match event:
-            case Received(peer, message):
+            case PeerMessage(peer, message):
                 index = self.membership.index_of(peer)
                 if index is not None:
                     self.presence.heard(index, self.now.mono)

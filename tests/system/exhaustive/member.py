@@ -31,9 +31,9 @@ from glasslog.consensus.effects import (
     HeldBlock,
     Now,
     OwnVote,
+    PeerMessage,
     PeerMisbehaved,
     Persist,
-    Received,
     SavedCertificate,
     Send,
     Tick,
@@ -126,7 +126,7 @@ class Member:
         effects = replica.start(Now(0, self._wall))
         for peer in network.validators:
             if peer != name:
-                effects += replica.step(Now(0, self._wall), Received(peer, Have((chain[-1].ref,))))
+                effects += replica.step(Now(0, self._wall), PeerMessage(peer, Have((chain[-1].ref,))))
         self._intern(replica, Local(replica, 0, (), frozenset(), None), effects, None)
 
     # --- moves ------------------------------------------------------------------------------------
@@ -166,7 +166,7 @@ class Member:
             assert replica._timer is not None, "there is always work"
             return [(Now(max(mono, replica._timer), self._wall), Tick())]
         now = Now(mono, self._wall)
-        return [(now, Received(self._sender(item), self.items.contents[item])) for item in move.items]
+        return [(now, PeerMessage(self._sender(item), self.items.contents[item])) for item in move.items]
 
     def _sender(self, item: int) -> str:
         """Somebody else: who passed it on makes no difference."""

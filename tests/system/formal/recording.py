@@ -20,8 +20,8 @@ from glasslog.consensus.effects import (
     Now,
     OperatorRequest,
     OwnVote,
+    PeerMessage,
     Persist,
-    Received,
     Record,
     SavedCertificate,
     SavedProposal,
@@ -218,7 +218,7 @@ class Recorder(Transcript):
     # --- what becomes durable and leaves ----------------------------------------------------------
 
     def event(self, now: int, name: str, event: Event) -> None:
-        if isinstance(event, Received):
+        if isinstance(event, PeerMessage):
             self._see(event.message)
 
     def effect(self, now: int, name: str, effect: Effect) -> None:

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from system.fuzz.target import Target
 from system.fuzz.targets import (
-    agreement,
     coins,
     connection,
+    consensus,
     custody,
     formats,
     http,
@@ -29,7 +29,7 @@ TARGETS: dict[str, Target] = {
     target.name: target
     for group in (
         values,
-        agreement,
+        consensus,
         coins,
         proofs,
         records,

@@ -21,7 +21,7 @@ from glasslog_store import schema
 from system.fuzz.corpus import read_folder
 from system.fuzz.engines import COUNTERS, Recorder, run_own
 from system.fuzz.registry import TARGETS
-from system.fuzz.targets import agreement as agreement_targets
+from system.fuzz.targets import consensus as agreement_targets
 
 Plant = Callable[[pytest.MonkeyPatch], None]
 

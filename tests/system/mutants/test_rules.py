@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from glasslog.consensus.config import ReplicaConfig, Timing
 from glasslog.consensus.durable_state import DurableState
-from glasslog.consensus.effects import Effect, Now, Received, Send
+from glasslog.consensus.effects import Effect, Now, PeerMessage, Send
 from glasslog.consensus.messages import Message, RecoveryReply, RecoveryRequest
 from glasslog.consensus.replica import Replica
 from system.simulation.suite import CheapNotes, make_network, signer, verify
@@ -22,7 +22,7 @@ def boot(*, lost: bool = False) -> Replica:
 
 
 def hear(replica: Replica, message: Message) -> list[Effect]:
-    return replica.step(Now(1, 10_000_001), Received("v1", message))
+    return replica.step(Now(1, 10_000_001), PeerMessage("v1", message))
 
 
 def test_timer_is_capped() -> None:

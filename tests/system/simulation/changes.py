@@ -25,10 +25,10 @@ from glasslog.consensus.effects import (
     OperatorRequest,
     OwnClosing,
     OwnVote,
+    PeerMessage,
     PeerMisbehaved,
     PeerUp,
     Persist,
-    Received,
     Record,
     RequestRefused,
     Undrain,
@@ -478,7 +478,7 @@ class Institutes:
         for name, node in cluster.nodes.items():
             if node.alive and name not in cluster.byzantine:
                 cluster.step(
-                    name, wish if self.random.random() < 0.5 else Received(liar, EndingRun(wish.run, wish.decision))
+                    name, wish if self.random.random() < 0.5 else PeerMessage(liar, EndingRun(wish.run, wish.decision))
                 )
 
     # --- who is a member next -----------------------------------------------------------------------

@@ -26,9 +26,9 @@ from glasslog.consensus.effects import (
     EvidenceFound,
     Now,
     PeerDown,
+    PeerMessage,
     PeerUp,
     Persist,
-    Received,
     Record,
     RollbackDetected,
     SavedCertificate,
@@ -166,7 +166,7 @@ class Cluster:
         self.events += 1
         if self.transcript is not None:
             self.transcript.event(self.now, name, event)
-        if isinstance(event, Received):
+        if isinstance(event, PeerMessage):
             if name in self.byzantine:
                 self.byzantine[name].received(event.message)
         elif isinstance(event, PeerUp):
@@ -360,11 +360,11 @@ class Cluster:
         if node.is_full:
             self.faults["lost from a full queue"] += 1
         elif node.alive and not self.swarm.busy:
-            self.step(receiver, Received(member_of(sender), message))
+            self.step(receiver, PeerMessage(member_of(sender), message))
         elif node.alive:
             if not node.inbox:
                 self.later(self.random.randint(0, self.swarm.busy), partial(self._read_inbox, node))
-            node.inbox.append(Received(member_of(sender), message))
+            node.inbox.append(PeerMessage(member_of(sender), message))
 
     def _read_inbox(self, node: Node) -> None:
         events, node.inbox = node.inbox, []

@@ -18,7 +18,7 @@ from glasslog.consensus.effects import (
     FinalHeight,
     HeldBlock,
     OperatorRequest,
-    Received,
+    PeerMessage,
     Record,
     SavedCertificate,
 )
@@ -164,7 +164,7 @@ class Node:
     slow_until: int = 0  # until when the disk is slow
     full_until: int = 0  # and until when it is full
     backlog: list[Callable[[], None]] | None = None  # what waits while the node is stopped
-    inbox: list[Received] = field(default_factory=list[Received])  # what waits while it is busy
+    inbox: list[PeerMessage] = field(default_factory=list[PeerMessage])  # what waits while it is busy
     peers: set[str] = field(default_factory=set[str])
     notes_before: CheapNotes | None = None
     detects_rollback: bool = False

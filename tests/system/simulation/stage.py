@@ -11,7 +11,7 @@ from functools import partial
 from random import Random
 from typing import Any, TypeVar
 
-from glasslog.consensus.effects import Received
+from glasslog.consensus.effects import PeerMessage
 from glasslog.consensus.messages import BlockBody, Message, Status
 from system.simulation.cluster import Cluster
 from system.simulation.suite import make_block
@@ -117,7 +117,7 @@ class Stage(Cluster):
             block = make_block(genesis_hash, author, 1, genesis_hash, 0, 1, salt=salt)
             self.blocks[block.hash] = block
             for name in sorted(self._names(readers)):
-                self.step(name, Received(author, BlockBody(block.leaf, block.entries)))
+                self.step(name, PeerMessage(author, BlockBody(block.leaf, block.entries)))
 
     def _lose(self, senders: str, receivers: str, *words: str) -> None:
         self._losses.append((self._names(senders), self._names(receivers), set(words)))

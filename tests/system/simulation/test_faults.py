@@ -7,7 +7,7 @@ from itertools import islice, pairwise
 
 import pytest
 
-from glasslog.consensus.effects import HeldBlock, Received
+from glasslog.consensus.effects import HeldBlock, PeerMessage
 from glasslog.consensus.messages import BlockBody, Have, Message, RunRequest, Status
 from glasslog.consensus.wire import encode_message
 from system.simulation.cluster import Cluster
@@ -191,7 +191,7 @@ def hand_over_block(cluster: Cluster) -> None:
     genesis_hash = cluster.network.membership.genesis_hash
     block = make_block(genesis_hash, "lab", 1, genesis_hash, 0, 1)
     cluster.blocks[block.hash] = block
-    cluster.step("v0", Received("lab", BlockBody(block.leaf, block.entries)))
+    cluster.step("v0", PeerMessage("lab", BlockBody(block.leaf, block.entries)))
 
 
 def start_all(swarm: Swarm) -> tuple[Cluster, list[Have]]:

@@ -25,11 +25,11 @@ from glasslog.consensus.effects import (
     OwnClosing,
     OwnVote,
     PeerDown,
+    PeerMessage,
     PeerMisbehaved,
     PeerUp,
     Persist,
     PublishedNote,
-    Received,
     Record,
     RefusedAsDuplicate,
     SavedCertificate,
@@ -105,7 +105,7 @@ class Transcript:
 
     def say_event(self, event: Event) -> str:
         match event:
-            case Received(peer, message):
+            case PeerMessage(peer, message):
                 return f"{peer}: {self.say(message)}"
             case OwnBlock(block):
                 return f"own block {self.ref(block.ref)}"

@@ -62,7 +62,7 @@ MUTANTS = (
         "A9",
         (Edit(SHELF, "return named or len(self.siblings(ref)) < FORK_SIBLINGS_MAX", "return True"),),
         ("failed",),
-        test="tests/protocol/test_shelf.py::test_window_and_fork_limits_hold_but_not_for_what_is_named",
+        test="tests/protocol/consensus/test_block_pool.py::test_window_and_fork_limits_hold_but_not_for_what_is_named",
         needs=NEEDS_TEST,
     ),
     Mutant(
@@ -70,7 +70,7 @@ MUTANTS = (
         "A9",
         (Edit(LEADER, "self._until[author] = view + 2 ** self._count[author]", "pass"),),
         ("failed",),
-        test="tests/protocol/test_leader.py::test_penalty_doubles_and_is_forgiven",
+        test="tests/protocol/consensus/test_leader.py::test_penalty_doubles_and_is_forgiven",
         needs=NEEDS_TEST,
     ),
     Mutant(
@@ -100,7 +100,7 @@ MUTANTS = (
             ),
         ),
         ("failed",),
-        test="tests/protocol/test_shelf.py::test_single_have_or_haves_of_another_fork_name_nothing",
+        test="tests/protocol/consensus/test_block_pool.py::test_single_have_or_haves_of_another_fork_name_nothing",
         needs="voters fetch from the leader: with an honest one it costs time, never order",
     ),
     Mutant(

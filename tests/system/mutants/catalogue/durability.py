@@ -40,7 +40,7 @@ MUTANTS = (
         "A7",
         (Edit(REPLICA, "        self.relay.learnt(certificate)\n", ""),),
         ("failed",),
-        test="tests/protocol/test_sparing.py::test_notarization_goes_to_who_has_not_voted_to_finalize",
+        test="tests/protocol/consensus/test_message_suppression.py::test_notarization_goes_to_who_has_not_voted_to_finalize",
         needs="votes go to everybody and statuses repeat: whoever passes nothing on is only late",
     ),
     Mutant(
@@ -174,7 +174,7 @@ MUTANTS = (
         "A12",
         (Edit(REPLICA, "self.block_pool.forget_unrepeated(now - HAVES_KEPT)", "pass"),),
         ("failed",),
-        test="tests/protocol/test_replica.py::test_branch_that_lost_to_another_side_of_a_fork_is_no_work_for_long",
+        test="tests/protocol/consensus/test_replica.py::test_branch_that_lost_to_another_side_of_a_fork_is_no_work_for_long",
         needs="a fork whose losing side f+1 held, and then a disk lost on a log that rests: one seed in hundreds",
     ),
     Mutant(

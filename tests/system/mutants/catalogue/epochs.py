@@ -12,11 +12,11 @@ DURABLE, PUBLICATION, HEALING = (
     "consensus/recovery.py",
 )
 DECIDING = "reconfiguration/validation.py"
-TESTS = "tests/protocol/test_ending.py::test_"
-CHANGE = "tests/protocol/test_change.py::test_"
-RULES = "tests/protocol/test_rules.py::test_"
-AUDITS = "tests/protocol/test_audit_epochs.py::test_"
-TIPS = "tests/protocol/test_closing.py::test_"
+TESTS = "tests/protocol/consensus/test_epoch_transition.py::test_"
+CHANGE = "tests/protocol/reconfiguration/test_validation.py::test_"
+RULES = "tests/protocol/test_rule_versions.py::test_"
+AUDITS = "tests/protocol/audit/test_reconfigurations.py::test_"
+TIPS = "tests/protocol/consensus/test_closing_statement.py::test_"
 
 MUTANTS = (
     Mutant(
@@ -100,7 +100,7 @@ MUTANTS = (
             ),
         ),
         ("failed",),
-        test="tests/protocol/test_change.py::test_quorum_of_governance_keys_approves",
+        test="tests/protocol/reconfiguration/test_validation.py::test_quorum_of_governance_keys_approves",
         needs="forged approvals",
     ),
     Mutant(
@@ -219,7 +219,7 @@ MUTANTS = (
         "Y12",
         (Edit("light/epoch_transitions.py", "if membership.membership_hash != ending.membership_hash:", "if False:"),),
         ("failed",),
-        test="tests/protocol/test_light.py::test_hand_over_to_members_that_the_seal_does_not_name_is_refused",
+        test="tests/protocol/light/test_trusted_state.py::test_hand_over_to_members_that_the_seal_does_not_name_is_refused",
         needs="a reader, and a mirror that lies to it",
     ),
     Mutant(

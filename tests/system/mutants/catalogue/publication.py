@@ -82,7 +82,7 @@ MUTANTS = (
         "O7",
         (Edit(OTHERS, "return beside + mute > self.faults", "return True"),),
         ("failed",),
-        test="tests/protocol/test_clocks.py::test_who_hears_nobody_cosigns_nothing_however_long_that_lasts",
+        test="tests/protocol/consensus/test_clocks.py::test_who_hears_nobody_cosigns_nothing_however_long_that_lasts",
         needs="a start beside nobody with a clock that is fast, and later no validator to spare: one seed in thousands",
     ),
     Mutant(
@@ -90,7 +90,7 @@ MUTANTS = (
         "L9",
         (Edit(PUBLICATION, "            self.cosign(r.branches.state, r.branches.floor.time)\n", ""),),
         ("failed",),
-        test="tests/protocol/test_replica.py::test_idle_validator_cosigns_again_as_proof_of_life",
+        test="tests/protocol/consensus/test_replica.py::test_idle_validator_cosigns_again_as_proof_of_life",
         needs="whoever starts, or hears a status, brings what is missing; one seed in hundreds shows it",
     ),
     Mutant(
@@ -98,7 +98,7 @@ MUTANTS = (
         "L9",
         (Edit(PUBLICATION, "(size < last.size or (size == last.size", "((size == last.size"),),
         ("failed",),
-        test="tests/protocol/test_publication.py::test_intent_never_shrinks_never_changes_root_and_time_never_goes_back",
+        test="tests/protocol/consensus/test_checkpoint_publisher.py::test_intent_never_shrinks_never_changes_root_and_time_never_goes_back",
         needs=NEEDS_TEST,
     ),
     Mutant(
@@ -106,7 +106,7 @@ MUTANTS = (
         "L9",
         (Edit(PUBLICATION, "(size == last.size and root != last.root)", "False"),),
         ("failed",),
-        test="tests/protocol/test_publication.py::test_intent_never_shrinks_never_changes_root_and_time_never_goes_back",
+        test="tests/protocol/consensus/test_checkpoint_publisher.py::test_intent_never_shrinks_never_changes_root_and_time_never_goes_back",
         needs=NEEDS_TEST,
     ),
     Mutant(
@@ -181,7 +181,7 @@ MUTANTS = (
         "L14",
         (Edit(PUBLICATION, " or self._is_own_due(size, lines):", ":"),),
         ("failed",),
-        test="tests/protocol/test_publication.py::test_validator_publishes_no_new_size_before_its_own_lines_are_made",
+        test="tests/protocol/consensus/test_checkpoint_publisher.py::test_validator_publishes_no_new_size_before_its_own_lines_are_made",
         needs="the others' lines first: a moment later its own join them",
     ),
     Mutant(
@@ -195,7 +195,7 @@ MUTANTS = (
         "L15",
         (Edit(PUBLICATION, "            self.pool[self.published.size] = lines\n", ""),),
         ("failed",),
-        test="tests/protocol/test_publication.py::test_note_after_a_restart_has_no_fewer_lines_than_before",
+        test="tests/protocol/consensus/test_checkpoint_publisher.py::test_note_after_a_restart_has_no_fewer_lines_than_before",
         needs="a restart on a log that rests, and then a proof of life that one validator misses",
     ),
 )

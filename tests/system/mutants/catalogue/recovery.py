@@ -17,7 +17,7 @@ MUTANTS = (
         "A10",
         (Edit(RECOVERY, "if reply.nonce == self.nonce and not self.is_answered:", "if reply.nonce == self.nonce:"),),
         ("failed",),
-        test="tests/protocol/test_lost_state.py::test_later_answers_do_not_move_the_goal",
+        test="tests/protocol/consensus/test_recovery.py::test_later_answers_do_not_move_the_goal",
         needs="an answer that comes after enough have answered, from a later view",
     ),
     Mutant(
@@ -25,7 +25,7 @@ MUTANTS = (
         "A10",
         (Edit(DURABLE, "self.lost, self.closed = False, view", "self.lost = False"),),
         ("failed",),
-        test="tests/protocol/test_lost_state.py::test_signs_nothing_in_the_views_it_may_have_signed_in_also_after_a_restart",
+        test="tests/protocol/consensus/test_recovery.py::test_signs_nothing_in_the_views_it_may_have_signed_in_also_after_a_restart",
         needs="a crash after the recovery, and then something to sign in views that all others have left",
     ),
     Mutant(
@@ -67,7 +67,7 @@ MUTANTS = (
         "A10",
         (Edit(RECOVERY, "default=0) + 2\n", "default=0) + 1\n"),),
         ("failed",),
-        test="tests/protocol/test_lost_state.py::test_votes_again_once_a_view_two_above_all_answers_has_passed",
+        test="tests/protocol/consensus/test_recovery.py::test_votes_again_once_a_view_two_above_all_answers_has_passed",
         needs="a certificate that the loser alone had, of a view that becomes final: one seed in thousands",
     ),
     Mutant(
@@ -88,7 +88,7 @@ MUTANTS = (
             Edit(RECOVERY, "return len(self.replies) >= self.needed", "return len(self.replies) >= 1"),
         ),
         ("failed",),
-        test="tests/protocol/test_lost_state.py::test_silent_until_all_of_n_minus_f_have_answered",
+        test="tests/protocol/consensus/test_recovery.py::test_silent_until_all_of_n_minus_f_have_answered",
         needs="a liar among those who answer",
     ),
     Mutant(
@@ -96,7 +96,7 @@ MUTANTS = (
         "A10",
         (Edit(REPLICA, "Recovery(config.boot_nonce, quorum, ", "Recovery(config.boot_nonce, quorum - 1, "),),
         ("failed",),
-        test="tests/protocol/test_lost_state.py::test_silent_until_all_of_n_minus_f_have_answered",
+        test="tests/protocol/consensus/test_recovery.py::test_silent_until_all_of_n_minus_f_have_answered",
         needs="a loser counts among the f: then 2f answers are enough, and n - f is one more than that",
     ),
     Mutant(
@@ -110,7 +110,7 @@ MUTANTS = (
             ),
         ),
         ("failed",),
-        test="tests/protocol/test_lost_state.py::test_votes_again_once_a_view_two_above_all_answers_has_passed",
+        test="tests/protocol/consensus/test_recovery.py::test_votes_again_once_a_view_two_above_all_answers_has_passed",
         needs="a liar among those who answer",
     ),
     Mutant(
@@ -132,7 +132,7 @@ MUTANTS = (
         "A10",
         (Edit(RECOVERY, "if reply.nonce == self.nonce and not self.is_answered:", "if not self.is_answered:"),),
         ("failed",),
-        test="tests/protocol/test_lost_state.py::test_answers_to_an_earlier_boot_count_for_nothing",
+        test="tests/protocol/consensus/test_recovery.py::test_answers_to_an_earlier_boot_count_for_nothing",
         needs="answers that are older than the loss",
     ),
     Mutant(
@@ -171,7 +171,7 @@ MUTANTS = (
             ),
         ),
         ("failed",),
-        test="tests/protocol/test_lost_state.py::test_author_that_lost_state_goes_on_after_the_last_block_that_anybody_shows",
+        test="tests/protocol/consensus/test_recovery.py::test_author_that_lost_state_goes_on_after_the_last_block_that_anybody_shows",
         needs="authors of the simulation keep what they sealed outside the node",
     ),
     Mutant(
@@ -185,7 +185,7 @@ MUTANTS = (
             ),
         ),
         ("failed",),
-        test="tests/protocol/test_recall.py::test_a_forged_vote_silences_nobody",
+        test="tests/protocol/consensus/test_rollback_detection.py::test_a_forged_vote_silences_nobody",
         needs="a liar that forges the votes of the one it talks to",
     ),
     Mutant(
@@ -193,7 +193,7 @@ MUTANTS = (
         "A21",
         (Edit(REPLICA, "(not self.rollback_detector.is_listening and self._vote())", "self._vote()"),),
         ("failed",),
-        test="tests/protocol/test_recall.py::test_after_a_start_it_signs_nothing_until_it_could_be_of_a_quorum",
+        test="tests/protocol/consensus/test_rollback_detection.py::test_after_a_start_it_signs_nothing_until_it_could_be_of_a_quorum",
         needs="a machine that was restored from an image, which is more than the threat model bears",
     ),
 )

@@ -301,7 +301,7 @@ MUTANTS = (
             ),
         ),
         ("failed",),
-        test="tests/protocol/test_messages.py::test_messages_beyond_a_rule_are_refused",
+        test="tests/protocol/consensus/test_messages.py::test_messages_beyond_a_rule_are_refused",
         needs="the simulation hands messages over as objects; this is judged as they are decoded",
     ),
     Mutant(

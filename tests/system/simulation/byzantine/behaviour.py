@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from glasslog.block import Block
-from glasslog.consensus.effects import Received
+from glasslog.consensus.effects import PeerMessage
 from glasslog.consensus.messages import BlockBody, Message, SignedProposal, Vote, VoteKind, vote_bytes
 from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.errors import DecodeError
@@ -101,7 +101,7 @@ class Byzantine:
         self._tip = (seq + 1, block.hash, block.next_entry)
         self.cluster.blocks[block.hash] = block
         if self.node.alive:
-            self.cluster.step(self.node.name, Received(self.node.member, BlockBody(block.leaf, block.entries)))
+            self.cluster.step(self.node.name, PeerMessage(self.node.member, BlockBody(block.leaf, block.entries)))
         return block
 
     @property

@@ -5,7 +5,7 @@ from __future__ import annotations
 from glasslog.block import Ref
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.durable_state import DurableState
-from glasslog.consensus.effects import Effect, Now, PeerMisbehaved, PeerUp, Received, Send
+from glasslog.consensus.effects import Effect, Now, PeerMessage, PeerMisbehaved, PeerUp, Send
 from glasslog.consensus.messages import BlockRequest, Certificate, Cosignature, Have, Message, VoteKind
 from glasslog.consensus.replica import Replica
 from system.simulation.suite import CheapNotes, make_network, signer, verify
@@ -25,7 +25,7 @@ def started(name: str = "v0") -> Replica:
 
 
 def hear(replica: Replica, message: Message, *, peer: str = "mallory", at: int = 1) -> list[Effect]:
-    return replica.step(Now(at, START + at), Received(peer, message))
+    return replica.step(Now(at, START + at), PeerMessage(peer, message))
 
 
 def codes(effects: list[Effect]) -> list[str]:

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog.consensus.config import Timing
-from glasslog.consensus.effects import Cosign, Now, PeerMisbehaved, PeerUp, Received, Tick
+from glasslog.consensus.effects import Cosign, Now, PeerMessage, PeerMisbehaved, PeerUp, Tick
 from glasslog.consensus.messages import Have, Status, VoteKind
 from glasslog.consensus.peer_state import STALE_MS, Clocks
 from glasslog.consensus.replica import Replica
@@ -120,7 +120,7 @@ def test_cosigns_nothing_after_a_start_until_others_can_tell_that_its_clock_is_w
     effects = alone.start(Now(0, WALL + HOUR)) + alone.step(Now(10, WALL + HOUR + 10), PeerUp("v1"))
     assert [effect for effect in effects if isinstance(effect, Cosign)] == []
     for peer in ("v1", "v2"):
-        effects = alone.step(Now(20, WALL + HOUR + 20), Received(peer, Status(1, 2, 1, 1, 9, 0, clock=WALL + 20)))
+        effects = alone.step(Now(20, WALL + HOUR + 20), PeerMessage(peer, Status(1, 2, 1, 1, 9, 0, clock=WALL + 20)))
     assert [effect.time for effect in effects if isinstance(effect, Cosign)] == [WALL // 1_000]
 
 

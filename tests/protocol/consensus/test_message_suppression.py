@@ -14,10 +14,10 @@ from glasslog.consensus.effects import (
     Gossip,
     OwnBlock,
     PeerDown,
+    PeerMessage,
     PeerMisbehaved,
     PeerUp,
     PublishedNote,
-    Received,
     Send,
     Serve,
 )
@@ -165,7 +165,7 @@ def test_nobody_asks_for_blocks_that_it_holds() -> None:
 
 def test_blocks_of_one_step_get_one_have() -> None:
     bench = Bench()
-    effects = bench.replica.step_all(bench.now, [Received("lab", body(block)) for block in (ONE, TWO, THREE)])
+    effects = bench.replica.step_all(bench.now, [PeerMessage("lab", body(block)) for block in (ONE, TWO, THREE)])
     assert [message for message in sent(effects) if isinstance(message, Have)] == [Have((THREE.ref,))]
 
 

@@ -6,7 +6,7 @@ from hashlib import sha256
 
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.durable_state import DurableState
-from glasslog.consensus.effects import Effect, EvidenceFound, Now, Persist, Received
+from glasslog.consensus.effects import Effect, EvidenceFound, Now, PeerMessage, Persist
 from glasslog.consensus.evidence import Evidence, Fault, decode_evidence, verify_evidence
 from glasslog.consensus.messages import Announcement, BlockBody, Message, Vote, VoteKind, vote_bytes
 from glasslog.consensus.replica import Replica
@@ -27,7 +27,7 @@ def started(durable: DurableState) -> Replica:
 
 def hear(replica: Replica, durable: DurableState, message: Message) -> list[Evidence]:
     """Make durable what the replica persists, and return the evidence in it."""
-    effects: list[Effect] = replica.step(Now(1, START), Received("v3", message))
+    effects: list[Effect] = replica.step(Now(1, START), PeerMessage("v3", message))
     records = [record for effect in effects if isinstance(effect, Persist) for record in effect.records]
     for record in records:
         durable.apply(record)
@@ -97,9 +97,9 @@ def test_fork_of_a_final_block_is_evidence_by_body_and_by_announcement() -> None
             for block in (final, fork)
         )
         durable = stage.nodes["v1"].disk.durable
-        stage.step("v1", Received("lab", same))
+        stage.step("v1", PeerMessage("lab", same))
         assert not durable.evidence
-        stage.step("v1", Received("lab", other))
+        stage.step("v1", PeerMessage("lab", other))
         (evidence,) = map(decode_evidence, durable.evidence)
         assert {evidence.first, evidence.second} == {final.leaf, fork.leaf}
         verify_evidence(evidence, stage.network.membership, verify)

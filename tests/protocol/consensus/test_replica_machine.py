@@ -24,9 +24,9 @@ from glasslog.consensus.effects import (
     Now,
     OwnVote,
     PeerDown,
+    PeerMessage,
     PeerUp,
     Persist,
-    Received,
     Send,
     Tick,
 )
@@ -230,14 +230,14 @@ class ReplicaMachine(RuleBasedStateMachine):
         if self.blocks:
             block = self.blocks[-1 - pick % min(len(self.blocks), 3)]
             leaf = block.leaf[:-1] + b"\0" if spoilt else block.leaf
-            self.step(Received(peer, BlockBody(leaf, block.entries)), crash_after=crash)
+            self.step(PeerMessage(peer, BlockBody(leaf, block.entries)), crash_after=crash)
 
     @rule(pick=picks, peer=peers)
     def have_arrives(self, pick: int, peer: str) -> None:
         if self.blocks:
             ref = self.blocks[-1 - pick % min(len(self.blocks), 3)].ref
             for name in ("v1", "v2") if pick % 2 else (peer,):
-                self.step(Received(name, Have((ref,))))
+                self.step(PeerMessage(name, Have((ref,))))
 
     @rule(
         view=views, parent=picks, blocks=picks, delay=st.sampled_from([1, 5, 20_000]),
@@ -279,7 +279,7 @@ class ReplicaMachine(RuleBasedStateMachine):
         self.digests.append(proposal.digest)
         if not wrong_root:
             self.proposals.append(signed)
-        self.step(Received("v1", signed), crash_after=crash)
+        self.step(PeerMessage("v1", signed), crash_after=crash)
 
     @rule(view=views, kind=kinds, pick=picks, voter=voters, peer=peers, forged=st.booleans())
     def vote_arrives(self, view: int, kind: VoteKind, pick: int, voter: int, peer: str, forged: bool) -> None:
@@ -287,7 +287,7 @@ class ReplicaMachine(RuleBasedStateMachine):
         vote = self.vote(view, kind, self.digest(pick), voter)
         if forged:
             vote = Vote(1, view, kind, vote.digest, voter, b"\0" * 64)
-        self.step(Received(peer, vote))
+        self.step(PeerMessage(peer, vote))
 
     @rule(pick=picks, kind=kinds, crash=st.none() | st.integers(0, 8))
     def certificate_arrives(self, pick: int, kind: VoteKind, crash: int | None) -> None:
@@ -296,12 +296,12 @@ class ReplicaMachine(RuleBasedStateMachine):
             proposal = self.proposal(pick)
             if self.may_certify(proposal.view, kind, proposal.digest):
                 certificate = self.certificate(proposal.view, kind, proposal.digest)
-                self.step(Received("v2", certificate), crash_after=crash)
+                self.step(PeerMessage("v2", certificate), crash_after=crash)
 
     @rule(view=views, crash=st.none() | st.integers(0, 8))
     def nullification_arrives(self, view: int, crash: int | None) -> None:
         if self.may_certify(self.near(view), VoteKind.NULLIFY, b""):
-            self.step(Received("v3", self.certificate(self.near(view), VoteKind.NULLIFY, b"")), crash_after=crash)
+            self.step(PeerMessage("v3", self.certificate(self.near(view), VoteKind.NULLIFY, b"")), crash_after=crash)
 
     @rule(view=views, kind=kinds, pick=picks, few=st.booleans())
     def bad_certificate_arrives(self, view: int, kind: VoteKind, pick: int, few: bool) -> None:
@@ -309,7 +309,7 @@ class ReplicaMachine(RuleBasedStateMachine):
         good = self.certificate(view, kind, self.digest(pick))
         signers = good.signers[:2] if few else good.signers
         signatures = good.signatures[:2] if few else (*good.signatures[:2], b"\0" * 64)
-        self.step(Received("v2", Certificate(1, view, kind, good.digest, signers, signatures)))
+        self.step(PeerMessage("v2", Certificate(1, view, kind, good.digest, signers, signatures)))
 
     @rule(pick=picks, peer=peers)
     def run_arrives(self, pick: int, peer: str) -> None:
@@ -317,7 +317,7 @@ class ReplicaMachine(RuleBasedStateMachine):
             proposal = self.proposal(pick)
             if self.may_certify(proposal.view, VoteKind.FINALIZE, proposal.digest):
                 certificate = self.certificate(proposal.view, VoteKind.FINALIZE, proposal.digest)
-                self.step(Received(peer, FinalizedRun((proposal,), certificate)))
+                self.step(PeerMessage(peer, FinalizedRun((proposal,), certificate)))
 
     @rule(pick=picks, voter=st.integers(1, 4), time=st.integers(0, 20_000), forged=st.booleans())
     def cosignature_arrives(self, pick: int, voter: int, time: int, forged: bool) -> None:
@@ -326,14 +326,14 @@ class ReplicaMachine(RuleBasedStateMachine):
         line = NOTES.cosign(min(voter, 3), size, root if pick % 3 else b"\5" * 32, time)
         if forged or voter > 3:
             line = type(line)(size, line.root, time, b"\0" * 64, b"\0" * 64, line.mldsa44, voter)
-        self.step(Received("v1", line))
+        self.step(PeerMessage("v1", line))
 
     @rule(pick=picks, lines=st.lists(voters, max_size=3), time=st.integers(0, 20_000))
     def note_arrives(self, pick: int, lines: list[int], time: int) -> None:
         sizes = list(self.replica.publication.roots.items())
         size, root = sizes[pick % len(sizes)]
         note = NOTES.make_note(size, root, [NOTES.cosign(voter, size, root, time) for voter in lines])
-        self.step(Received("lab", CheckpointMessage(note)))
+        self.step(PeerMessage("lab", CheckpointMessage(note)))
 
     @rule(peer=peers, view=views, height=st.integers(0, 5), pick=picks)
     def question_arrives(self, peer: str, view: int, height: int, pick: int) -> None:
@@ -346,7 +346,7 @@ class ReplicaMachine(RuleBasedStateMachine):
             RecoveryReply(bytes(16), None, None, 9, None),
             BlockRequest("lab", height, height + pick % 80, self.digest(pick)),
         ]
-        self.step(Received(peer, questions[pick % len(questions)]))
+        self.step(PeerMessage(peer, questions[pick % len(questions)]))
 
     @rule(milliseconds=st.sampled_from([1, 60, 200, 1_300, 3_000, 16_000]))
     def time_passes(self, milliseconds: int) -> None:

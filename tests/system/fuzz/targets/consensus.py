@@ -11,7 +11,7 @@ from glasslog.consensus import wire
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.durable_state import DurableState
-from glasslog.consensus.effects import Broadcast, Effect, Now, PeerUp, Received, Send, Tick
+from glasslog.consensus.effects import Broadcast, Effect, Now, PeerMessage, PeerUp, Send, Tick
 from glasslog.consensus.evidence import decode_evidence, verify_evidence
 from glasslog.consensus.replica import Replica
 from glasslog.errors import DecodeError, ProtocolError
@@ -129,7 +129,7 @@ def run_replica(data: bytes) -> None:
                 continue
             peer = specimens.CHEAP.names[1 + abs(wait) % (len(specimens.CHEAP.names) - 1)]
             clock += abs(wait) >> 3 & 0x3FFF
-            check_effects(replica.step(Now(clock, WALL + clock), Received(peer, message)))
+            check_effects(replica.step(Now(clock, WALL + clock), PeerMessage(peer, message)))
             check_effects(replica.step(Now(clock, WALL + clock), Tick()))
 
 
