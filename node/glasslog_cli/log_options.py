@@ -1,7 +1,4 @@
-"""Option declarations shared by the commands that read a log or an overlap case.
-
-The options that name an overlap case: a folder of bundles (specs/overlap.md, H6).
-"""
+"""Option declarations shared by the commands that read a log or an overlap case."""
 
 from __future__ import annotations
 

@@ -82,7 +82,7 @@ class LogSession:
         """Return the releases of a version, after waiting for one that the node holds and has not yet published.
 
         The idempotency key of a release depends on its name, its version and the releases before it, not on its
-        content. So the node accepts one next release of a version, whoever sends it and on whatever day.
+        content. So the node accepts one next release of a version, from any sender and on any day.
 
         Raises:
             OperatingError: PUBLISH-08 a pending release was not published in time; CLIENT-nn; as ``open_lookup``.

@@ -94,7 +94,7 @@ def _seal(statements: Sequence[Statement], vault: Path, to: Destination) -> None
     from glasslog_cli.publish.vault import print_sealed_entry, seal_into
     from glasslog_lab.sealing.vault import Vault
 
-    check_items([encode_statement(one) for one in statements], to)
+    check_items([encode_statement(statement) for statement in statements], to)
     if to.show_public:
         for _ in statements:
             print_sealed_entry(to.author)

@@ -1,7 +1,4 @@
-"""``glasslog dataset prove``: make and verify proofs that a record is or is not in a dataset (specs/datasets.md).
-
-Answer a query about whether a text is in a dataset, and verify such an answer (specs/datasets.md).
-"""
+"""``glasslog dataset prove``: make and verify proofs that a record or text is or is not in a dataset."""
 
 from __future__ import annotations
 

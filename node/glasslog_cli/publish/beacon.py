@@ -1,7 +1,4 @@
-"""``glasslog node beacon``: publish values of the randomness beacon (specs/coins.md, B4).
-
-The log as a member's own node has it, and whose random bytes stand in it.
-"""
+"""``glasslog node beacon``: publish randomness beacon values, and read them from the log (specs/coins.md, B4)."""
 
 from __future__ import annotations
 

@@ -2,8 +2,6 @@
 
 A command that attests has a parameter ``to``, which ``with_destination`` expands into options, and ends with ``emit``.
 Nothing leaves the machine unless ``--node`` or GLASSLOG_NODE names a node; a context never does.
-
-``--publish``: what becomes public of a run besides digests, whether it was recorded here or is imported.
 """
 
 from __future__ import annotations

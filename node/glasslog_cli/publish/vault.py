@@ -1,7 +1,4 @@
-"""``glasslog vault``: commitments, selective disclosure, erasure and key escrow (specs/secrecy.md).
-
-``glasslog vault originals``: a content-addressed store for documents that attestations cite.
-"""
+"""``glasslog vault``: commitments, selective disclosure, key escrow and stored originals (specs/secrecy.md)."""
 
 from __future__ import annotations
 

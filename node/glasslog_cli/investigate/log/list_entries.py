@@ -257,7 +257,7 @@ class _Listing:
             lines.append("  checked  each entry is in this copy of the log; no trust policy confirms the log")
         else:
             signed = f"{self.evaluation.counted} of {self.evaluation.known} validators of the policy signed"
-            audit = spell_command("audit", self.place.log, policy=self.place.policy)
+            audit = spell_command("audit", log=self.place.log, policy=self.place.policy)
             lines.append(f"  checked  each entry is in the log that {signed}. For a full audit: {audit}")
         if self.published.by_tables:
             found = "through this copy's unsigned index, so entries that the index omits are not listed"

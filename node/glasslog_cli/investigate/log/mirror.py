@@ -1,7 +1,4 @@
-"""``glasslog log mirror``: write, update and check static copies of a log, which any web server can serve.
-
-``glasslog log mirror check``: verify a mirror's explorer and search index against its entries.
-"""
+"""``glasslog log mirror``: write, update and check static copies of a log, which any web server can serve."""
 
 from __future__ import annotations
 
@@ -193,4 +190,4 @@ def _describe(mirrored: SyncResult, folder: Path, policy: Path | None) -> list[s
         lines.append(describe_policy(policy).line)
     if mirrored.site is not None:
         return [*lines, *describe_site(mirrored.site, folder, policy)]
-    return [*lines, f"Next: {spell_command('audit', folder, policy=policy)}, or serve the folder as it is"]
+    return [*lines, f"Next: {spell_command('audit', log=folder, policy=policy)}, or serve the folder as it is"]

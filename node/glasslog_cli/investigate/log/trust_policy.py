@@ -1,7 +1,4 @@
-"""``glasslog log policy``: show, export and update a trust policy.
-
-``glasslog log policy update``: follow epoch transition proofs to a log's current trust policy (Y12).
-"""
+"""``glasslog log policy``: show and export a trust policy, and update it to a log's current epoch (Y12)."""
 
 from __future__ import annotations
 

@@ -160,7 +160,9 @@ def _read_claims(log: str, policy: Path, at: int | None = None) -> Generator[Cla
         claims = auditor.claims(at)
         report, _ = run_audit(log, policy, (), claims, auditor=auditor)
         if report.verdict is not Verdict.INTACT:
-            refuse("COINS-16", f"{log} is not intact: {report.sentence}", spell_command("audit", log, policy=policy))
+            refuse(
+                "COINS-16", f"{log} is not intact: {report.sentence}", spell_command("audit", log=log, policy=policy)
+            )
         if at is not None and claims.size != at:
             refuse(
                 "COINS-16",
