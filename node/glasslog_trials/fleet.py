@@ -93,7 +93,7 @@ class Fleet:
         statuses = {name: process.poll() for name, process in self.processes.items()}
         return {name: status for name, status in statuses.items() if status is not None}
 
-    def last_words(self, node: TestnetNode, lines: int = 5) -> list[str]:
+    def tail_log(self, node: TestnetNode, lines: int = 5) -> list[str]:
         """Return the last lines of a node's log file as readable text."""
         path = node.folder / LOG_FILE
         if not path.exists():
@@ -152,7 +152,7 @@ class Fleet:
     def _check_alive(self) -> None:
         for name, status in self.ended().items():
             node = next(node for node in self.testnet.nodes if node.name == name)
-            words = " / ".join(self.last_words(node, 1))
+            words = " / ".join(self.tail_log(node, 1))
             fact = f"{name} ended with status {status}: {words[:300]}"
             raise OperatingError("FLEET-01", fact, f"read {node.folder / LOG_FILE}")
 

@@ -26,8 +26,8 @@ from glasslog_cli.context_defaults import DEFAULTS, Default, find_decisions
 from glasslog_host import contexts
 from glasslog_host.contexts import Setting
 from glasslog_host.files import write_private
-from glasslog_trials.bench.replica import make_replica
-from glasslog_trials.demo import acting
+from glasslog_trials.bench.synthetic_log import make_replica
+from glasslog_trials.demo import commands
 from glasslog_trials.testnet import new_testnet
 from support.weights_files import make_given, make_safetensors
 from surface.commands import _walk
@@ -399,7 +399,7 @@ def test_the_log_of_a_submission_is_that_of_its_node(
 def test_the_demo_ignores_the_users_settings(cli: Cli, ledger: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     cli(f"context add lab --log {ledger}/replica")
     monkeypatch.setenv("GLASSLOG_POLICY", f"{ledger}/policy")
-    shown = trio.run(acting.glasslog, "context", "show", "--json").value
+    shown = trio.run(commands.glasslog, "context", "show", "--json").value
     assert (shown["name"], shown["log"], shown["policy"]) == (None, None, None)
 
 

@@ -21,7 +21,7 @@ from glasslog_cli.command_table import ALIASES, SUPERSEDED, build_tree
 from glasslog_cli.completion import list_candidates
 from glasslog_cli.help_format import list_spellings, read_examples
 from glasslog_cli.help_topics import VARIABLES
-from glasslog_trials.bench.replica import make_replica
+from glasslog_trials.bench.synthetic_log import make_replica
 from support.paths import ROOT
 
 Cli: TypeAlias = Callable[[str], tuple[int, str, str]]

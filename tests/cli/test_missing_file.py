@@ -9,7 +9,7 @@ import pytest
 
 from glasslog_cli.__main__ import run
 from glasslog_cli.output import EXIT_UNABLE
-from glasslog_trials.bench.replica import make_replica
+from glasslog_trials.bench.synthetic_log import make_replica
 from glasslog_trials.digits.perceptron import Perceptron
 from glasslog_trials.digits.weights_file import write_tensors
 

@@ -16,7 +16,7 @@ from glasslog.statement import encode_statement
 from glasslog_explorer.search_index import IndexState, ReadBundle, attest_index, update_index
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.statement import make_model, state_model
-from glasslog_trials.bench.replica import ENTRY_BYTES, StatementMaker
+from glasslog_trials.bench.synthetic_log import ENTRY_BYTES, StatementMaker
 from support.audit_ledger import LAB, World
 from support.weights_files import make_given, make_safetensors
 

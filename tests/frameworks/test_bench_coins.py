@@ -36,14 +36,16 @@ def test_a_trial_runs_through_and_a_second_run_adds_nothing(
     texts: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """So little training teaches nobody anything; that coins fell is seen in the answers themselves."""
-    from glasslog_trials.calibration import examination, school, students, trial
-    from glasslog_trials.calibration.keys import draw_all
-    from glasslog_trials.calibration.texts import read_texts
+    from glasslog_trials.calibration.watermark import experiment, model_training
+    from glasslog_trials.calibration.watermark import experiment as examination
+    from glasslog_trials.calibration.watermark import results as students
+    from glasslog_trials.calibration.watermark.corpus import read_texts
+    from glasslog_trials.calibration.watermark.null_distribution import derive_all_g_values
 
     for module, name, value in (
-        (school, "LEARNT_FIRST", 400), (school, "LEARNT_LAST", 128), (school, "_LEARNT_BY_TOKENIZER", 500),
+        (model_training, "LEARNT_FIRST", 400), (model_training, "LEARNT_LAST", 128), (model_training, "_LEARNT_BY_TOKENIZER", 500),
         (examination, "LEARNT_LAST", 128), (examination, "READ", 48), (examination, "ANSWERED", 48),
-        (students, "SEEDS", range(1)), (students, "SHARES", (1.0,)), (trial, "WRONG_KEYS", 50),
+        (students, "SEEDS", range(1)), (students, "SHARES", (1.0,)), (experiment, "WRONG_KEYS", 50),
     ):  # fmt: skip
         monkeypatch.setattr(module, name, value)
     path = tmp_path / "results.json"
@@ -62,7 +64,10 @@ def test_a_trial_runs_through_and_a_second_run_adds_nothing(
     assert json.loads(said)["students"] == results["students"]
     assert path.read_bytes() == before
 
-    here = school.School(read_texts(texts), path.with_suffix(".kept"))
-    answers = here.answers(1)[:, school.PROMPT - 1 :]
-    fallen = [np.bitwise_count(draw_all(here.key(one), 512) & 63)[answers[:, :-1], answers[:, 1:]] for one in (1, 2)]
+    here = model_training.ModelFactory(read_texts(texts), path.with_suffix(".kept"))
+    answers = here.answers(1)[:, model_training.PROMPT - 1 :]
+    fallen = [
+        np.bitwise_count(derive_all_g_values(here.key(one), 512) & 63)[answers[:, :-1], answers[:, 1:]]
+        for one in (1, 2)
+    ]
     assert fallen[0].mean() > 3.2 > fallen[1].mean() > 2.8  # of six coins

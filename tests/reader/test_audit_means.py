@@ -39,7 +39,7 @@ from glasslog_reader.auditing.auditor import AuditOptions, open_auditor
 from glasslog_reader.auditing.claim_store import SqliteClaimStore
 from glasslog_reader.auditing.parallel import ParallelRanges
 from glasslog_reader.sources import open_source
-from glasslog_trials.bench.replica import make_replica
+from glasslog_trials.bench.synthetic_log import make_replica
 from support.audit_ledger import LAB, make_statement, write_tiles_folder
 from support.claims_ledger import Step, Story
 

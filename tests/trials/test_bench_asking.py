@@ -11,8 +11,8 @@ import pytest
 import trio
 
 from glasslog_host.errors import OperatingError
-from glasslog_trials.bench import asking
-from glasslog_trials.bench.asking import Asker
+from glasslog_trials.bench import load_client
+from glasslog_trials.bench.load_client import LoadClient
 
 
 class Echo(BaseHTTPRequestHandler):
@@ -43,15 +43,15 @@ def bind() -> Iterator[str]:
 
 def test_connection_is_used_again_unless_it_may_be_closed(bind: str, monkeypatch: pytest.MonkeyPatch) -> None:
     async def ask() -> list[str]:
-        asker, large = Asker(bind, "t", 60), b"\r\n\r\n" * 100_000
+        asker, large = LoadClient(bind, "t", 60), b"\r\n\r\n" * 100_000
         answers = [await asker.ask("/", large), await asker.ask("/last"), await asker.ask("/")]
-        monkeypatch.setattr(asking, "_IDLE_SECONDS", -1)
+        monkeypatch.setattr(load_client, "_IDLE_SECONDS", -1)
         answers.append(await asker.ask("/"))
         asker.close()
         assert [(one.status, one.body) for one in answers] == [(202, large), *[(200, b"")] * 3]
         return [one.headers["x-seen"] for one in answers]
 
-    monkeypatch.setattr(asking, "_IDLE_SECONDS", 60)
+    monkeypatch.setattr(load_client, "_IDLE_SECONDS", 60)
     first, second, third, fourth = trio.run(ask)
     assert first.startswith("Bearer t from ")
     assert first == second != third != fourth
@@ -60,4 +60,4 @@ def test_connection_is_used_again_unless_it_may_be_closed(bind: str, monkeypatch
 @pytest.mark.parametrize("target", ["/cut", "/unbounded", "/late"])
 def test_what_is_no_whole_answer_in_time_is_refused(bind: str, target: str) -> None:
     with pytest.raises(OperatingError, match=f"BENCH-02 .* gave no whole answer to {target}"):
-        trio.run(Asker(bind, "t", 0.3).ask, target)
+        trio.run(LoadClient(bind, "t", 0.3).ask, target)

@@ -16,15 +16,16 @@ from glasslog.detection.watermark.score_table import make_table
 from glasslog.detection.watermark.scoring import TEXT_LAYERS, correlate, derive_g_values
 from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
-from glasslog_trials.calibration.keys import draw_all, lean_to_keys, list_wrong_keys
-from glasslog_trials.calibration.results import WAYS, Results
-from glasslog_trials.calibration.students import (
+from glasslog_trials.calibration.watermark.null_distribution import derive_all_g_values, list_wrong_keys, score_keys
+from glasslog_trials.calibration.watermark.results import (
     EVASIONS,
     NONE,
     SEEDS,
     SHARES,
     TEACHERS,
     TOKENIZER,
+    WAYS,
+    Results,
     Student,
     list_students,
 )
@@ -44,18 +45,18 @@ PAIRS = st.dictionaries(
 def test_many_keys_at_once_give_the_coins_and_the_sums_of_one(
     key: bytes, tables: list[Mapping[tuple[int, int], float]]
 ) -> None:
-    coins = draw_all(key, SIZE)
+    coins = derive_all_g_values(key, SIZE)
     assert [row.tobytes() for row in coins] == [derive_g_values(key, previous, SIZE) for previous in range(SIZE)]
     made = [make_table({}, TEXT_LAYERS, ((*pair, value) for pair, value in one.items())) for one in tables]
     keys = [key, *list_wrong_keys(2)]
     expected = [[correlate(table, one).z for table in made] for one in keys]
-    assert np.allclose(lean_to_keys(made, keys, SIZE), expected, atol=1e-9)
+    assert np.allclose(score_keys(made, keys, SIZE), expected, atol=1e-9)
 
 
 def test_under_wrong_keys_z_has_mean_0_and_deviation_1_whatever_was_measured() -> None:
     chance = np.random.default_rng(1)
     measured = ((one, other, 50 * (one == 3) + chance.normal()) for one in range(32) for other in range(32))
-    found = lean_to_keys([make_table({}, TEXT_LAYERS, measured)], list_wrong_keys(1_000), 32)
+    found = score_keys([make_table({}, TEXT_LAYERS, measured)], list_wrong_keys(1_000), 32)
     assert abs(found.mean()) < 0.15
     assert abs(found.std() - 1) < 0.15
     assert found.max() < 5.3

@@ -13,9 +13,8 @@ import pytest
 
 from glasslog_cli.__main__ import run
 from glasslog_cli.trials.bench_compare import format_result, summarise
-from glasslog_trials.bench.compare.rows import Pairs, Result, Row, Verdict
-from glasslog_trials.bench.compare.setting import Setting
-from glasslog_trials.bench.compare.table import choose
+from glasslog_trials.bench.compare.rows import BenchSettings, Pairs, Result, Row, Verdict
+from glasslog_trials.bench.compare.runner import choose
 from glasslog_trials.fleet import THIS
 from support.paths import SPECS
 
@@ -77,7 +76,7 @@ def test_verdict_is_that_of_the_median_pair_and_a_busy_machine_is_said() -> None
 
 def test_pairs_are_taken_in_turn(tmp_path: Path) -> None:
     clock = iter(range(6)).__next__
-    setting = Setting(THIS, None, tmp_path, tmp_path, scale=1, pairs=3, seconds=1)
+    setting = BenchSettings(THIS, None, tmp_path, tmp_path, scale=1, pairs=3, seconds=1)
     assert setting.in_turn(clock, clock) == [(0, 1), (3, 2), (4, 5)]
 
 

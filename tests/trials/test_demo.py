@@ -24,7 +24,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_reader.files import load_policy
 from glasslog_reader.mirror.site_check import check_site
 from glasslog_trials.demo import training
-from glasslog_trials.demo.lineage import Follower
+from glasslog_trials.demo.lineage import LineageWalker
 from glasslog_trials.demo.screen import Screen
 from glasslog_trials.testnet import Testnet as Network
 
@@ -69,9 +69,9 @@ def stated(run: Path) -> list[Json]:
     return [json.loads(file.read_text()) for file in sorted((run / "statements").iterdir())]
 
 
-def follow(run: Path, tmp_path: Path, statements: list[Json]) -> Follower:
+def follow(run: Path, tmp_path: Path, statements: list[Json]) -> LineageWalker:
     log = Log(statements)
-    follower = Follower(log.entry, log.bundle, log.by_subject, tmp_path / "policy", tmp_path)
+    follower = LineageWalker(log.entry, log.bundle, log.by_subject, tmp_path / "policy", tmp_path)
     follower.follow(sha256((run / "digits.safetensors").read_bytes()).digest())
     return follower
 

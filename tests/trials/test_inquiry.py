@@ -18,8 +18,8 @@ import pytest
 from glasslog_cli.__main__ import run
 from glasslog_cli.trials import demo as demo_command
 from glasslog_host.errors import OperatingError
-from glasslog_trials.inquiry import telling
-from glasslog_trials.inquiry.case import Case, Suspect
+from glasslog_trials.watermark_demo import report
+from glasslog_trials.watermark_demo.scenario import Suspect, WatermarkDemo
 
 ACCUSING = "taken", "stolen", "distilled from"
 
@@ -60,9 +60,9 @@ def test_answers_are_found_in_the_model_that_learned_from_them_and_in_no_other(
 
 def test_it_says_what_evidence_takes_as_the_test_does(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """With four tries that is 5.51, so 5.5 is not enough."""
-    monkeypatch.setattr(telling, "_count_images", lambda _: (2, 1))
+    monkeypatch.setattr(report, "_count_images", lambda _: (2, 1))
     found = {**OTHER, "says": "", "does_not_show": "", "z": 0.0, "tries": 4, "factors": ()}
-    assert "evidence takes 5.6" in "".join(telling._tell_found(Suspect("lab", tmp_path, found)))
+    assert "evidence takes 5.6" in "".join(report._format_finding(Suspect("lab", tmp_path, found)))
 
 
 FOUND = {"outcome": "linked", "grade": "evidence", "log10_bound": -6.5}
@@ -85,7 +85,7 @@ def test_a_case_holds_only_if_one_is_found_and_the_other_is_not(
     tmp_path: Path, pupil: dict[str, Any], stranger: dict[str, Any], *, held: bool
 ) -> None:
     testnet = SimpleNamespace(labs=["lab"], validators=["one", "two", "three"])
-    case = Case(SimpleNamespace(testnet=testnet), tmp_path, str)  # type: ignore[arg-type]  # nothing runs
+    case = WatermarkDemo(SimpleNamespace(testnet=testnet), tmp_path, str)  # type: ignore[arg-type]  # nothing runs
     case.pupil.found, case.stranger.found = pupil, stranger
     assert case.held is held
 
@@ -96,7 +96,7 @@ def test_what_it_cannot_do_is_refused_before_anything_starts(tmp_path: Path, mon
         demo_command.command(taken=True, tamper=True, keep=kept)
     with pytest.raises(OperatingError, match=r"^DEMO-10 --model .* Next: "):
         demo_command.command(taken=True, model=str(tmp_path), keep=kept)
-    for name in [one for one in sys.modules if one.startswith("glasslog_trials.inquiry.")]:
+    for name in [one for one in sys.modules if one.startswith("glasslog_trials.watermark_demo.")]:
         monkeypatch.delitem(sys.modules, name)
     monkeypatch.setitem(sys.modules, "numpy", None)
     with pytest.raises(OperatingError, match=r"^EXTRA-01 --taken needs numpy, .* Next: .* install .*\[detect\]'"):

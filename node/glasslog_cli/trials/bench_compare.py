@@ -21,9 +21,8 @@ from glasslog_cli.output import EXIT_UNABLE, print_error, print_json, print_line
 from glasslog_host.errors import refuse
 from glasslog_host.installation import read_version
 from glasslog_host.processors import count_processors
-from glasslog_trials.bench.compare.rows import Result, Row, Unmeasured, Verdict
-from glasslog_trials.bench.compare.setting import Setting, make_environment
-from glasslog_trials.bench.compare.table import TRIALS, choose, measure_rows
+from glasslog_trials.bench.compare.rows import BenchSettings, Result, Row, Unmeasured, Verdict, make_environment
+from glasslog_trials.bench.compare.runner import TRIALS, choose, measure_rows
 from glasslog_trials.fleet import THIS, Installation
 
 _COLUMNS = {"row": 20, "ratio": 6, "pairs": 14, "goal": 7, "verdict": 12, "what, beside what": 0}
@@ -77,7 +76,7 @@ def command(
         environment = make_environment(folder)
         release = None if program is None else Installation((str(Path(program).absolute()),), environment)
         ours = Installation(THIS.command, environment)
-        setting = Setting(ours, release, folder / "data", folder / "scratch", scale, pairs, seconds)
+        setting = BenchSettings(ours, release, folder / "data", folder / "scratch", scale, pairs, seconds)
         setting.data.mkdir()
         for result in measure_rows(rows, setting):
             results.append(result)

@@ -21,9 +21,9 @@ from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_host.errors import lacks_package
 
 if TYPE_CHECKING:
-    from glasslog_trials.bench.overlap import Estimated
-    from glasslog_trials.calibration.imprints import Tried
-    from glasslog_trials.calibration.results import Found, Results
+    from glasslog_trials.bench.overlap import OverlapEstimate
+    from glasslog_trials.calibration.fingerprint import PairResults
+    from glasslog_trials.calibration.watermark.results import Results, ScoreSummary
 
 
 def bench_overlap(
@@ -52,7 +52,7 @@ def bench_overlap(
     print_line(f"{measured.speed:.0f} MB/s on one core; SHA-256 {measured.sha256_speed:.0f} MB/s")
 
 
-def _print_estimate(what: str, estimated: Estimated) -> None:
+def _print_estimate(what: str, estimated: OverlapEstimate) -> None:
     bounds = f"{estimated.low:.2%} to {estimated.high:.2%}"
     print_line(f"  {what}: {estimated.found} of {estimated.asked}, so {bounds}; true {estimated.true:.2%}")
 
@@ -73,7 +73,7 @@ def bench_fingerprint(
     This takes about one second per pair.
     """
     require_numpy()
-    from glasslog_trials.calibration.imprints import calibrate as measure
+    from glasslog_trials.calibration.fingerprint import calibrate as measure
 
     if changes is not None:
         _try_changes(changes, as_json=as_json)
@@ -103,7 +103,7 @@ def bench_fingerprint(
 
 def _try_changes(weights: str, *, as_json: bool) -> None:
     from glasslog_lab.locations import as_location
-    from glasslog_trials.calibration.changes import try_changes
+    from glasslog_trials.calibration.weight_modifications import try_changes
 
     with tempfile.TemporaryDirectory(prefix="glasslog-bench-") as scratch:
         found = try_changes(as_location(weights), Path(scratch))
@@ -114,7 +114,7 @@ def _try_changes(weights: str, *, as_json: bool) -> None:
             print_line(change.line)
 
 
-def _list_trials(tried: Sequence[Tried]) -> list[str]:
+def _list_trials(tried: Sequence[PairResults]) -> list[str]:
     return [f"  {trial.line}" for trial in tried if trial.pairs]
 
 
@@ -137,7 +137,7 @@ def bench_watermark(
     models in a folder next to it whose name ends in .kept.
     """
     try:
-        from glasslog_trials.calibration.trial import run_trial
+        from glasslog_trials.calibration.watermark.experiment import run_trial
     except ModuleNotFoundError as error:
         raise lacks_package("bench watermark", error.name or "torch") from None
 
@@ -179,6 +179,6 @@ def _print_students(results: Results) -> None:
             )
 
 
-def _summarise_scores(found: Found) -> str:
+def _summarise_scores(found: ScoreSummary) -> str:
     spread = f"z {found.smallest:.1f} to {found.largest:.1f}, median {found.median:.1f}"
     return f"{spread}; evidence against {found.if_named} of {found.students} if named before, {found.among_all} if not"

@@ -14,9 +14,9 @@ import typer
 
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line
-from glasslog_trials.bench.audit import AuditMeasured, measure_audits
-from glasslog_trials.bench.load import Load, Measured, measure
-from glasslog_trials.bench.replica import make_replica
+from glasslog_trials.bench.audit import AuditResult, measure_audits
+from glasslog_trials.bench.load import Load, LoadResult, measure
+from glasslog_trials.bench.synthetic_log import make_replica
 from glasslog_trials.fleet import open_fleet
 from glasslog_trials.testnet import new_testnet
 
@@ -46,7 +46,7 @@ def load(
         _print(measured)
 
 
-async def _run(folder: Path, validators: int, labs: int, load: Load) -> Measured:
+async def _run(folder: Path, validators: int, labs: int, load: Load) -> LoadResult:
     testnet = new_testnet(folder, validators=validators, labs=labs, time_ms=time.time_ns() // 1_000_000)
     _print_progress(f"starting {validators} validators and {labs} labs in {folder}")
     async with open_fleet(testnet) as fleet:
@@ -60,7 +60,7 @@ def _print_progress(line: str) -> None:
         print_error(line)
 
 
-def _print(measured: Measured) -> None:
+def _print(measured: LoadResult) -> None:
     print_line(f"{measured.attestations_per_second:,.0f} attestations/s over {measured.seconds:.0f} s")
     if measured.p50_ms is not None:
         print_line(
@@ -99,7 +99,7 @@ def audit(
         _print_audits(measured)
 
 
-def _print_audits(measured: AuditMeasured) -> None:
+def _print_audits(measured: AuditResult) -> None:
     print_line(f"{measured.attestations:,} attestations, the quickest of {measured.rounds} rounds")
     for processes, rate in measured.rates.items():
         word, bare = "process" if processes == 1 else "processes", measured.hashing[processes]

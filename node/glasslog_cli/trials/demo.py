@@ -21,9 +21,9 @@ from glasslog_host.commands import spell_command, spell_serving
 from glasslog_host.errors import OperatingError
 from glasslog_host.installation import advise_extra
 from glasslog_lab.locations import Location, is_url, mask_credentials, resolve
-from glasslog_trials.demo.lies import Lie, tell_all
-from glasslog_trials.demo.scene import Scene, Story, play
-from glasslog_trials.demo.screen import Screen, Tell, is_terminal
+from glasslog_trials.demo.scenario import Scene, Story, play
+from glasslog_trials.demo.screen import PrintLine, Screen, is_terminal
+from glasslog_trials.demo.tampering import TamperAttempt, run_attempts
 from glasslog_trials.fleet import open_fleet
 from glasslog_trials.testnet import new_testnet
 
@@ -94,7 +94,7 @@ def _find_model(word: str) -> Location:
 
 async def _run(
     model: Location | None, validators: int, folder: Path, tamper: bool, ends: bool, screen: Screen
-) -> tuple[list[Lie], Scene]:
+) -> tuple[list[TamperAttempt], Scene]:
     tell = screen.tell
     now = time.time_ns() // 1_000_000
     testnet = new_testnet(folder / "network", validators=validators, labs=1, time_ms=now, explorer=True)
@@ -104,9 +104,9 @@ async def _run(
         if scene.story is not None:
             _show_lineage(scene.story, tell)
         _show(scene, tell)
-        lies: list[Lie] = []
+        lies: list[TamperAttempt] = []
         if tamper:
-            lies = await tell_all(fleet, scene, folder)
+            lies = await run_attempts(fleet, scene, folder)
             tell("")
             tell(f"{len(lies)} tampering attempts:")
             for number, lie in enumerate(lies, 1):
@@ -123,42 +123,42 @@ async def _run(
     return lies, scene
 
 
-def _run_watermark_demo(validators: int, keep: Path | None, screen: Screen, tell: Tell, *, as_json: bool) -> bool:
+def _run_watermark_demo(validators: int, keep: Path | None, screen: Screen, tell: PrintLine, *, as_json: bool) -> bool:
     """Run the watermark demo on its own network, print it, and return whether the results were as expected."""
     try:
-        from glasslog_trials.inquiry.case import Case
+        from glasslog_trials.watermark_demo.scenario import WatermarkDemo
     except ModuleNotFoundError as error:
         fact = f"--distillation needs {error.name}, which is not installed"
         raise OperatingError("EXTRA-01", fact, advise_extra("detect")) from error
-    from glasslog_trials.inquiry import telling
+    from glasslog_trials.watermark_demo import report
 
     folder, begun = _folder(keep), time.monotonic()
 
-    async def play() -> Case:
+    async def play() -> WatermarkDemo:
         testnet = new_testnet(folder / "network", validators=validators, labs=1, time_ms=time.time_ns() // 1_000_000)
         screen.tell(f"Starting {validators} institutes and a lab as processes on this machine, in {folder}.")
         async with open_fleet(testnet) as fleet:
-            case = Case(fleet, folder, screen.tell)
+            case = WatermarkDemo(fleet, folder, screen.tell)
             await case.play()
         return case
 
     case = trio.run(play)
-    entered, seconds = telling.list_entered(case), time.monotonic() - begun
+    entered, seconds = report.list_timeline(case), time.monotonic() - begun
     if as_json:
-        print_json(telling.describe(case, entered, seconds))
+        print_json(report.describe(case, entered, seconds))
         return case.held
-    for line in telling.tell_case(case, entered):
+    for line in report.format_results(case, entered):
         screen.tell(line)
     tell("")
     tell("Anyone can reproduce these results offline, from the files alone:")
     for suspect in case.suspects:
-        tell(f"  {case.spell_test(suspect)}")
+        tell(f"  {case.format_test_command(suspect)}")
     tell(f"To watermark your own outputs, begin with {spell_command('watermark', 'init', '--help')}")
     tell(f"All files are in {folder}. The whole run took {seconds:.0f} s.")
     return case.held
 
 
-def _show_lineage(story: Story, tell: Tell) -> None:
+def _show_lineage(story: Story, tell: PrintLine) -> None:
     lineage = story.lineage
     width = shutil.get_terminal_size().columns
     tell("")
@@ -178,7 +178,7 @@ def _show_lineage(story: Story, tell: Tell) -> None:
     )
 
 
-def _show(scene: Scene, tell: Tell) -> None:
+def _show(scene: Scene, tell: PrintLine) -> None:
     tell("")
     for validator in scene.validators:
         place = f"height {validator['height']}  size {validator['size']}  root {validator['root'][:16]}…"
@@ -189,7 +189,7 @@ def _show(scene: Scene, tell: Tell) -> None:
     tell(f"policy: {scene.testnet.policy_path}")
 
 
-def _suggest_commands(scene: Scene, tell: Tell) -> None:
+def _suggest_commands(scene: Scene, tell: PrintLine) -> None:
     network, policy = scene.testnet, scene.testnet.policy_path
     address = f"http://{network.validators[0].config.http.bind}"
     tell("")

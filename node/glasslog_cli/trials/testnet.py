@@ -119,7 +119,7 @@ async def _watch(fleet: Fleet) -> None:
 def _report_exit(fleet: Fleet, node: TestnetNode, status: int) -> None:
     how = f"signal {-status}" if status < 0 else f"status {status}"
     print_line(f"{node.name} ended with {how}; it is not restarted. The end of its log ({node.folder / LOG_FILE}):")
-    for line in fleet.last_words(node):
+    for line in fleet.tail_log(node):
         print_line(f"  {line}")
 
 

@@ -18,13 +18,13 @@ from glasslog_host.executors import Executor
 from glasslog_host.process_pool import open_process_pool
 from glasslog_host.processors import count_processors
 from glasslog_reader.sources import open_source
-from glasslog_trials.bench.gauges import anonymous_rss, list_family
+from glasslog_trials.bench.resource_usage import anonymous_rss, list_family
 
 _LOOK_SECONDS = 0.1  # sampling more often would itself use noticeable CPU
 
 
 @dataclass(frozen=True, slots=True)
-class AuditMeasured:
+class AuditResult:
     """Audit benchmark results by number of processes, as attestations per second in the fastest round.
 
     ``hashing`` is the rate of SHA-256 alone. ``speedup`` is the median ratio of all CPUs to one CPU over the rounds,
@@ -40,7 +40,7 @@ class AuditMeasured:
     ceiling: float
 
 
-def measure_audits(folder: Path, attestations: int, rounds: int, tell: Callable[[str], None]) -> AuditMeasured:
+def measure_audits(folder: Path, attestations: int, rounds: int, tell: Callable[[str], None]) -> AuditResult:
     """Audit the log that ``make_replica`` wrote, ``rounds`` times each with one process and with all CPUs.
 
     Raises:
@@ -64,7 +64,7 @@ def measure_audits(folder: Path, attestations: int, rounds: int, tell: Callable[
         median(alone / together for alone, together in zip(timings[1], timings[counts[-1]], strict=True))
         for timings in (auditing, hashing)
     )
-    return AuditMeasured(
+    return AuditResult(
         attestations, rounds,
         {count: attestations / min(seconds) for count, seconds in hashing.items()},
         {count: attestations / min(seconds) for count, seconds in auditing.items()},

@@ -14,9 +14,9 @@ import trio
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.keys import read_token
-from glasslog_trials.bench.asking import Asker
-from glasslog_trials.bench.gauges import Gauges, Usage
-from glasslog_trials.bench.replica import StatementMaker
+from glasslog_trials.bench.load_client import LoadClient
+from glasslog_trials.bench.resource_usage import Gauges, Usage
+from glasslog_trials.bench.synthetic_log import StatementMaker
 from glasslog_trials.fleet import Fleet
 from glasslog_trials.testnet import TestnetNode
 
@@ -30,7 +30,7 @@ FOLLOW_SECONDS = 50
 FOLLOWED_PER_SECOND = 20.0  # above this rate only every k-th submission is followed, to keep polling cheap
 _RETRY_SECONDS = 0.1
 
-Tell = Callable[[str], None]
+OnProgress = Callable[[str], None]
 
 
 @dataclass(slots=True)
@@ -57,7 +57,7 @@ class Load:
 
 
 @dataclass(frozen=True, slots=True)
-class Measured:
+class LoadResult:
     """The results of one load run. CPU time covers only the nodes, and None means that nothing was observed.
 
     ``p50_whole_ms`` and ``longest_ms`` start at the sending of a request. ``drain_seconds`` is the time from the end of
@@ -102,7 +102,7 @@ class Driver:
         self._load = load
         self._traffic = traffic
         self._maker = StatementMaker(load.entry_bytes, node.name)
-        self._lab = Asker(node.config.http.bind, read_token(node.config.token_path), FOLLOW_SECONDS + 10)
+        self._lab = LoadClient(node.config.http.bind, read_token(node.config.token_path), FOLLOW_SECONDS + 10)
         self._slots = trio.CapacityLimiter(IN_FLIGHT if load.rate is None else 100_000)
         self._recent: deque[str] = deque(maxlen=RECENT)
         self._published = 0
@@ -184,7 +184,7 @@ class Driver:
         self._lab.close()
 
 
-async def measure(fleet: Fleet, load: Load, tell: Tell) -> Measured:
+async def measure(fleet: Fleet, load: Load, tell: OnProgress) -> LoadResult:
     """Apply a load to a running network: warm up, measure for ``load.seconds``, then drain.
 
     Raises:
@@ -250,11 +250,11 @@ async def _watch(gauges: Gauges, traffic: Traffic, drivers: list[Driver], second
     return _Window(trio.current_time() - begun, traffic.published - published, cpu, await gauges.height() - height)
 
 
-def _result(traffic: Traffic, window: _Window, drained: float, span: tuple[Usage, Usage], gauges: Gauges) -> Measured:
+def _result(traffic: Traffic, window: _Window, drained: float, span: tuple[Usage, Usage], gauges: Gauges) -> LoadResult:
     before, after = span
     count, cpu, heights = window.published, sum(window.cpu.values()), window.heights
     of_validator = fmean(window.cpu[node.name] for node in gauges.fleet.testnet.validators)
-    return Measured(
+    return LoadResult(
         attestations_per_second=count / window.seconds,
         seconds=window.seconds,
         published=count,

@@ -28,7 +28,7 @@ _SNIPPETS = 400
 
 
 @dataclass(frozen=True, slots=True)
-class Estimated:
+class OverlapEstimate:
     """An overlap estimate: matches, questions, confidence interval and the true proportion."""
 
     found: int
@@ -39,7 +39,7 @@ class Estimated:
 
 
 @dataclass(frozen=True, slots=True)
-class OverlapMeasured:
+class OverlapResult:
     """The results of the overlap benchmark. Speeds are in MB/s on one core.
 
     ``by_one_in`` has estimates by sampling rate. ``by_changed`` has estimates after copying a quarter of the first text
@@ -48,15 +48,15 @@ class OverlapMeasured:
     """
 
     sequences: int
-    by_one_in: dict[int, Estimated]
-    by_changed: dict[float, Estimated]
-    padded: tuple[Estimated, Estimated]
-    cleaned: tuple[Estimated, Estimated]
+    by_one_in: dict[int, OverlapEstimate]
+    by_changed: dict[float, OverlapEstimate]
+    padded: tuple[OverlapEstimate, OverlapEstimate]
+    cleaned: tuple[OverlapEstimate, OverlapEstimate]
     speed: float
     sha256_speed: float
 
 
-def measure_overlap(first_path: Path, second_path: Path) -> OverlapMeasured:
+def measure_overlap(first_path: Path, second_path: Path) -> OverlapResult:
     """Run the overlap benchmark on two text files.
 
     Raises:
@@ -71,7 +71,7 @@ def measure_overlap(first_path: Path, second_path: Path) -> OverlapMeasured:
     Hasher(epoch, 1_000).find(texts[1:])
     found = time.process_time()
     own, foreign = (_number([text], epoch) for text in texts)
-    return OverlapMeasured(
+    return OverlapResult(
         sequences=len(own),
         by_one_in={one_in: _estimate(own, foreign, epoch, one_in) for one_in in ONE_IN},
         by_changed={
@@ -90,14 +90,14 @@ def _number(texts: list[str], epoch: bytes) -> NDArray[np.uint64]:
     return np.unique(Hasher(epoch, 1).find(texts).numbers)
 
 
-def _estimate(own: NDArray[np.uint64], other: NDArray[np.uint64], draw: bytes, one_in: int) -> Estimated:
+def _estimate(own: NDArray[np.uint64], other: NDArray[np.uint64], draw: bytes, one_in: int) -> OverlapEstimate:
     import numpy as np
 
     kept = own[own <= np.uint64((1 << 64) // one_in - 1)].tolist()
     chosen = sorted(kept, key=lambda number: rank(number, draw))[:QUESTIONS_USUAL]
     found = int(np.isin(np.array(chosen, np.uint64), other).sum())
     low, high = (bound / WHOLE for bound in (bound_share(found, len(chosen)) if chosen else (0, WHOLE)))
-    return Estimated(found, len(chosen), low, high, float(np.isin(own, other).mean()))
+    return OverlapEstimate(found, len(chosen), low, high, float(np.isin(own, other).mean()))
 
 
 def _copy(text: str, changed: float) -> str:
@@ -106,7 +106,7 @@ def _copy(text: str, changed: float) -> str:
     return " ".join(f"{word}x" if drawn.random() < changed else word for word in words[: int(len(words) * _COPIED)])
 
 
-def _pad(texts: list[str], epoch: bytes) -> tuple[Estimated, Estimated]:
+def _pad(texts: list[str], epoch: bytes) -> tuple[OverlapEstimate, OverlapEstimate]:
     """Estimate overlap after the owner inflates it with the snippets that a predictable seed would sample."""
     import numpy as np
 
@@ -120,7 +120,7 @@ def _pad(texts: list[str], epoch: bytes) -> tuple[Estimated, Estimated]:
     return known, drawn
 
 
-def _clean(text: str, epoch: bytes) -> tuple[Estimated, Estimated]:
+def _clean(text: str, epoch: bytes) -> tuple[OverlapEstimate, OverlapEstimate]:
     """Estimate overlap after a copier hides it by editing every n-gram that a predictable epoch would sample."""
     drawn, words = random.Random(2), split_words(text)  # noqa: S311  as above
     while len(found := Hasher(PUBLIC_EPOCH, 1_000).find([" ".join(words)]).words):

@@ -29,7 +29,7 @@ from glasslog.statement import Statement, decode_statement, from_json
 from glasslog_host.errors import OperatingError
 from glasslog_store import SearchIndex, Store
 from glasslog_store.published_log import PublishedLog
-from glasslog_trials.demo.acting import glasslog
+from glasslog_trials.demo.commands import glasslog
 
 _PROCESSES_MAX = 4
 _NEXT = "inspect the log entries with `glasslog log prove`"
@@ -37,7 +37,7 @@ _P = TypeVar("_P", bound=Predicate)
 
 
 @dataclass(frozen=True, slots=True)
-class Proven:
+class ProvenAttestation:
     """A logged attestation with the path of its proof bundle."""
 
     index: int
@@ -47,7 +47,7 @@ class Proven:
 
 
 @dataclass(frozen=True, slots=True)
-class Station:
+class LineageLink:
     """One link of a lineage: its log index, type, summary, connection to the next link and proof bundle."""
 
     index: int
@@ -63,17 +63,17 @@ class Station:
 
 
 @dataclass(slots=True)
-class Descent:
+class DemoLineage:
     """A weights file's lineage: its links and the numbers of steps, segments and verified bundles."""
 
     file: str = ""
     steps: int = 0
     segments: int = 0
     bundles_verified: int = 0
-    links: list[Station] = field(default_factory=list[Station])
+    links: list[LineageLink] = field(default_factory=list[LineageLink])
 
 
-async def follow(weights: Path, replica: Path, policy: Path, folder: Path) -> Descent:
+async def follow(weights: Path, replica: Path, policy: Path, folder: Path) -> DemoLineage:
     """Trace a weights file to its datasets through a copy of the log, and write the bundles to ``folder``.
 
     Raises:
@@ -85,13 +85,13 @@ async def follow(weights: Path, replica: Path, policy: Path, folder: Path) -> De
     with Store.open(replica, readonly=True) as store, closing(SearchIndex(replica.with_suffix(".index"))) as index:
         index.catch_up(store)
         log = PublishedLog(store)
-        follower = Follower(log.entry, log.bundle, index.by_subject, policy, folder)
+        follower = LineageWalker(log.entry, log.bundle, index.by_subject, policy, folder)
         follower.follow(digest)
         return await follower.verify()
 
 
 @dataclass(slots=True)
-class Follower:
+class LineageWalker:
     """A lineage walker that looks up each digest, saves the proof, and reads the next digest from the attestation."""
 
     read_leaf: Callable[[int], bytes | None]
@@ -99,8 +99,8 @@ class Follower:
     find_subject: Callable[[bytes], list[int]]
     policy: Path
     folder: Path
-    lineage: Descent = field(default_factory=Descent)
-    _found: dict[int, Proven] = field(default_factory=dict[int, Proven])
+    lineage: DemoLineage = field(default_factory=DemoLineage)
+    _found: dict[int, ProvenAttestation] = field(default_factory=dict[int, ProvenAttestation])
 
     def follow(self, file: bytes) -> None:
         """Trace the file with this SHA-256."""
@@ -122,7 +122,7 @@ class Follower:
         self._evaluation(release, content, run_head, first)
         self._run(run_head, first)
 
-    async def verify(self) -> Descent:
+    async def verify(self) -> DemoLineage:
         """Verify every attestation's bundle offline, and return the lineage in log order."""
         limit = trio.CapacityLimiter(_PROCESSES_MAX)
         async with trio.open_nursery() as nursery:
@@ -157,7 +157,7 @@ class Follower:
                 f"segment {number} does not follow the one it names",
             )
 
-    def _last_segment(self, content: bytes, run: bytes) -> tuple[Proven, TrainingSegment]:
+    def _last_segment(self, content: bytes, run: bytes) -> tuple[ProvenAttestation, TrainingSegment]:
         named = [
             (found, segment)
             for found, segment in self._all(TrainingSegment, content)
@@ -212,12 +212,12 @@ class Follower:
             numbers.append(str(segment.number))
         return numbers
 
-    def _find_one(self, kind: type[_P], digest: bytes, what: str) -> tuple[Proven, _P]:
+    def _find_one(self, kind: type[_P], digest: bytes, what: str) -> tuple[ProvenAttestation, _P]:
         found = self._all(kind, digest)
         self._need(len(found) == 1, f"{len(found)} attestations of type {kind.NAME} for {what}, {digest.hex()[:16]}…")
         return found[0]
 
-    def _all(self, kind: type[_P], digest: bytes) -> list[tuple[Proven, _P]]:
+    def _all(self, kind: type[_P], digest: bytes) -> list[tuple[ProvenAttestation, _P]]:
         """Return every attestation of one type that has ``digest`` as a subject."""
         indices = self.find_subject(digest)
         taken = [self._take(index) for index in indices]
@@ -227,16 +227,16 @@ class Follower:
             if found.statement["predicateType"] == kind.type_uri()
         ]
 
-    def _take(self, index: int) -> Proven:
+    def _take(self, index: int) -> ProvenAttestation:
         if index not in self._found:
             bundle = self.folder / f"{index}.bundle"
             bundle.write_bytes(self.make_bundle(index))
             entry = decode_leaf(self.read_leaf(index) or b"")
             assert isinstance(entry, StatementEntry), "the index covers only attestations"
-            self._found[index] = Proven(index, entry.author, decode_statement(entry.statement), bundle)
+            self._found[index] = ProvenAttestation(index, entry.author, decode_statement(entry.statement), bundle)
         return self._found[index]
 
-    async def _verify(self, found: Proven, limit: trio.CapacityLimiter) -> None:
+    async def _verify(self, found: ProvenAttestation, limit: trio.CapacityLimiter) -> None:
         async with limit:
             answer = await glasslog("verify", str(found.bundle), "--policy", str(self.policy), "--json")
         value: dict[str, Any] = answer.value
@@ -247,8 +247,8 @@ class Follower:
             f"the bundle of log index {found.index} proves a different entry",
         )
 
-    def _add(self, found: Proven, kind: str, says: str, shows: str) -> None:
-        self.lineage.links.append(Station(found.index, kind, says, shows, str(found.bundle)))
+    def _add(self, found: ProvenAttestation, kind: str, says: str, shows: str) -> None:
+        self.lineage.links.append(LineageLink(found.index, kind, says, shows, str(found.bundle)))
 
     @staticmethod
     def _need(condition: bool, fact: str) -> None:
@@ -263,5 +263,5 @@ def _digest(resource: Resource | Commitment | None, name: str) -> bytes:
     return digest
 
 
-def _is_id(resource: Resource | None, found: Proven) -> bool:
+def _is_id(resource: Resource | None, found: ProvenAttestation) -> bool:
     return resource is not None and _digest(resource, STATEMENT) == statement_id(found.statement)

@@ -10,7 +10,7 @@ from typing import Any
 
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
 
-Tell = Callable[[str], None]
+PrintLine = Callable[[str], None]
 _SHOW_EVERY_STEPS = 4  # limits redraws
 _GAP = "   "
 _WIDTH_MAX = 100
@@ -19,7 +19,7 @@ _WIDTH_MAX = 100
 class Screen:
     """The demo's output. ``live`` enables the progress bar, which needs a terminal."""
 
-    def __init__(self, tell: Tell, *, live: bool) -> None:
+    def __init__(self, tell: PrintLine, *, live: bool) -> None:
         self._tell = tell
         self._live = live
         self._bar: Progress | None = None

@@ -13,7 +13,7 @@ from typing import Any
 import trio
 
 from glasslog_host.errors import OperatingError
-from glasslog_trials.demo.acting import Ended, run, submit
+from glasslog_trials.demo.commands import CommandResult, run, submit
 from glasslog_trials.demo.screen import Screen
 from glasslog_trials.testnet import Testnet
 
@@ -23,7 +23,7 @@ _PENDING_MAX = 4_096
 
 
 @dataclass(slots=True)
-class Trained:
+class TrainingResult:
     """The results of the training run. ``logged`` has each attestation's type by log index."""
 
     folder: Path
@@ -43,13 +43,13 @@ class Trained:
         }  # fmt: skip
 
 
-async def train(testnet: Testnet, folder: Path, screen: Screen) -> Trained:
+async def train(testnet: Testnet, folder: Path, screen: Screen) -> TrainingResult:
     """Train with progress output, and wait until every attestation is published.
 
     Raises:
         OperatingError: DEMO-02 if training fails; DEMO-05 if an attestation is not published.
     """
-    trained = Trained(folder)
+    trained = TrainingResult(folder)
     log = folder.with_suffix(".log")
     with log.open("wb") as errors:
         process = await trio.lowlevel.open_process(
@@ -71,7 +71,7 @@ async def train(testnet: Testnet, folder: Path, screen: Screen) -> Trained:
     return trained
 
 
-async def replay(folder: Path, beacon: str, count: int) -> Ended:
+async def replay(folder: Path, beacon: str, count: int) -> CommandResult:
     """Replay ``count`` segments, sampled by ``beacon``, in a subprocess."""
     return await run(PROGRAM, "replay", str(folder), "--beacon", beacon, "--count", str(count), "--json")
 
@@ -98,7 +98,7 @@ async def _submit_all(
     receive: trio.MemoryReceiveChannel[dict[str, Any]],
     process: trio.Process,
     screen: Screen,
-    trained: Trained,
+    trained: TrainingResult,
 ) -> None:
     """Submit attestations in order, batching those that have queued up."""
     async for first in receive:
@@ -117,7 +117,7 @@ async def _submit_all(
             await _show(event, process, screen, trained)
 
 
-async def _show(event: dict[str, Any], process: trio.Process, screen: Screen, trained: Trained) -> None:
+async def _show(event: dict[str, Any], process: trio.Process, screen: Screen, trained: TrainingResult) -> None:
     match event["event"]:
         case "ready":
             kinds = ", ".join(f"{kind} {index}" for index, kind in trained.logged.items())

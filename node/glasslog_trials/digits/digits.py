@@ -25,10 +25,10 @@ from glasslog_lab.datasets.measure import DatasetMeasured, measure_dataset
 from glasslog_lab.recorder.journal import Journal, read_journal
 from glasslog_lab.recorder.replay import replay_run
 from glasslog_lab.recorder.statements import replay_statement
-from glasslog_trials.digits import statements
+from glasslog_trials.digits import attestations
+from glasslog_trials.digits.attestations import Attestation
 from glasslog_trials.digits.data import Digit, draw, load_digits, read_digits, write_digits
 from glasslog_trials.digits.perceptron import PARAMETERS
-from glasslog_trials.digits.statements import Stated
 from glasslog_trials.digits.training import BATCH, NAME, Training, replay_steps, state_paths
 from glasslog_trials.digits.weights_file import write_tensors
 
@@ -70,13 +70,13 @@ class Pipeline:
         test, _ = self._state_data(to_test, "test", "The held-out test set.")
         training = Training(to_train, self.steps, self.lie)
         recorder = training.recorder(self.folder, measured, self.every)
-        run = statements.state_run(self.journal, train.resource)
+        run = attestations.attest_run(self.journal, train.resource)
         self._state("training-run", run)
-        bar = statements.state_bar(run.resource, test.resource)
+        bar = attestations.attest_threshold(run.resource, test.resource)
         self._state("evaluation-bar", bar)
         about: dict[str, Any] = {
             "event": "ready", "digits": len(to_train), "test": len(to_test), "parameters": PARAMETERS,
-            "steps": self.steps, "batch": BATCH, "threshold": str(statements.THRESHOLD),
+            "steps": self.steps, "batch": BATCH, "threshold": str(attestations.THRESHOLD),
         }  # fmt: skip
         self.emit(about)
         if begin is not None:
@@ -93,28 +93,30 @@ class Pipeline:
         self._state_segments()
         self._release(training, to_test, run, bar, test)
 
-    def _release(self, training: Training, to_test: list[Digit], run: Stated, bar: Stated, test: Stated) -> None:
+    def _release(
+        self, training: Training, to_test: list[Digit], run: Attestation, bar: Attestation, test: Attestation
+    ) -> None:
         network = training.network
         path = self.folder / f"{NAME}.safetensors"
         write_tensors(path, network.parameters)
-        model = statements.state_model(path, NAME)
+        model = attestations.attest_model(path, NAME)
         self._state("model", model)
         answers = [network.answer(digit) for digit in to_test]
         right = sum(digit.label == answer for digit, answer in zip(to_test, answers, strict=True))
-        evaluation = statements.state_evaluation(model.resource, bar, test.resource, right, len(to_test))
+        evaluation = attestations.attest_evaluation(model.resource, bar, test.resource, right, len(to_test))
         self._state("evaluation", evaluation)
-        self._state("release", statements.state_release(model, run.resource, evaluation, path))
+        self._state("release", attestations.attest_release(model, run.resource, evaluation, path))
         for step in range(self.every, self.steps, self.every):  # the checkpoints that the segments refer to
-            kept = statements.state_model(state_paths(self.folder / "states", step)[0], f"{NAME}, after step {step}")
+            kept = attestations.attest_model(state_paths(self.folder / "states", step)[0], f"{NAME}, after step {step}")
             self._state("model", kept)
         shown = _show(to_test, answers)
         self.emit({"event": "done", "right": right, "test": len(to_test), "model": str(path), "shown": shown})
 
-    def _state_data(self, digits: list[Digit], name: str, description: str) -> tuple[Stated, DatasetMeasured]:
+    def _state_data(self, digits: list[Digit], name: str, description: str) -> tuple[Attestation, DatasetMeasured]:
         path = self.folder / f"{name}.csv"
         write_digits(digits, path)
         measured = measure_dataset(path, self.folder / f"{name}.index")
-        stated = statements.state_dataset(measured, name, description)
+        stated = attestations.attest_dataset(measured, name, description)
         self._state("dataset", stated)
         return stated, measured
 
@@ -122,7 +124,7 @@ class Pipeline:
         journal = self.journal
         for segment, records in journal.segments[self._segments :]:
             self._segments += 1
-            self._state("training-segment", statements.state_segment(journal, segment, records))
+            self._state("training-segment", attestations.attest_segment(journal, segment, records))
             losses = self._losses[segment.first_step - 1 : segment.last_step]
             right = self._right[segment.first_step - 1 : segment.last_step]
             self.emit(
@@ -133,7 +135,7 @@ class Pipeline:
                 }
             )  # fmt: skip
 
-    def _state(self, kind: str, stated: Stated) -> None:
+    def _state(self, kind: str, stated: Attestation) -> None:
         self._written += 1
         text = to_json(stated.statement)
         (self.folder / "statements" / f"{self._written:02d}-{kind}.json").write_text(text)

@@ -72,10 +72,10 @@ async def new_version(world: World, rng: Random) -> None:
         process = world.fleet.processes.pop(node.name)
         process.terminate()
         with trio.fail_after(PATIENCE):
-            assert await process.wait() == 0, world.fleet.last_words(node)
+            assert await process.wait() == 0, world.fleet.tail_log(node)
         await world.start(node)
         await world.recovered("restart on a new version")
-        assert version in "".join(world.fleet.last_words(node, 200)), f"{node.name} runs the old version"
+        assert version in "".join(world.fleet.tail_log(node, 200)), f"{node.name} runs the old version"
 
 
 # --- wires --------------------------------------------------------------------------------------------

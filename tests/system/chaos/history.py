@@ -25,7 +25,7 @@ from glasslog.merkle import EMPTY_ROOT, hash_children, hash_leaf
 from glasslog.predicates.misbehaviour import EVIDENCE_TYPE, read_evidence
 from glasslog.statement import decode_statement
 from glasslog_store.store import Store
-from glasslog_trials.bench.gauges import anonymous_rss
+from glasslog_trials.bench.resource_usage import anonymous_rss
 from glasslog_trials.fleet import Fleet, open_client
 from glasslog_trials.testnet import Testnet
 from system.chaos.rig import Load, Node, check_exactly_once, glasslog, peer_faults
@@ -104,7 +104,7 @@ class History:
         for name, status in self.fleet.ended().items():
             if name not in self.may_end:
                 node = next(node for node in self.fleet.testnet.nodes if node.name == name)
-                raise ViolationError(f"{name} ended by itself, status {status}: {self.fleet.last_words(node)}")
+                raise ViolationError(f"{name} ended by itself, status {status}: {self.fleet.tail_log(node)}")
 
     async def _read_note(self, node: Node) -> None:
         async with open_client(node.config) as client:

@@ -35,7 +35,7 @@ async def disk_full(world: World, rng: Random) -> None:
     fill_disk(victim)
     process = world.fleet.processes[victim.name]
     with trio.fail_after(PATIENCE):
-        assert await process.wait() == EXIT_AGAIN, world.fleet.last_words(victim)
+        assert await process.wait() == EXIT_AGAIN, world.fleet.tail_log(victim)
     del world.fleet.processes[victim.name]
     assert "STORE-05 " in last_event(victim)
     if victim is not world.lab:
@@ -177,6 +177,6 @@ async def stolen_key(world: World, rng: Random) -> None:
             places = [(len(world.testnet.nodes), world.host_of[node.name]) for node in deaf]
             async with world.weather(Weather(delay=0.3, jitter=0.3), [*places, *(pair[::-1] for pair in places)]):
                 await wait_for_growth(world.fleet, others, 5)
-        assert twins.ended() == {}, twins.last_words(twin)
+        assert twins.ended() == {}, twins.tail_log(twin)
     finally:
         await twins.kill(twin.name)

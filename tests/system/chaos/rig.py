@@ -60,7 +60,7 @@ async def network(testnet: Testnet, *, absent: Iterable[str] = ()) -> AsyncItera
                 await fleet.start(node)
         await fleet.wait_until_connected(PATIENCE)
         yield fleet
-        assert fleet.ended() == {}, [fleet.last_words(node) for node in testnet.nodes if node.name in fleet.ended()]
+        assert fleet.ended() == {}, [fleet.tail_log(node) for node in testnet.nodes if node.name in fleet.ended()]
 
 
 async def kill(fleet: Fleet, *nodes: Node) -> None:
@@ -76,7 +76,7 @@ async def stop(fleet: Fleet, node: Node) -> None:
     process = fleet.processes.pop(node.name)
     process.terminate()
     with trio.fail_after(PATIENCE):
-        assert await process.wait() == 0, fleet.last_words(node)
+        assert await process.wait() == 0, fleet.tail_log(node)
 
 
 async def until(what: str, condition: Callable[[], Awaitable[bool]], *, seconds: float = PATIENCE) -> float:

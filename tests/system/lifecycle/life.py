@@ -140,7 +140,7 @@ class Life:
         process = await self.fleet.start(node)
 
         async def answers() -> bool:
-            assert process.poll() is None, f"{name} does not start: {self.fleet.last_words(node)}"
+            assert process.poll() is None, f"{name} does not start: {self.fleet.tail_log(node)}"
             return await self.fleet.status(node) is not None
 
         await until(f"{name} answers", answers)

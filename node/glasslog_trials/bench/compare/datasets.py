@@ -9,16 +9,24 @@ from statistics import median
 
 from glasslog_host.processors import count_processors
 from glasslog_lab.datasets.kernel import why_no_kernel
-from glasslog_trials.bench.compare.attesting import EXACT, attest, need, time_floor, warm_up
-from glasslog_trials.bench.compare.data import LONG, SHORT, make_dataset
-from glasslog_trials.bench.compare.rows import FLAT, Outcome, Pairs, Row, Trial, Unmeasured
-from glasslog_trials.bench.compare.setting import LackingError, Setting
+from glasslog_trials.bench.compare.dataset_timing import EXACT, attest, need, time_baseline, warm_up
+from glasslog_trials.bench.compare.rows import (
+    FLAT,
+    BenchSettings,
+    MissingPrerequisiteError,
+    Outcome,
+    Pairs,
+    Row,
+    Trial,
+    Unmeasured,
+)
+from glasslog_trials.bench.compare.synthetic_data import LONG, SHORT, make_dataset
 
 RECORDS = 1_000_000
 
 
-def _beside_reader(form: str, *options: str, kernel: bool) -> Callable[[Setting], list[Outcome]]:
-    def measure(setting: Setting) -> list[Outcome]:
+def _beside_reader(form: str, *options: str, kernel: bool) -> Callable[[BenchSettings], list[Outcome]]:
+    def measure(setting: BenchSettings) -> list[Outcome]:
         need("pyarrow", kernel=kernel)
         path = make_dataset(setting.data, form, setting.scaled(RECORDS), SHORT)
         return [_beside_baseline(setting, path, form, options, kernel=kernel)]
@@ -26,25 +34,27 @@ def _beside_reader(form: str, *options: str, kernel: bool) -> Callable[[Setting]
     return measure
 
 
-def _measure_texts(setting: Setting) -> list[Outcome]:
+def _measure_texts(setting: BenchSettings) -> list[Outcome]:
     need(kernel=True)
     path = make_dataset(setting.scratch, "jsonl", setting.scaled(RECORDS), LONG)
     return [_beside_baseline(setting, path, "sha256", [EXACT], kernel=True)]
 
 
-def _beside_baseline(setting: Setting, path: Path, baseline: str, options: Sequence[str], *, kernel: bool) -> Pairs:
+def _beside_baseline(
+    setting: BenchSettings, path: Path, baseline: str, options: Sequence[str], *, kernel: bool
+) -> Pairs:
     start = warm_up(setting, path.suffix[1:], *options, kernel=kernel)
     ours = partial(attest, setting, path, *options, kernel=kernel)
-    pairs = setting.in_turn(ours, partial(time_floor, setting, baseline, path))
+    pairs = setting.in_turn(ours, partial(time_baseline, setting, baseline, path))
     wall = median(cost.wall for cost, _ in pairs)
     note = f"{path.stat().st_size / wall / 1e6:,.0f} MB/s of wall time; start-up is {start.cpu:.2f} s of ours"
     return Pairs([(cost.cpu, seconds) for cost, seconds in pairs], note)
 
 
-def _measure_two(setting: Setting, *, kernel: bool) -> list[Outcome]:
+def _measure_two(setting: BenchSettings, *, kernel: bool) -> list[Outcome]:
     need(kernel=kernel)
     if count_processors() < 2:
-        raise LackingError("this machine has only one processor")
+        raise MissingPrerequisiteError("this machine has only one processor")
     count = setting.scaled(RECORDS)
     path, start = make_dataset(setting.data, "jsonl", count, SHORT), warm_up(setting, "jsonl", EXACT, kernel=kernel)
     with_jobs = partial(attest, setting, path, EXACT, "--jobs", kernel=kernel)
@@ -60,7 +70,7 @@ def _measure_two(setting: Setting, *, kernel: bool) -> list[Outcome]:
     return [Pairs([(count / double.wall, count / single.wall) for double, single in pairs], note)]
 
 
-def _measure_growth(setting: Setting) -> list[Outcome]:
+def _measure_growth(setting: BenchSettings) -> list[Outcome]:
     count = setting.scaled(RECORDS)
     many, few = (
         make_dataset(setting.scratch, "jsonl", 10 * count, SHORT),

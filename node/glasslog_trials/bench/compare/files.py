@@ -9,17 +9,22 @@ from functools import partial
 from pathlib import Path
 from statistics import median
 
-from glasslog_trials.bench.compare.attesting import EXACT, need_sha256sum, spell_attesting, time_floor, time_sha256sum
-from glasslog_trials.bench.compare.costs import Cost, run
-from glasslog_trials.bench.compare.data import LONG, SHORT, make_dataset, make_model
-from glasslog_trials.bench.compare.rows import Outcome, Pairs, Row, Trial
-from glasslog_trials.bench.compare.setting import Setting
+from glasslog_trials.bench.compare.dataset_timing import (
+    EXACT,
+    make_attest_arguments,
+    need_sha256sum,
+    time_baseline,
+    time_sha256sum,
+)
+from glasslog_trials.bench.compare.process_cost import Cost, run
+from glasslog_trials.bench.compare.rows import BenchSettings, Outcome, Pairs, Row, Trial
+from glasslog_trials.bench.compare.synthetic_data import LONG, SHORT, make_dataset, make_model
 
 _SETTLED_SECONDS = 2.1  # digests of more recently written files are not cached (specs/weights.md, K9)
 _SAMPLES, _TEXTS, _MODEL_FILES, _WEIGHT_BYTES = 100_000, 50_000, 10_000, 4 << 30
 
 
-def _attest(setting: Setting, make_arguments: Callable[[Path], Sequence[object]], runs: int) -> list[Cost]:
+def _attest(setting: BenchSettings, make_arguments: Callable[[Path], Sequence[object]], runs: int) -> list[Cost]:
     """Run a command ``runs`` times, starting with an empty cache. ``make_arguments`` receives a scratch folder."""
     folder = setting.scratch / "attested"
     folder.mkdir()
@@ -31,7 +36,7 @@ def _attest(setting: Setting, make_arguments: Callable[[Path], Sequence[object]]
 
 
 def _measure(
-    setting: Setting,
+    setting: BenchSettings,
     make_arguments: Callable[[Path, Path], Sequence[object]],
     tiny: Path,
     path: Path,
@@ -55,9 +60,9 @@ def _measure(
     return [cold, Pairs([(second.cpu, first.cpu) for (first, second), _ in pairs], f"{note} of each")]
 
 
-def _measure_dataset(setting: Setting, form: str, count: int, *, cached: bool) -> list[Outcome]:
+def _measure_dataset(setting: BenchSettings, form: str, count: int, *, cached: bool) -> list[Outcome]:
     def make_arguments(path: Path, folder: Path) -> list[object]:
-        return [*spell_attesting(setting, path, folder / "index"), EXACT]
+        return [*make_attest_arguments(setting, path, folder / "index"), EXACT]
 
     need_sha256sum()
     path = make_dataset(setting.scratch, form, setting.scaled(count), LONG)
@@ -66,23 +71,25 @@ def _measure_dataset(setting: Setting, form: str, count: int, *, cached: bool) -
     )
 
 
-def _measure_model(setting: Setting, model: Path, baseline: Callable[[Path], float], *, cached: bool) -> list[Outcome]:
+def _measure_model(
+    setting: BenchSettings, model: Path, baseline: Callable[[Path], float], *, cached: bool
+) -> list[Outcome]:
     def make_arguments(path: Path, folder: Path) -> list[object]:
         return ["attest", "model", path, "--manifest", folder / "manifest"]
 
     return _measure(setting, make_arguments, make_model(setting.scratch / "tiny", 0), model, baseline, cached=cached)
 
 
-def _measure_files(setting: Setting) -> list[Outcome]:
+def _measure_files(setting: BenchSettings) -> list[Outcome]:
     need_sha256sum()
     model = make_model(setting.scratch / "model", 0)
     make_dataset(model, "folder", setting.scaled(_MODEL_FILES), LONG)
     return _measure_model(setting, model, time_sha256sum, cached=False)
 
 
-def _measure_weights(setting: Setting) -> list[Outcome]:
+def _measure_weights(setting: BenchSettings) -> list[Outcome]:
     model = make_model(setting.scratch / "model", setting.scaled(_WEIGHT_BYTES))
-    return _measure_model(setting, model, partial(time_floor, setting, "sha256"), cached=True)
+    return _measure_model(setting, model, partial(time_baseline, setting, "sha256"), cached=True)
 
 
 TRIALS = (

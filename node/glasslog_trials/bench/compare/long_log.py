@@ -13,12 +13,11 @@ import trio
 
 from glasslog.statement import STATEMENT_TYPE
 from glasslog_host.errors import OperatingError
-from glasslog_trials.bench.compare.costs import run
-from glasslog_trials.bench.compare.ledger import ENTRY_BYTES, START_SECONDS, connected, found
-from glasslog_trials.bench.compare.rows import FLAT, Outcome, Pairs, Row, Trial, Unmeasured
-from glasslog_trials.bench.compare.setting import Setting
-from glasslog_trials.bench.gauges import Gauges, anonymous_rss
+from glasslog_trials.bench.compare.network import ENTRY_BYTES, START_SECONDS, connected, found
+from glasslog_trials.bench.compare.process_cost import run
+from glasslog_trials.bench.compare.rows import FLAT, BenchSettings, Outcome, Pairs, Row, Trial, Unmeasured
 from glasslog_trials.bench.load import fill
+from glasslog_trials.bench.resource_usage import Gauges, anonymous_rss
 from glasslog_trials.fleet import Fleet, open_fleet
 from glasslog_trials.testnet import Testnet
 
@@ -35,7 +34,7 @@ class _Restart(NamedTuple):
     submit: float
 
 
-def _grow(setting: Setting, count: int) -> tuple[Testnet, float]:
+def _grow(setting: BenchSettings, count: int) -> tuple[Testnet, float]:
     """Fill a new network with ``count`` attestations, and return it with the sum of its nodes' peak memory in MiB."""
     testnet = found(setting.ours, setting.scratch, 4)
 
@@ -51,7 +50,7 @@ def _grow(setting: Setting, count: int) -> tuple[Testnet, float]:
     return testnet, trio.run(drive) / 2**20
 
 
-def _submit(setting: Setting, testnet: Testnet) -> float:
+def _submit(setting: BenchSettings, testnet: Testnet) -> float:
     """Return the wall seconds of one ``log submit --wait``."""
     path, subject = setting.scratch / "statement.json", {"name": "step", "digest": {"sha256": os.urandom(32).hex()}}
     path.write_text(json.dumps({"_type": STATEMENT_TYPE, "subject": [subject], "predicateType": "urn:example:bench"}))
@@ -68,7 +67,7 @@ async def _wait_until_ready(fleet: Fleet) -> None:
     raise OperatingError("BENCH-03", f"not every node was ready within {START_SECONDS:g} s")
 
 
-def _restart(setting: Setting, testnet: Testnet) -> _Restart:
+def _restart(setting: BenchSettings, testnet: Testnet) -> _Restart:
     async def drive() -> _Restart:
         begun = time.monotonic()
         async with open_fleet(testnet, installation=setting.ours) as fleet:
@@ -81,7 +80,7 @@ def _restart(setting: Setting, testnet: Testnet) -> _Restart:
     return trio.run(drive)
 
 
-def _measure(setting: Setting) -> list[Outcome]:
+def _measure(setting: BenchSettings) -> list[Outcome]:
     count = setting.scaled(_ATTESTATIONS)
     (short, short_mib), (long, long_mib) = _grow(setting, count // 10), _grow(setting, count)
     _restart(setting, short)  # warm-up: compiles the bytecode for restarting and submitting

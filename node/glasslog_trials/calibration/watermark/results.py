@@ -1,26 +1,83 @@
-"""Store the watermark experiment's results after each student, so that an interrupted run can resume."""
+"""Store the watermark experiment's results after each student, so that an interrupted run can resume.
+
+Define the watermark experiment's students, by teacher, share of watermarked training data and evasion.
+"""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
+from hashlib import sha256
 from pathlib import Path
 from statistics import median
-from typing import Any, NamedTuple, Self
+from typing import Any, Literal, NamedTuple, Self, TypeAlias
 
 from glasslog.detection.grading import EVIDENCE_BOUND
 from glasslog.detection.watermark.scoring import log10_p_bound
 from glasslog_host.errors import refuse
 from glasslog_host.files import read_small, write_whole
-from glasslog_trials.calibration.students import EVASIONS, NONE, SHARES, Student
 
+Part: TypeAlias = Literal["power", "null", "evasions"]
+"""The experiment's parts: detection power, the null distribution under wrong keys, and evasion attacks."""
+
+TEACHERS = 1, 2
+SHARES = 0.05, 0.1, 0.2, 1.0
+SEEDS = range(4)
+
+# These strings seed the students and are stored in results files, so they cannot change. See ``labels``.
+NONE = ""
+WASHED = "trained on with other texts"
+SECOND = "student of a student"
+STRIPPED = "preferences over the base taken out"
+TOKENIZER = "another tokenizer"
+COOLED = {"answers at temperature 0.3": 0.3, "answers at temperature 0": 0.0}
+REWRITTEN = {
+    "another model chose 25 % of the tokens anew": 0.25,
+    "another model chose 50 % of the tokens anew": 0.5,
+    "another model chose 75 % of the tokens anew": 0.75,
+    "another model wrote all answers anew": 1.0,
+}
+EVASIONS = (
+    (WASHED, 0.2), (STRIPPED, 0.2), *((evasion, 0.2) for evasion in (*REWRITTEN, *COOLED)), (TOKENIZER, 0.05),
+    (TOKENIZER, 0.2), (TOKENIZER, 1.0), (SECOND, 1.0), (WASHED, 1.0), (STRIPPED, 1.0),
+)  # fmt: skip
 ALL_MODELS = 1 << 21  # the multiple-testing factor for a suspect that was not pre-registered
 WAYS = "by_model", "by_text"
 _FILE_BYTES_MAX = 1 << 24
 
 
-class Found(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class Student:
+    """A student model. ``share`` is the fraction of its fine-tuning data that is the teacher's outputs."""
+
+    teacher: int
+    share: float
+    seed: int
+    evasion: str = NONE
+
+    @property
+    def number(self) -> int:
+        """The student's random seed, derived from its fields."""
+        return int.from_bytes(sha256(repr((self.teacher, self.share, self.seed, self.evasion)).encode()).digest()[:6])
+
+    def to_value(self) -> dict[str, Any]:
+        """Return the student as a JSON object."""
+        return asdict(self)
+
+
+def list_students(part: Literal["power", "evasions"]) -> Iterator[Student]:
+    """Yield a part's students, ordered so that the first few already cover every share or evasion."""
+    if part == "power":
+        for seed in SEEDS:
+            for share in (0.0, *SHARES):
+                yield from (Student(teacher, share, seed) for teacher in TEACHERS)
+    else:
+        for teacher in TEACHERS:
+            yield from (Student(teacher, share, 0, evasion) for evasion, share in EVASIONS)
+
+
+class ScoreSummary(NamedTuple):
     """The z-scores of a group of students, and how many reach evidence with and without pre-registration."""
 
     students: int
@@ -83,7 +140,7 @@ class Results:
         text = f'{{"about": {about},\n "wrong_keys": {wrong_keys},\n "students": [\n{rows}\n]}}\n'
         write_whole(self.path, text.encode())
 
-    def summarise(self) -> Iterator[tuple[str, float, dict[str, Found]]]:
+    def summarise(self) -> Iterator[tuple[str, float, dict[str, ScoreSummary]]]:
         """Yield a summary for each evasion and share of watermarked training data, in the experiment's order."""
         for evasion, share in [(NONE, 0.0), *((NONE, share) for share in SHARES), *EVASIONS]:
             rows = [row for row in self.students if (row["evasion"], row["share"]) == (evasion, share)]
@@ -92,6 +149,6 @@ class Results:
                 yield evasion, share, {way: _sum_up(values) for way, values in by_way.items() if values}
 
 
-def _sum_up(values: list[float]) -> Found:
+def _sum_up(values: list[float]) -> ScoreSummary:
     far = [sum(log10_p_bound(z, tries) <= EVIDENCE_BOUND for z in values) for tries in (1, ALL_MODELS)]
-    return Found(len(values), min(values), median(values), max(values), *far)
+    return ScoreSummary(len(values), min(values), median(values), max(values), *far)

@@ -8,13 +8,21 @@ from collections.abc import Iterator, Sequence
 import httpx
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_trials.bench.compare import datasets, files, ledger, long_log, sameness, start_up, verifying
-from glasslog_trials.bench.compare.costs import OtherWork, adopt_orphans
-from glasslog_trials.bench.compare.rows import Outcome, Result, Row, Trial, Unmeasured
-from glasslog_trials.bench.compare.setting import LackingError, Setting
+from glasslog_trials.bench.compare import command_line, datasets, files, long_log, network, reproducibility
+from glasslog_trials.bench.compare import command_line as verifying
+from glasslog_trials.bench.compare.process_cost import OtherWork, adopt_orphans
+from glasslog_trials.bench.compare.rows import (
+    BenchSettings,
+    MissingPrerequisiteError,
+    Outcome,
+    Result,
+    Row,
+    Trial,
+    Unmeasured,
+)
 
 TRIALS: tuple[Trial, ...] = (
-    *ledger.TRIALS, *datasets.TRIALS, *sameness.TRIALS, *files.TRIALS, *verifying.TRIALS, *start_up.TRIALS,
+    *network.TRIALS, *datasets.TRIALS, *reproducibility.TRIALS, *files.TRIALS, *verifying.TRIALS, *command_line.TRIALS,
     *long_log.TRIALS,
 )  # fmt: skip
 
@@ -35,7 +43,7 @@ def choose(names: Sequence[str], *, slow: bool) -> list[Row]:
     return [row for row in rows if any(row in found for found in named.values())]
 
 
-def measure_rows(rows: Sequence[Row], setting: Setting) -> Iterator[Result]:
+def measure_rows(rows: Sequence[Row], setting: BenchSettings) -> Iterator[Result]:
     """Yield each row's result as it finishes. A failed or unmeasurable row does not stop the others."""
     adopt_orphans()
     for trial in TRIALS:
@@ -48,10 +56,10 @@ def measure_rows(rows: Sequence[Row], setting: Setting) -> Iterator[Result]:
             yield from (Result(*done, others) for done in zip(trial.rows, outcomes, strict=True) if done[0] in rows)
 
 
-def _attempt(trial: Trial, setting: Setting) -> Sequence[Outcome]:
+def _attempt(trial: Trial, setting: BenchSettings) -> Sequence[Outcome]:
     try:
         return trial.measure(setting)
-    except* LackingError as errors:
+    except* MissingPrerequisiteError as errors:
         unmeasured = Unmeasured(str(_first(errors)))
     except* OSError as errors:  # usually a full disk
         unmeasured = Unmeasured(str(_first(errors)), failed=True)

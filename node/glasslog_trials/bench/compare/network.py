@@ -16,10 +16,9 @@ from statistics import median
 import trio
 
 from glasslog_host.errors import OperatingError
-from glasslog_trials.bench.compare.costs import run
-from glasslog_trials.bench.compare.rows import Outcome, Pairs, Row, Trial, Unmeasured
-from glasslog_trials.bench.compare.setting import NO_RELEASE, Setting
-from glasslog_trials.bench.load import Load, Measured, measure
+from glasslog_trials.bench.compare.process_cost import run
+from glasslog_trials.bench.compare.rows import NO_RELEASE, BenchSettings, Outcome, Pairs, Row, Trial, Unmeasured
+from glasslog_trials.bench.load import Load, LoadResult, measure
 from glasslog_trials.fleet import Fleet, Installation, open_fleet
 from glasslog_trials.testnet import Testnet, load_testnet
 
@@ -50,11 +49,11 @@ async def connected(testnet: Testnet, installation: Installation) -> AsyncGenera
         yield fleet
 
 
-def _load(setting: Setting, installation: Installation, validators: int, *loads: Load) -> list[Measured]:
+def _load(setting: BenchSettings, installation: Installation, validators: int, *loads: Load) -> list[LoadResult]:
     """Measure each load in turn on one new network."""
     testnet = found(installation, setting.scratch, validators)
 
-    async def drive() -> list[Measured]:
+    async def drive() -> list[LoadResult]:
         async with connected(testnet, installation) as fleet:
             return [await measure(fleet, load, lambda _: None) for load in loads]
 
@@ -63,7 +62,9 @@ def _load(setting: Setting, installation: Installation, validators: int, *loads:
     return measured
 
 
-def _load_both(setting: Setting, validators: int, *rates: float | None) -> list[list[tuple[Measured, Measured]]]:
+def _load_both(
+    setting: BenchSettings, validators: int, *rates: float | None
+) -> list[list[tuple[LoadResult, LoadResult]]]:
     """Return, for each rate, paired measurements of this installation and of the earlier release."""
     loads = [Load(ENTRY_BYTES, rate, setting.seconds) for rate in rates]
     ours, theirs = (
@@ -80,17 +81,17 @@ def _seen(figure: float | None) -> float:
 
 
 def _compare(
-    pairs: Sequence[tuple[Measured, Measured]], pick: Callable[[Measured], float | None], note: str = ""
+    pairs: Sequence[tuple[LoadResult, LoadResult]], pick: Callable[[LoadResult], float | None], note: str = ""
 ) -> Pairs:
     return Pairs([(_seen(pick(ours)), _seen(pick(theirs))) for ours, theirs in pairs], note)
 
 
-def _tell(pairs: Sequence[tuple[Measured, Measured]], what: str, pick: Callable[[Measured], float | None]) -> str:
+def _tell(pairs: Sequence[tuple[LoadResult, LoadResult]], what: str, pick: Callable[[LoadResult], float | None]) -> str:
     ours, theirs = (median(pick(pair[side]) or 0 for pair in pairs) for side in (0, 1))
     return f"{what} {ours:,.0f} against {theirs:,.0f}"
 
 
-def _measure_full(setting: Setting) -> list[Outcome]:
+def _measure_full(setting: BenchSettings) -> list[Outcome]:
     rate: Outcome = Unmeasured(NO_RELEASE)
     if setting.against is None:
         load = Load(ENTRY_BYTES, None, setting.seconds)
@@ -104,7 +105,7 @@ def _measure_full(setting: Setting) -> list[Outcome]:
     return [Pairs([(_seen(result.sent_bytes_per_attestation), 4 * ENTRY_BYTES) for result in ours]), rate]
 
 
-def _measure_light(setting: Setting) -> list[Outcome]:
+def _measure_light(setting: BenchSettings) -> list[Outcome]:
     light, idle = _load_both(setting, 4, 100, 0)
     whole = _tell(light, "ms from before the request: p50", lambda result: result.p50_whole_ms)
     longest = [max(_seen(pair[side].longest_ms) for pair in light) for side in (0, 1)]
@@ -119,13 +120,13 @@ def _measure_light(setting: Setting) -> list[Outcome]:
     ]
 
 
-def _measure_heights(setting: Setting) -> list[Outcome]:
+def _measure_heights(setting: BenchSettings) -> list[Outcome]:
     (pairs,) = _load_both(setting, 13, 10)
     note = f"{_tell(pairs, 'heights:', lambda run: run.heights)}; {_tell(pairs, 'p50 in ms:', lambda run: run.p50_ms)}"
     return [_compare(pairs, lambda run: run.cpu_ms_per_height, note)]
 
 
-def _measure_many(setting: Setting) -> list[Outcome]:
+def _measure_many(setting: BenchSettings) -> list[Outcome]:
     load = Load(ENTRY_BYTES, 10, _LONGER * setting.seconds)
     runs = [_load(setting, setting.ours, 25, load)[0] for _ in range(setting.pairs)]
     longest = [max(_seen(result.longest_ms) / 1000, result.drain_seconds) for result in runs]

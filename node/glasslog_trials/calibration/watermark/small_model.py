@@ -9,13 +9,13 @@ from typing import Any, Self, TypeAlias
 
 import numpy as np
 
-from glasslog_trials.calibration.texts import ROW, VOCABULARY, Rows
+from glasslog_trials.calibration.watermark.corpus import ROW, VOCABULARY, Rows
 
 torch: Any = import_module("torch")  # optional: only calibration needs it
 functional: Any = import_module("torch.nn.functional")
 
 Tensor: TypeAlias = Any
-Favour: TypeAlias = Callable[[Tensor, Tensor], Tensor]
+LogitsProcessor: TypeAlias = Callable[[Tensor, Tensor], Tensor]
 """A logits processor that takes the scores and the newly generated tokens."""
 
 WIDTH, HEADS, INNER = 64, 4, 256
@@ -84,7 +84,7 @@ class SmallModel:
         seed: int,
         *,
         temperature: float = 1.0,
-        begin: Callable[[int], Favour] | None = None,
+        begin: Callable[[int], LogitsProcessor] | None = None,
         kept: Rows | None = None,
     ) -> Rows:
         """Generate one row per prompt, greedily if the temperature is 0.
@@ -101,7 +101,7 @@ class SmallModel:
         return np.concatenate(written)
 
     def _write(
-        self, texts: Tensor, generator: Tensor, temperature: float, favour: Favour | None, kept: Tensor
+        self, texts: Tensor, generator: Tensor, temperature: float, favour: LogitsProcessor | None, kept: Tensor
     ) -> Tensor:
         memory, last = list[Tensor](), texts
         while texts.shape[1] < ROW:

@@ -21,9 +21,9 @@ from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.plan_settings import find_root
 from glasslog_reader.listing import CheckedLog, EntryFilter, ListedEntry, list_entries
 from glasslog_reader.sources import open_source
-from glasslog_trials.inquiry.case import Case, Suspect
+from glasslog_trials.watermark_demo.scenario import Suspect, WatermarkDemo
 
-_ENTERED = {
+_DESCRIPTIONS = {
     WatermarkPlan.type_uri(): "test plan: the images and the suspects",
     SEALED_ENTRY: "commitment to the secret",
     WatermarkCommitment.type_uri(): "announcement of the secret for this plan",
@@ -34,7 +34,7 @@ _GRADES = {"evidence": "EVIDENCE", "lead": "A LEAD", "nothing": "NOTHING FOUND"}
 
 
 @dataclass(frozen=True, slots=True)
-class Entered:
+class TimelineEntry:
     """A log entry with a short description."""
 
     index: int
@@ -43,22 +43,24 @@ class Entered:
     what: str
 
 
-def list_entered(case: Case) -> list[Entered]:
+def list_timeline(case: WatermarkDemo) -> list[TimelineEntry]:
     """List the demo's log entries, oldest first."""
     models = {find_root(str(suspect.path("json")), Path(), "the model"): suspect.name for suspect in case.suspects}
-    kinds = *_ENTERED, Model.type_uri(), GradedFinding.type_uri()
+    kinds = *_DESCRIPTIONS, Model.type_uri(), GradedFinding.type_uri()
     with open_source(str(case.folder / "log")) as source:
         listed = [*list_entries(CheckedLog(source), EntryFilter(kinds=kinds), None)]
     return [
-        Entered(entry.index, format_timestamp(entry.date.time), entry.author, _say_entered(entry, models, case.drawn))
+        TimelineEntry(
+            entry.index, format_timestamp(entry.date.time), entry.author, _describe_entry(entry, models, case.drawn)
+        )
         for entry in reversed(listed)
         if entry.date is not None
     ]
 
 
-def _say_entered(entry: ListedEntry, models: Mapping[str, str], drawn: int) -> str:
-    if entry.kind in _ENTERED:
-        return _ENTERED[entry.kind] + (", used in the key" if entry.index == drawn else "")
+def _describe_entry(entry: ListedEntry, models: Mapping[str, str], drawn: int) -> str:
+    if entry.kind in _DESCRIPTIONS:
+        return _DESCRIPTIONS[entry.kind] + (", used in the key" if entry.index == drawn else "")
     roots = [subject.digest.get(TENSORS) for subject in entry.subjects]
     whose = next((models[root.hex()] for root in roots if isinstance(root, bytes) and root.hex() in models), None)
     model = "its own model" if whose is None else f"the model of {whose}"
@@ -69,12 +71,12 @@ def _say_entered(entry: ListedEntry, models: Mapping[str, str], drawn: int) -> s
     return f"scores of {model}" if is_pending else f"finding on {model}: {_OUTCOMES[found.outcome]}"
 
 
-def describe(case: Case, entered: list[Entered], seconds: float) -> dict[str, Any]:
+def describe(case: WatermarkDemo, entered: list[TimelineEntry], seconds: float) -> dict[str, Any]:
     """Return the results as the JSON object that ``demo --taken --json`` prints."""
     models = list[dict[str, Any]]()
     for suspect in case.suspects:
         images, as_picked = _count_images(suspect)
-        files = {"table": str(suspect.path("table")), "test": case.spell_test(suspect)}
+        files = {"table": str(suspect.path("table")), "test": case.format_test_command(suspect)}
         fields = {"lab": suspect.name, "asked": suspect is case.student, "images": images, "as_picked": as_picked}
         models.append({**fields, **files, **suspect.found})
     log = [asdict(entry) for entry in entered]
@@ -83,7 +85,7 @@ def describe(case: Case, entered: list[Entered], seconds: float) -> dict[str, An
     }  # fmt: skip
 
 
-def tell_case(case: Case, entered: list[Entered]) -> Iterator[str]:
+def format_results(case: WatermarkDemo, entered: list[TimelineEntry]) -> Iterator[str]:
     """Yield the lines that show the log's timeline and each suspect's result."""
     yield ""
     yield "The log shows the order of events:"
@@ -92,7 +94,7 @@ def tell_case(case: Case, entered: list[Entered]) -> Iterator[str]:
         yield f"  {entry.index:3}  {entry.date}  {entry.author:{widest}}  {entry.what}"
     for suspect in case.suspects:
         yield ""
-        yield from _tell_found(suspect)
+        yield from _format_finding(suspect)
     yield ""
     yield (
         "For text, glasslog watermarks with the tournament sampling of SynthID-Text (Dathathri et al., Nature 2024). "
@@ -109,7 +111,7 @@ def _count_images(suspect: Suspect) -> tuple[int, int]:
     return len(agreed), sum(agreed)
 
 
-def _tell_found(suspect: Suspect) -> Iterator[str]:
+def _format_finding(suspect: Suspect) -> Iterator[str]:
     found = suspect.found
     yield f"The model of {suspect.name}: {_GRADES[found['grade']]}"
     images, as_picked = _count_images(suspect)

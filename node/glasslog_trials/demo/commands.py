@@ -20,7 +20,7 @@ from glasslog_trials.testnet import TestnetNode
 PATIENCE_SECONDS = 60.0
 
 
-class Ended(NamedTuple):
+class CommandResult(NamedTuple):
     """A finished command: its exit status, its JSON output if any, and the first line of its standard error."""
 
     status: int
@@ -28,7 +28,7 @@ class Ended(NamedTuple):
     complaint: str
 
 
-class Submitted(NamedTuple):
+class PublishedBatch(NamedTuple):
     """A published batch: its log indexes, the checkpoint size that covers it, and the seconds since acknowledgement."""
 
     indices: list[int]
@@ -42,7 +42,7 @@ def make_environment() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if name not in own} | {CONTEXT_VARIABLE: NO_CONTEXT}
 
 
-async def run(module: str, *arguments: str) -> Ended:
+async def run(module: str, *arguments: str) -> CommandResult:
     """Run ``python -m module arguments`` and return its result."""
     command = [sys.executable, "-P", "-m", module, *arguments]
     process: subprocess.CompletedProcess[bytes] = await trio.run_process(
@@ -53,15 +53,15 @@ async def run(module: str, *arguments: str) -> Ended:
         value: dict[str, Any] = json.loads(process.stdout)
     except ValueError:
         value = {}
-    return Ended(process.returncode, value, lines[0] if lines else "")
+    return CommandResult(process.returncode, value, lines[0] if lines else "")
 
 
-async def glasslog(*arguments: str) -> Ended:
+async def glasslog(*arguments: str) -> CommandResult:
     """Run a ``glasslog`` command."""
     return await run("glasslog_node", *arguments)
 
 
-async def submit(author: TestnetNode, statements: Sequence[dict[str, Any]]) -> Submitted:
+async def submit(author: TestnetNode, statements: Sequence[dict[str, Any]]) -> PublishedBatch:
     """Submit attestations to their author's node as one batch, and wait until a checkpoint covers them.
 
     Raises:
@@ -79,4 +79,4 @@ async def submit(author: TestnetNode, statements: Sequence[dict[str, Any]]) -> S
             fact = f"nothing was published within {PATIENCE_SECONDS:g} s"
             raise OperatingError("DEMO-05", fact, f"read node.log in {author.folder}")
     indices = [run["index"] + place for run in state["runs"] for place in range(run["count"])]
-    return Submitted(indices, state["checkpoint"], trio.current_time() - acknowledged)
+    return PublishedBatch(indices, state["checkpoint"], trio.current_time() - acknowledged)

@@ -29,8 +29,8 @@ from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Lane, PeerConnected
 from glasslog_node.node import make_transport, validator_keys
 from glasslog_store.store import Store
-from glasslog_trials.demo.acting import PATIENCE_SECONDS, Ended, glasslog, run
-from glasslog_trials.demo.scene import Scene
+from glasslog_trials.demo.commands import PATIENCE_SECONDS, CommandResult, glasslog, run
+from glasslog_trials.demo.scenario import Scene
 from glasslog_trials.demo.training import PROGRAM, replay
 from glasslog_trials.fleet import Fleet
 from glasslog_trials.testnet import TestnetNode
@@ -39,7 +39,7 @@ TAMPERED_STEPS, TAMPERED_SEGMENTS, TAMPERED_STEP = 60, 3, 33
 
 
 @dataclass(frozen=True, slots=True)
-class Lie:
+class TamperAttempt:
     """A tampering attempt (``told``) with the code and message of the check that detected it, if any."""
 
     name: str
@@ -57,7 +57,7 @@ class Lie:
         return {"name": self.name, "told": self.told, "caught": self.caught, "code": self.code, "says": self.says}
 
 
-async def tell_all(fleet: Fleet, scene: Scene, folder: Path) -> list[Lie]:
+async def run_attempts(fleet: Fleet, scene: Scene, folder: Path) -> list[TamperAttempt]:
     """Run the six attempts, on copies of the demo's files, and return their results."""
     return [
         await altered_replica(scene, folder),
@@ -69,7 +69,7 @@ async def tell_all(fleet: Fleet, scene: Scene, folder: Path) -> list[Lie]:
     ]
 
 
-async def altered_replica(scene: Scene, folder: Path) -> Lie:
+async def altered_replica(scene: Scene, folder: Path) -> TamperAttempt:
     """Change one byte of an attestation in a validator's copy of the log, and audit the copy."""
     node = scene.testnet.validators[0]
     copy = folder / "altered-replica"
@@ -82,20 +82,22 @@ async def altered_replica(scene: Scene, folder: Path) -> Lie:
     findings: list[dict[str, object]] = answer.value.get("findings") or [{}]
     says = f"log entry {findings[0].get('leaf')}: {findings[0].get('fact')}"
     code = str(findings[0].get("rule", "")) if answer.status == 1 else ""
-    return Lie("altered-replica", f"{node.name} changes one byte of an attestation in its copy of the log", code, says)
+    return TamperAttempt(
+        "altered-replica", f"{node.name} changes one byte of an attestation in its copy of the log", code, says
+    )
 
 
-async def forged_bundle(scene: Scene, folder: Path) -> Lie:
+async def forged_bundle(scene: Scene, folder: Path) -> TamperAttempt:
     """Change the model's name in a proof bundle, and verify it."""
     bundle = folder / "forged-bundle"
     name = scene.model.name.encode()
     bundle.write_bytes(scene.bundle.read_bytes().replace(name, name[:-1] + b"?"))
     answer = await glasslog("verify", str(bundle), "--policy", str(scene.testnet.policy_path))
     attempt = f"{scene.testnet.labs[0].name} presents a proof bundle in which the model's name was changed"
-    return _judge("forged-bundle", attempt, answer)
+    return _read_rejection("forged-bundle", attempt, answer)
 
 
-async def loosened_policy(scene: Scene, folder: Path) -> Lie:
+async def loosened_policy(scene: Scene, folder: Path) -> TamperAttempt:
     """Verify a bundle against a trust policy whose quorum was lowered by one."""
     policy = folder / "loosened-policy"
     quorum = scene.testnet.genesis.membership.quorum
@@ -103,15 +105,15 @@ async def loosened_policy(scene: Scene, folder: Path) -> Lie:
     policy.write_text(text.replace(f"group bft {quorum} ", f"group bft {quorum - 1} "))
     answer = await glasslog("verify", str(scene.bundle), "--policy", str(policy))
     attempt = f"an auditor gets a trust policy that requires {quorum - 1} validators instead of {quorum}"
-    return _judge("loosened-policy", attempt, answer)
+    return _read_rejection("loosened-policy", attempt, answer)
 
 
-def _judge(name: str, attempt: str, answer: Ended) -> Lie:
+def _read_rejection(name: str, attempt: str, answer: CommandResult) -> TamperAttempt:
     code, _, fact = answer.complaint.partition(" ")
-    return Lie(name, attempt, code if answer.status else "", fact)
+    return TamperAttempt(name, attempt, code if answer.status else "", fact)
 
 
-def lone_fork(scene: Scene) -> Lie:
+def lone_fork(scene: Scene) -> TamperAttempt:
     """Sign a forked checkpoint with one validator's real keys, and check it against the trust policy."""
     node, genesis = scene.testnet.validators[1], scene.testnet.genesis
     member, origin = genesis.member(node.name), genesis.genesis.origin
@@ -124,11 +126,11 @@ def lone_fork(scene: Scene) -> Lie:
     try:
         Policy.parse(scene.testnet.policy_path.read_bytes()).check(Note.parse(note))
     except ProtocolError as error:
-        return Lie("lone-fork", attempt, error.code, error.fact)
-    return Lie("lone-fork", attempt, "", "the checkpoint was accepted")
+        return TamperAttempt("lone-fork", attempt, error.code, error.fact)
+    return TamperAttempt("lone-fork", attempt, "", "the checkpoint was accepted")
 
 
-async def swapped_labels(scene: Scene, folder: Path) -> Lie:
+async def swapped_labels(scene: Scene, folder: Path) -> TamperAttempt:
     """Train one step on other labels than those recorded, which only a replay can detect."""
     run_folder = folder / "swapped-labels"
     size = ("--steps", str(TAMPERED_STEPS), "--every", str(TAMPERED_STEPS // TAMPERED_SEGMENTS))
@@ -141,10 +143,12 @@ async def swapped_labels(scene: Scene, folder: Path) -> Lie:
     answer = await replay(run_folder, scene.validators[0]["root"], TAMPERED_SEGMENTS)
     state, where = answer.value.get("state"), answer.value.get("first_diverged")
     says = f"replaying {TAMPERED_SEGMENTS} of {TAMPERED_SEGMENTS} segments: {state} at step {where}"
-    return Lie("swapped-labels", attempt, "C10" if (state, where) == ("diverged", TAMPERED_STEP) else "", says)
+    return TamperAttempt(
+        "swapped-labels", attempt, "C10" if (state, where) == ("diverged", TAMPERED_STEP) else "", says
+    )
 
 
-async def double_history(fleet: Fleet, scene: Scene) -> Lie:
+async def double_history(fleet: Fleet, scene: Scene) -> TamperAttempt:
     """Equivocate as the lab: sign two blocks with the same number, and send each to half of the validators."""
     lab = scene.testnet.labs[0]
     await fleet.kill(lab.name)
@@ -171,7 +175,7 @@ async def double_history(fleet: Fleet, scene: Scene) -> Lie:
     found = decode_evidence(evidence)
     verify_evidence(found, genesis.membership, verify_ed25519)
     says = f"the log now has a verifiable proof of {found.fault.value} by {found.accused}"
-    return Lie("double-history", attempt, "A14", says)
+    return TamperAttempt("double-history", attempt, "A14", says)
 
 
 async def _repeat(transport: Libp2pTransport, deliveries: list[tuple[Block, list[str]]]) -> None:

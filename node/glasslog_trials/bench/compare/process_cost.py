@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import IO
 
 from glasslog_host.errors import OperatingError
-from glasslog_trials.bench.gauges import anonymous_rss, list_family
+from glasslog_trials.bench.resource_usage import anonymous_rss, list_family
 from glasslog_trials.fleet import Installation
 
 _PR_SET_CHILD_SUBREAPER = 36

@@ -11,10 +11,10 @@ import trio
 
 from glasslog_host.errors import OperatingError
 from glasslog_lab.locations import Location, as_location
-from glasslog_trials.demo.acting import PATIENCE_SECONDS, Submitted, glasslog, run, submit
-from glasslog_trials.demo.lineage import Descent, follow
+from glasslog_trials.demo.commands import PATIENCE_SECONDS, PublishedBatch, glasslog, run, submit
+from glasslog_trials.demo.lineage import DemoLineage, follow
 from glasslog_trials.demo.screen import Screen
-from glasslog_trials.demo.training import Trained, replay, train
+from glasslog_trials.demo.training import TrainingResult, replay, train
 from glasslog_trials.fleet import Fleet, open_client
 from glasslog_trials.testnet import Testnet, TestnetNode
 
@@ -25,10 +25,10 @@ REPLAYED_SEGMENTS = 2
 class Story:
     """The demo's training run with its replay result and its lineage from the log."""
 
-    trained: Trained
+    trained: TrainingResult
     replayed: str
     holder: str  # the validator whose log was searched
-    lineage: Descent
+    lineage: DemoLineage
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +38,7 @@ class Scene:
     testnet: Testnet
     model: Location
     bundle: Path
-    published: Submitted
+    published: PublishedBatch
     validators: list[dict[str, Any]]
     verified: bool
     audits: list[dict[str, str]]
@@ -110,7 +110,7 @@ async def _export_site(testnet: Testnet, site: Path) -> Path:
     return site
 
 
-async def _train(fleet: Fleet, folder: Path, screen: Screen) -> tuple[Story, Submitted]:
+async def _train(fleet: Fleet, folder: Path, screen: Screen) -> tuple[Story, PublishedBatch]:
     """Train, have a validator replay segments sampled by the log root, and trace the weights back to the data."""
     testnet = fleet.testnet
     screen.tell(f"{testnet.labs[0].name} trains a model")
@@ -131,10 +131,10 @@ async def _train(fleet: Fleet, folder: Path, screen: Screen) -> tuple[Story, Sub
     await glasslog("node", "backup", str(copy), "--node", str(holder.config_path))
     lineage = await follow(trained.weights, copy, testnet.policy_path, folder / "bundles")
     story = Story(trained, replayed.value["state"], holder.name, lineage)
-    return story, Submitted([release], published.checkpoint, trained.seconds)
+    return story, PublishedBatch([release], published.checkpoint, trained.seconds)
 
 
-async def _attest(testnet: Testnet, model: Location, screen: Screen) -> Submitted:
+async def _attest(testnet: Testnet, model: Location, screen: Screen) -> PublishedBatch:
     answer = await run("glasslog_lab", "attest", "model", str(model), "--json")
     if answer.status or not answer.value:
         raise OperatingError("DEMO-04", f"{model} cannot be attested: {answer.complaint}")

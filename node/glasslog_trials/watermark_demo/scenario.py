@@ -19,17 +19,17 @@ from glasslog.detection.grading import EVIDENCE_BOUND
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
 from glasslog_lab.detection.watermark.plan import Choice
-from glasslog_trials.demo.acting import PATIENCE_SECONDS, glasslog, make_environment
+from glasslog_trials.demo.commands import PATIENCE_SECONDS, glasslog, make_environment
 from glasslog_trials.fleet import Fleet
-from glasslog_trials.inquiry.labs import IMAGES, Answer, Labs, find_doubtful, question, serve, write_plan
-from glasslog_trials.inquiry.reader import Reader
 from glasslog_trials.testnet import TestnetNode
+from glasslog_trials.watermark_demo.classifier import Reader
+from glasslog_trials.watermark_demo.labs import IMAGES, Answer, Labs, find_ambiguous, question, serve, write_plan
 
 SUSPECTS = "lab-2.example", "lab-3.example"
 _TESTED = (0, 1, 3, 4)  # exit statuses of `watermark test` that are verdicts
 _WAITS = re.compile(rb"announced at log index (\d+)\n.*waiting for", re.DOTALL)  # from `watermark init`
 
-Tell = Callable[[str], None]
+PrintLine = Callable[[str], None]
 
 
 @dataclass(slots=True)
@@ -45,10 +45,10 @@ class Suspect:
         return self.folder / f"{self.name.partition('.')[0]}.{kind}"
 
 
-class Case:
+class WatermarkDemo:
     """A demo with two suspect classifiers: ``student`` is distilled from the owner's outputs, ``unrelated`` is not."""
 
-    def __init__(self, fleet: Fleet, folder: Path, tell: Tell) -> None:
+    def __init__(self, fleet: Fleet, folder: Path, tell: PrintLine) -> None:
         self.fleet, self.folder, self.tell = fleet, folder, tell
         self.drawn = 0  # the log index of the key's beacon value
         (self.owner,) = fleet.testnet.labs
@@ -62,7 +62,7 @@ class Case:
         is_found = (found["outcome"], found["grade"]) == ("linked", "evidence")
         return is_found and found["log10_bound"] <= EVIDENCE_BOUND and other["outcome"] == "not-linked"
 
-    def spell_test(self, suspect: Suspect) -> str:
+    def format_test_command(self, suspect: Suspect) -> str:
         """Return the command that repeats a suspect's test from the files alone."""
         return spell_command(*self._test_arguments(suspect, self.folder / "log"))
 
@@ -76,7 +76,7 @@ class Case:
         await self.fleet.wait_until_connected(PATIENCE_SECONDS)
         labs = Labs.deal_out()
         reader = labs.train_owner()
-        choices = find_doubtful(reader, labs.shared)
+        choices = find_ambiguous(reader, labs.shared)
         right = 100 * labs.unseen.count_right(reader) / len(labs.unseen.labels)
         self.tell(
             f"{self.owner.name} serves a digit classifier with {right:.0f}% accuracy. Can it detect a model that was "

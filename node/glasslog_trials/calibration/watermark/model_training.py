@@ -17,8 +17,16 @@ from glasslog_host.files import write_whole
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.logits_update import Watermarker
 from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Vocabulary
-from glasslog_trials.calibration.language import SmallModel, Tensor, torch
-from glasslog_trials.calibration.students import (
+from glasslog_trials.calibration.watermark.corpus import (
+    END,
+    VOCABULARY,
+    Rows,
+    cut_rows,
+    learn_tokenizer,
+    list_paragraphs,
+    load_tokenizer,
+)
+from glasslog_trials.calibration.watermark.results import (
     COOLED,
     REWRITTEN,
     SECOND,
@@ -28,15 +36,7 @@ from glasslog_trials.calibration.students import (
     WASHED,
     Student,
 )
-from glasslog_trials.calibration.texts import (
-    END,
-    VOCABULARY,
-    Rows,
-    cut_rows,
-    learn_tokenizer,
-    list_paragraphs,
-    load_tokenizer,
-)
+from glasslog_trials.calibration.watermark.small_model import SmallModel, Tensor, torch
 
 PROMPT = 9  # prompt length in tokens
 LEARNT_FIRST = 12_800  # pre-training rows of each teacher and of the base model
@@ -46,7 +46,7 @@ _PARTS = "teacher 1", "teacher 2", "base", "own", "asked"  # disjoint parts of t
 _LEARNT_BY_TOKENIZER = 8_000
 
 
-class _Serving:
+class _BatchWatermark:
     """A logits processor that applies a teacher's watermark to a batch."""
 
     def __init__(self, watermarker: Watermarker, count: int) -> None:
@@ -59,7 +59,7 @@ class _Serving:
         return self._watermarker.favour(scores, self._texts)
 
 
-class School:
+class ModelFactory:
     """The corpus, tokenizers and models that all students share, cached in ``folder``."""
 
     def __init__(self, texts: Sequence[bytes], folder: Path) -> None:
@@ -142,7 +142,7 @@ class School:
     def _serve(self, teacher: int, asked: Rows, seed: int, temperature: float = 1.0) -> Rows:
         watermarker = Watermarker(ServingKey(self.key(teacher), b"", "text", TEXT_LAYERS), self.vocabulary)
         return self.teacher(teacher).write(
-            asked[:, :PROMPT], seed, temperature=temperature, begin=partial(_Serving, watermarker)
+            asked[:, :PROMPT], seed, temperature=temperature, begin=partial(_BatchWatermark, watermarker)
         )
 
     def _choose(self, student: Student, count: int = LEARNT_LAST, *, others: bool = False) -> tuple[Rows, int]:

@@ -22,7 +22,7 @@ from glasslog_trials.digits.weights_file import write_encoded
 Weights: TypeAlias = dict[str, Array]
 
 
-def round_rows(matrix: Array, bits: int) -> Array:
+def quantize_rows(matrix: Array, bits: int) -> Array:
     """Quantize a matrix to ``bits`` bits, with matrix scale per row."""
     step = np.abs(matrix).max(axis=-1, keepdims=True) / (2 ** (bits - 1) - 1) + 1e-12
     return cast("Array", np.round(matrix / step)) * step
@@ -50,20 +50,20 @@ def _rotate(matrix: Array, rng: np.random.Generator) -> Array:
 
 
 CHANGES: Mapping[str, Callable[[Array, np.random.Generator], Array]] = {
-    "rounded to 4 bits": lambda matrix, _: round_rows(matrix, 4),
-    "rounded to 3 bits": lambda matrix, _: round_rows(matrix, 3),
+    "rounded to 4 bits": lambda matrix, _: quantize_rows(matrix, 4),
+    "rounded to 3 bits": lambda matrix, _: quantize_rows(matrix, 3),
     "pruned by 80 %": lambda matrix, _: prune(matrix),
     "noise as large as the weights": add_noise,
     "half of a merge with a stranger": partial(_merge, share=0.5),
     "a quarter of such a merge": partial(_merge, share=0.25),
-    "rows shuffled, rounded to 4 bits": lambda matrix, rng: round_rows(rng.permutation(matrix), 4),
+    "rows shuffled, rounded to 4 bits": lambda matrix, rng: quantize_rows(rng.permutation(matrix), 4),
     "rows and columns shuffled": partial(_merge, share=0.0),
     "rotated": _rotate,
 }
 
 
 @dataclass(frozen=True, slots=True)
-class Survived:
+class ModificationResult:
     """The number of matrices of a public and of a hidden fingerprint that still match after a modification."""
 
     change: str
@@ -80,7 +80,7 @@ class Survived:
         )
 
 
-def try_changes(path: Path | Location, folder: Path) -> Iterator[Survived]:
+def try_changes(path: Path | Location, folder: Path) -> Iterator[ModificationResult]:
     """Apply each modification to a model's fingerprinted matrices, and compare the result with the fingerprint.
 
     Raises:
@@ -94,7 +94,7 @@ def try_changes(path: Path | Location, folder: Path) -> Iterator[Survived]:
         rng = np.random.default_rng(1)
         copy = save(folder / "copy.safetensors", {name: change(matrix, rng) for name, matrix in weights.items()})
         found = compare_weights(copy, [public, sealed]).matches
-        yield Survived(kind, len(public), *(sum(match.holds for match in matches) for matches in found))
+        yield ModificationResult(kind, len(public), *(sum(match.holds for match in matches) for matches in found))
 
 
 def _read(matrices: list[Matrix], path: Path | Location) -> Weights:

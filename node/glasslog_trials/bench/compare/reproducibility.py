@@ -13,13 +13,12 @@ from tempfile import mkdtemp
 from typing import Any
 
 from glasslog_host.errors import OperatingError
-from glasslog_trials.bench.compare.attesting import find_secret, need, spell_attesting
-from glasslog_trials.bench.compare.costs import run
-from glasslog_trials.bench.compare.data import LONG, SHORT, list_records, make_dataset, make_model
+from glasslog_trials.bench.compare.dataset_timing import find_secret, make_attest_arguments, need
 from glasslog_trials.bench.compare.datasets import RECORDS
-from glasslog_trials.bench.compare.rows import Outcome, Pairs, Row, Trial, Unmeasured
-from glasslog_trials.bench.compare.setting import Setting
-from glasslog_trials.bench.gauges import cpu_seconds
+from glasslog_trials.bench.compare.process_cost import run
+from glasslog_trials.bench.compare.rows import BenchSettings, Outcome, Pairs, Row, Trial, Unmeasured
+from glasslog_trials.bench.compare.synthetic_data import LONG, SHORT, list_records, make_dataset, make_model
+from glasslog_trials.bench.resource_usage import cpu_seconds
 from glasslog_trials.fleet import Installation
 from glasslog_trials.local_cluster import open_local_cluster
 
@@ -42,12 +41,12 @@ def _read_statement(output: str) -> dict[str, Any]:
     return statement
 
 
-def _make_of_dataset(setting: Setting, program: Installation, name: str, *reading: str) -> dict[str, object]:
+def _make_of_dataset(setting: BenchSettings, program: Installation, name: str, *reading: str) -> dict[str, object]:
     """Return a program's roots and proofs for a dataset, by name. Commands are spelled as every release accepts."""
     form, full, letters = _DATASETS[name]
     count, index = setting.scaled(full), Path(mkdtemp(dir=setting.scratch)) / "index"
     path = make_dataset(setting.scratch, form, count, letters)
-    attestation = _read_statement(run(program, *spell_attesting(setting, path, index), *reading, "--json").output)
+    attestation = _read_statement(run(program, *make_attest_arguments(setting, path, index), *reading, "--json").output)
     outputs: dict[str, object] = {f"roots of {name}": [attestation["predicate"][field] for field in _MEASURED]}
     asked: dict[str, tuple[object, ...]] = {"absence": ("--digest", _ABSENT)}
     if form == "jsonl":
@@ -70,12 +69,12 @@ def _compare(ours: Mapping[str, object], theirs: Mapping[str, object]) -> dict[s
     return {what: output == theirs[what] for what, output in ours.items()}
 
 
-def _compare_dataset(setting: Setting, name: str) -> dict[str, bool]:
+def _compare_dataset(setting: BenchSettings, name: str) -> dict[str, bool]:
     theirs = _make_of_dataset(setting, setting.release, name)
     return _compare(_make_of_dataset(setting, setting.ours, name, "--reading", "1"), theirs)
 
 
-def _compare_with_release(setting: Setting) -> list[Outcome]:
+def _compare_with_release(setting: BenchSettings) -> list[Outcome]:
     programs = {"theirs": setting.release, "ours": setting.ours}
     model = make_model(setting.scratch / "model", setting.scaled(64 << 20))
     same = _compare(*(_make_of_model(program, model, setting.scratch / name) for name, program in programs.items()))
@@ -85,7 +84,7 @@ def _compare_with_release(setting: Setting) -> list[Outcome]:
     return [_count(same, f"weights, {', '.join(names)}")]
 
 
-def _compare_parquet(setting: Setting) -> list[Outcome]:
+def _compare_parquet(setting: BenchSettings) -> list[Outcome]:
     need("pyarrow")
     try:
         return [_count(_compare_dataset(setting, "Parquet"))]
@@ -116,12 +115,12 @@ def _killing(worker: Popen[bytes], seconds: float) -> Generator[None]:
         watcher.join()
 
 
-def _compare_on_cluster(setting: Setting) -> list[Outcome]:
+def _compare_on_cluster(setting: BenchSettings) -> list[Outcome]:
     need("distributed")
     path, folder = make_dataset(setting.data, "jsonl", setting.scaled(RECORDS), SHORT), setting.scratch
 
     def attest(name: str, *options: str) -> float:
-        return run(setting.ours, *spell_attesting(setting, path, folder / name), *options).wall
+        return run(setting.ours, *make_attest_arguments(setting, path, folder / name), *options).wall
 
     attest("here")
     with open_local_cluster(2, setting.ours.environment) as cluster:

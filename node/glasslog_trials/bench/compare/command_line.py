@@ -1,4 +1,7 @@
-"""Verify."""
+"""Benchmark the command line: start-up against `glasslog --help`, and `verify` against OpenSSF's model_signing.
+
+Verify.
+"""
 
 from __future__ import annotations
 
@@ -11,20 +14,21 @@ import trio
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
-from glasslog_trials.bench.compare.costs import run
-from glasslog_trials.bench.compare.data import make_model
-from glasslog_trials.bench.compare.rows import Outcome, Pairs, Row, Trial
-from glasslog_trials.bench.compare.setting import LackingError, Setting
+from glasslog_trials.bench.compare.process_cost import run
+from glasslog_trials.bench.compare.rows import BenchSettings, MissingPrerequisiteError, Outcome, Pairs, Row, Trial
+from glasslog_trials.bench.compare.synthetic_data import make_model
 from glasslog_trials.fleet import Installation, open_fleet
 from glasslog_trials.testnet import Testnet, new_testnet
 
 _MODEL_BYTES = 1 << 30
 _START_SECONDS = 120.0
+_REPEATS = 3  # multiplier of the number of pairs, because each is short
+_WORDS = ("status", "verify", "audit")
 
 
-def _measure_verify(setting: Setting) -> list[Outcome]:
+def _measure_verify(setting: BenchSettings) -> list[Outcome]:
     if (program := shutil.which("model_signing")) is None:
-        raise LackingError("there is no model_signing on the PATH; the package model-signing has it")
+        raise MissingPrerequisiteError("there is no model_signing on the PATH; the package model-signing has it")
     peer, folder = Installation((program,), setting.ours.environment), setting.scratch
     model = make_model(folder / "model", setting.scaled(_MODEL_BYTES))
     testnet = new_testnet(folder / "net", validators=4, labs=1, time_ms=time.time_ns() // 1_000_000)
@@ -43,7 +47,7 @@ def _measure_verify(setting: Setting) -> list[Outcome]:
     return [Pairs([(pair[0].wall, pair[1].wall) for pair in pairs], note)]
 
 
-async def _publish(setting: Setting, testnet: Testnet, model: Path) -> None:
+async def _publish(setting: BenchSettings, testnet: Testnet, model: Path) -> None:
     """Publish the model on a network that stops again before anything is timed."""
     async with open_fleet(testnet, installation=setting.ours) as fleet:
         await fleet.wait_until_connected(_START_SECONDS)
@@ -64,4 +68,20 @@ _VERIFY = (
         [Row("verify-model", "verify of a 1 GiB folder, wall time", "model_signing verify", "s", at_most=1)],
         _measure_verify,
     ),
+)
+
+
+def _measure_start_up(setting: BenchSettings, word: str) -> list[Outcome]:
+    command, baseline = partial(run, setting.ours, word, "--help"), partial(run, setting.ours, "--help")
+    for compiling in (command, baseline):
+        compiling()
+    return [Pairs([(ours.cpu, bare.cpu) for ours, bare in setting.in_turn(command, baseline, _REPEATS)])]
+
+
+_START_UP = tuple(
+    Trial(
+        [Row(f"start-{word}", f"{word} --help, processor time", "glasslog --help", "s", at_most=1.3)],
+        partial(_measure_start_up, word=word),
+    )
+    for word in _WORDS
 )

@@ -9,10 +9,10 @@ from pathlib import Path
 
 from glasslog_host.installation import advise_packages
 from glasslog_lab.datasets.kernel import SWITCH, why_no_kernel
-from glasslog_trials.bench.compare import floors
-from glasslog_trials.bench.compare.costs import Cost, run
-from glasslog_trials.bench.compare.data import SHORT, make_dataset
-from glasslog_trials.bench.compare.setting import LackingError, Setting
+from glasslog_trials.bench.compare import baselines
+from glasslog_trials.bench.compare.process_cost import Cost, run
+from glasslog_trials.bench.compare.rows import BenchSettings, MissingPrerequisiteError
+from glasslog_trials.bench.compare.synthetic_data import SHORT, make_dataset
 from glasslog_trials.fleet import Installation
 
 EXACT = "--no-normal"
@@ -20,22 +20,22 @@ _SECRET = "5a" * 32  # fixed, so that runs are comparable; it protects nothing
 
 
 def need(*packages: str, kernel: bool = False) -> None:
-    """Raise ``LackingError`` unless the packages are installed and, with ``kernel``, the native extension is used."""
+    """Raise ``MissingPrerequisiteError`` unless the packages are installed and, with ``kernel``, the native extension is used."""
     for package in packages:
         if find_spec(package) is None:
-            raise LackingError(f"{package} is not installed: {advise_packages(package)}")
+            raise MissingPrerequisiteError(f"{package} is not installed: {advise_packages(package)}")
     if kernel and (why := why_no_kernel()) is not None:
-        raise LackingError(f"no native extension: {why}")
+        raise MissingPrerequisiteError(f"no native extension: {why}")
 
 
 def need_sha256sum() -> None:
-    """Raise ``LackingError`` unless ``sha256sum`` and ``find`` are installed."""
+    """Raise ``MissingPrerequisiteError`` unless ``sha256sum`` and ``find`` are installed."""
     for program in ("sha256sum", "find"):
         if shutil.which(program) is None:
-            raise LackingError(f"there is no {program} on the PATH")
+            raise MissingPrerequisiteError(f"there is no {program} on the PATH")
 
 
-def find_secret(setting: Setting) -> Path:
+def find_secret(setting: BenchSettings) -> Path:
     """Write the blinding secret for all benchmark datasets, and return its path."""
     path = setting.data / "secret"
     path.touch(0o600)
@@ -43,31 +43,31 @@ def find_secret(setting: Setting) -> Path:
     return path
 
 
-def spell_attesting(setting: Setting, path: Path, index: Path) -> list[object]:
+def make_attest_arguments(setting: BenchSettings, path: Path, index: Path) -> list[object]:
     """Return the arguments that attest a dataset, in a spelling that release 0.1.0 also accepts."""
     return ["attest", "dataset", path, "--index", index, "--secret", find_secret(setting), "--source", "synthetic"]
 
 
-def attest(setting: Setting, path: Path, *options: object, kernel: bool = True, watch: bool = False) -> Cost:
+def attest(setting: BenchSettings, path: Path, *options: object, kernel: bool = True, watch: bool = False) -> Cost:
     """Time `attest dataset` and delete its output, so that the next run starts cold."""
     folder = setting.scratch / "attested"
     folder.mkdir()
-    words = [*spell_attesting(setting, path, folder / "index"), *options]
+    words = [*make_attest_arguments(setting, path, folder / "index"), *options]
     cost = run(setting.ours, *words, environment={} if kernel else {SWITCH: "off"}, watch=watch)
     shutil.rmtree(folder)
     return cost
 
 
-def warm_up(setting: Setting, form: str, *options: object, kernel: bool = True) -> Cost:
+def warm_up(setting: BenchSettings, form: str, *options: object, kernel: bool = True) -> Cost:
     """Attest ten records twice to compile the bytecode, and return the second run's cost, which is start-up."""
     path = make_dataset(setting.data, form, 10, SHORT)
     attest(setting, path, *options, kernel=kernel)
     return attest(setting, path, *options, kernel=kernel)
 
 
-def time_floor(setting: Setting, baseline: str, path: Path) -> float:
+def time_baseline(setting: BenchSettings, baseline: str, path: Path) -> float:
     """Return the CPU seconds of a named baseline on a file."""
-    python = Installation((sys.executable, "-P", "-m", floors.__name__), setting.ours.environment)
+    python = Installation((sys.executable, "-P", "-m", baselines.__name__), setting.ours.environment)
     few = [] if baseline == "sha256" else [make_dataset(setting.data, baseline, 10, SHORT)]
     return float(run(python, baseline, *few, path).output)
 

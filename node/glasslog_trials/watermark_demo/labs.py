@@ -16,7 +16,7 @@ import numpy as np
 
 from glasslog_lab.detection.watermark.plan import INPUTS, SETTINGS, Choice, read_plan
 from glasslog_trials.digits.data import INK_MAX, load_digits
-from glasslog_trials.inquiry.reader import Labels, Numbers, Reader
+from glasslog_trials.watermark_demo.classifier import Labels, Numbers, Reader
 
 IMAGES = 600  # unlabelled images
 _OWN, _OTHERS = 500, 400  # labelled digits of the owner, and of each other lab
@@ -73,7 +73,7 @@ class Labs:
         return Reader.train(digits.images, digits.labels, _ROUNDS, self.rng)
 
 
-def find_doubtful(reader: Reader, images: Numbers) -> list[Choice]:
+def find_ambiguous(reader: Reader, images: Numbers) -> list[Choice]:
     """Return the images on which a classifier is torn between two digits, with the more likely digit first."""
     probabilities = reader.weigh(images)
     likeliest = np.argsort(-probabilities, axis=1)[:, :2]

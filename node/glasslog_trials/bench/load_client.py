@@ -18,7 +18,7 @@ from glasslog_host.node_address import UNIX_PREFIX
 _IDLE_SECONDS = 2.0  # well below the node's keep-alive timeout
 
 
-class Answer(NamedTuple):
+class Response(NamedTuple):
     """An HTTP response, with lowercase header names."""
 
     status: int
@@ -31,7 +31,7 @@ class Answer(NamedTuple):
         return value
 
 
-class Asker:
+class LoadClient:
     """A client for the node at an ``http.bind`` address, with one connection per request in flight."""
 
     def __init__(self, bind: str, token: str, timeout: float) -> None:
@@ -40,7 +40,7 @@ class Asker:
         self._headers = f"host: {host}\r\nauthorization: Bearer {token}\r\n"
         self._idle = deque[tuple[float, trio.SocketStream]]()  # with the time of last use, oldest first
 
-    async def ask(self, target: str, statements: bytes | None = None) -> Answer:
+    async def ask(self, target: str, statements: bytes | None = None) -> Response:
         """Send a GET request, or a POST if ``statements`` is given.
 
         Raises:
@@ -61,7 +61,7 @@ class Asker:
         while self._idle:
             self._idle.pop()[1].socket.close()
 
-    async def _exchange(self, request: bytes) -> Answer:
+    async def _exchange(self, request: bytes) -> Response:
         stream = await self._connect()
         try:
             await stream.send_all(request)
@@ -86,7 +86,7 @@ class Asker:
         return await trio.open_tcp_stream(host.strip("[]"), int(port))
 
 
-async def _read_answer(stream: trio.SocketStream) -> Answer:
+async def _read_answer(stream: trio.SocketStream) -> Response:
     data = b""
     while b"\r\n\r\n" not in data:
         data += await _read_more(stream)
@@ -95,7 +95,7 @@ async def _read_answer(stream: trio.SocketStream) -> Answer:
     headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
     while len(body) < int(headers["content-length"]):
         body += await _read_more(stream)
-    return Answer(int(first.partition(" ")[2][:3]), headers, body)
+    return Response(int(first.partition(" ")[2][:3]), headers, body)
 
 
 async def _read_more(stream: trio.SocketStream) -> bytes:

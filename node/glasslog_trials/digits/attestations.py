@@ -34,7 +34,7 @@ DAYS_DUE = 30
 
 
 @dataclass(frozen=True, slots=True)
-class Stated:
+class Attestation:
     """An attestation with a reference to its subject."""
 
     statement: Statement
@@ -46,7 +46,7 @@ class Stated:
         return Resource(digest={STATEMENT: statement_id(self.statement)})
 
 
-def state_dataset(measured: DatasetMeasured, part: str, description: str) -> Stated:
+def attest_dataset(measured: DatasetMeasured, part: str, description: str) -> Attestation:
     """Attest a table of digits."""
     digest = {RECORDS: measured.records_root}
     name = f"handwritten digits, {part}"
@@ -70,41 +70,41 @@ def state_dataset(measured: DatasetMeasured, part: str, description: str) -> Sta
         personal_data="pseudonymised",
     )
     files = [Subject(file.name, {"sha256": file.sha256}) for file in measured.files]
-    return Stated(predicate.statement(Subject(name, digest), *files), Resource(name=name, digest=digest))
+    return Attestation(predicate.statement(Subject(name, digest), *files), Resource(name=name, digest=digest))
 
 
-def state_bar(run: Resource, test: Resource) -> Stated:
+def attest_threshold(run: Resource, test: Resource) -> Attestation:
     """Pre-register the accuracy threshold, before the first step."""
     predicate = EvaluationBar(
         metric=METRIC, comparator="gte", threshold=str(THRESHOLD), dataset=test, harness=harness(),
         due=(today() + timedelta(days=DAYS_DUE)).isoformat(), note="Measured once, after the last step.",
     )  # fmt: skip
-    return Stated(predicate.statement(Subject(NAME, _digest(run))), run)
+    return Attestation(predicate.statement(Subject(NAME, _digest(run))), run)
 
 
-def state_run(journal: Journal, train: Resource) -> Stated:
+def attest_run(journal: Journal, train: Resource) -> Attestation:
     """Attest the run's initial commitment, with all details public."""
     start = journal.chain.start
     facts = RunDetails(publish=PUBLISHABLE, datasets=(train,), dependencies=(harness(),))
-    return Stated(run_statement(start, facts), Resource(name=start.name, digest={HEAD: start.run}))
+    return Attestation(run_statement(start, facts), Resource(name=start.name, digest={HEAD: start.run}))
 
 
-def state_segment(journal: Journal, segment: Segment, records: Sequence[bytes]) -> Stated:
+def attest_segment(journal: Journal, segment: Segment, records: Sequence[bytes]) -> Attestation:
     """Attest one segment of the run's hash chain."""
     name = f"{NAME}, segment {segment.index + 1}"
     statement = segment_statement(journal.chain.start, segment, records)
-    return Stated(statement, Resource(name=name, digest={HEAD: segment.head}))
+    return Attestation(statement, Resource(name=name, digest={HEAD: segment.head}))
 
 
-def state_model(path: Path, name: str) -> Stated:
+def attest_model(path: Path, name: str) -> Attestation:
     """Attest a weights file, as ``glasslog attest model`` does."""
     measured = measure(path)
     model = make_model(measured, name=name, architecture="perceptron, one hidden layer", license=LICENCE)
     statement, _ = state_weights(model)
-    return Stated(statement, Resource(name=name, digest={TENSORS: measured.content_root or b""}))
+    return Attestation(statement, Resource(name=name, digest={TENSORS: measured.content_root or b""}))
 
 
-def state_evaluation(model: Resource, bar: Stated, test: Resource, right: int, total: int) -> Stated:
+def attest_evaluation(model: Resource, bar: Attestation, test: Resource, right: int, total: int) -> Attestation:
     """Attest the measured accuracy and whether it meets the threshold."""
     value = (Decimal(right) / total).quantize(Decimal("0.0001"), ROUND_DOWN)
     predicate = Evaluation(
@@ -112,10 +112,10 @@ def state_evaluation(model: Resource, bar: Stated, test: Resource, right: int, t
         sample_size=str(total), dataset=test, harness=harness(), bar=bar.by_id, assurance_level="self-reported",
         measured=datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
     )  # fmt: skip
-    return Stated(predicate.statement(Subject(model.name or NAME, _digest(model))), model)
+    return Attestation(predicate.statement(Subject(model.name or NAME, _digest(model))), model)
 
 
-def state_release(model: Stated, run: Resource, evaluation: Stated, file: Path) -> Stated:
+def attest_release(model: Attestation, run: Resource, evaluation: Attestation, file: Path) -> Attestation:
     """Attest the release, with references to its model, run and evaluation."""
     predicate = Release(
         purl=f"pkg:generic/{NAME}@1", version="1", model=model.by_id, runs=(run,), evaluations=(evaluation.by_id,),
@@ -123,7 +123,7 @@ def state_release(model: Stated, run: Resource, evaluation: Stated, file: Path) 
     )  # fmt: skip
     digest = sha256(file.read_bytes()).digest()
     subjects = [Subject(NAME, _digest(model.resource)), Subject(file.name, {"sha256": digest})]
-    return Stated(predicate.statement(*subjects), model.resource)
+    return Attestation(predicate.statement(*subjects), model.resource)
 
 
 def harness() -> Resource:

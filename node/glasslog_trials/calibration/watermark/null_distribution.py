@@ -12,7 +12,7 @@ from glasslog.detection.watermark.score_table import Table, read_columns
 from glasslog.detection.watermark.scoring import TEXT_LAYERS, derive_g_values, derive_key
 
 
-def draw_all(key: bytes, size: int) -> NDArray[np.uint8]:
+def derive_all_g_values(key: bytes, size: int) -> NDArray[np.uint8]:
     """Return the g-values of all token pairs of a small vocabulary, one row per previous token."""
     rows = b"".join(derive_g_values(key, previous, size) for previous in range(size))
     return np.frombuffer(rows, np.uint8).reshape(size, size)
@@ -24,7 +24,7 @@ def list_wrong_keys(count: int) -> Iterator[bytes]:
         yield derive_key(sha256(f"wrong {number}".encode()).digest(), bytes(32))
 
 
-def lean_to_keys(tables: Sequence[Table], keys: Iterable[bytes], size: int) -> NDArray[np.float64]:
+def score_keys(tables: Sequence[Table], keys: Iterable[bytes], size: int) -> NDArray[np.float64]:
     """Return the z-scores with one row per key and one column per table, for a vocabulary of ``size`` tokens."""
     columns = [tuple(np.array(column) for column in read_columns(table.packed)) for table in tables]
     weighed = [
@@ -32,7 +32,7 @@ def lean_to_keys(tables: Sequence[Table], keys: Iterable[bytes], size: int) -> N
     ]
     found = list[list[float]]()
     for key in keys:
-        g_values = draw_all(key, size) & ((1 << TEXT_LAYERS) - 1)
+        g_values = derive_all_g_values(key, size) & ((1 << TEXT_LAYERS) - 1)
         balance = (2.0 * np.bitwise_count(g_values) - TEXT_LAYERS) / TEXT_LAYERS**0.5
         found.append([float(balance[previous, token] @ value) for previous, token, value in weighed])
     return np.array(found)

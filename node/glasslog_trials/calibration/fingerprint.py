@@ -30,8 +30,8 @@ from glasslog_lab.detection.fingerprint.significance import MATCH
 from glasslog_lab.weights.files import Progress
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.numbers import Array
-from glasslog_trials.calibration.changes import Weights, add_noise, prune, round_rows, save
 from glasslog_trials.calibration.labels import describe
+from glasslog_trials.calibration.weight_modifications import Weights, add_noise, prune, quantize_rows, save
 from glasslog_trials.digits.data import CLASSES, PIXELS, load_digits
 
 WIDTH = 128
@@ -181,8 +181,8 @@ COPIES: Mapping[str, Callable[[Weights, int], Weights]] = {
     "trained on with other data": lambda weights, seed: train(
         weights, seed + 1, part=slice(1, None, 2), steps=STEPS // 2
     ),
-    "rounded to 4 bits": lambda weights, _: _change(weights, partial(round_rows, bits=4)),
-    "rounded to 3 bits": lambda weights, _: _change(weights, partial(round_rows, bits=3)),
+    "rounded to 4 bits": lambda weights, _: _change(weights, partial(quantize_rows, bits=4)),
+    "rounded to 3 bits": lambda weights, _: _change(weights, partial(quantize_rows, bits=3)),
     "pruned by 80 %": lambda weights, _: _change(weights, prune),
     "noise as large as the weights": lambda weights, seed: _change(
         weights, partial(add_noise, rng=np.random.default_rng(seed))
@@ -196,7 +196,7 @@ COPIES: Mapping[str, Callable[[Weights, int], Weights]] = {
 
 
 @dataclass(frozen=True, slots=True)
-class Tried:
+class PairResults:
     """The results for one kind of pair. ``z`` is the highest score for unrelated pairs, and the lowest otherwise."""
 
     kind: str
@@ -220,10 +220,10 @@ class Calibration:
     """
 
     threshold: float
-    first: Sequence[Tried]
-    second: Sequence[Tried]
-    copies: Sequence[Tried]
-    unstruck: Sequence[Tried]
+    first: Sequence[PairResults]
+    second: Sequence[PairResults]
+    copies: Sequence[PairResults]
+    unstruck: Sequence[PairResults]
     bound: float
     cost: float
     trace_cost: float
@@ -233,29 +233,31 @@ def calibrate(folder: Path, pairs: int, copies: int, tell: Callable[[str], objec
     """Train unrelated pairs and modified copies, and match them as ``glasslog model match`` does."""
     seeds = count(1, 4)  # each pair uses up to four seeds
 
-    def try_unrelated(half: int, threshold: float) -> list[Tried]:
-        found = list[Tried]()
+    def try_unrelated(half: int, threshold: float) -> list[PairResults]:
+        found = list[PairResults]()
         for at, (kind, draw) in enumerate(UNRELATED.items()):
             number = len(range(at, pairs // 2, len(UNRELATED)))
             statistics = [_trace(folder, draw(next(seeds))).z for _ in range(number)]
-            found.append(Tried(kind, number, sum(z > threshold for z in statistics), max(statistics, default=0.0)))
+            found.append(
+                PairResults(kind, number, sum(z > threshold for z in statistics), max(statistics, default=0.0))
+            )
             tell(f"unrelated pairs, half {half}: {found[-1].line}")
         return found
 
     first = try_unrelated(1, MATCH)
     threshold = max(MATCH, *(tried.z for tried in first))
     second = try_unrelated(2, threshold)
-    related = list[Tried]()
+    related = list[PairResults]()
     for at, (kind, change) in enumerate(COPIES.items()):
         number = len(range(at, copies, len(COPIES)))
         owners = [(train(begin(seed), seed), seed) for seed in islice(seeds, number)]
         statistics = [_trace(folder, Pair(owner, change(owner, seed))).z for owner, seed in owners]
-        related.append(Tried(kind, number, sum(z > threshold for z in statistics), min(statistics, default=0.0)))
+        related.append(PairResults(kind, number, sum(z > threshold for z in statistics), min(statistics, default=0.0)))
         tell(f"copies: {related[-1].line}")
-    unstruck = list[Tried]()
+    unstruck = list[PairResults]()
     for kind, draw in UNLOGGED_ORIGINS.items():
         statistics = [_trace(folder, draw(seed)).z for seed in islice(seeds, related[0].pairs)]
-        unstruck.append(Tried(kind, len(statistics), sum(z > threshold for z in statistics), min(statistics)))
+        unstruck.append(PairResults(kind, len(statistics), sum(z > threshold for z in statistics), min(statistics)))
         tell(f"not copies: {unstruck[-1].line}")
     bound = bound_share(sum(tried.linked for tried in second), sum(tried.pairs for tried in second)).high / WHOLE
     return Calibration(threshold, first, second, related, unstruck, bound, *measure_cost(folder))
