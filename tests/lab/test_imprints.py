@@ -22,8 +22,8 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab.detection.fingerprint.attestations import (
     LoggedFingerprint,
     LoggedFingerprints,
+    make_fingerprint_attestation,
     read_logged,
-    state_imprint,
 )
 from glasslog_lab.detection.fingerprint.extraction import (
     PUBLIC,
@@ -39,7 +39,7 @@ from glasslog_lab.detection.fingerprint.findings import (
     describe_outcome,
     make_findings,
 )
-from glasslog_lab.detection.fingerprint.model_matching import ModelMatch, trace_weights
+from glasslog_lab.detection.fingerprint.model_matching import ModelMatch, match_weights
 from glasslog_lab.detection.fingerprint.significance import MATCH, compare_signs, sidak_correction
 from glasslog_lab.detection.fingerprint.simhash import EPOCH, choose, count_signs, draw_directions, read_signs
 from glasslog_lab.weights.files import OpenFile
@@ -69,11 +69,11 @@ class Log:
         made = compute_fingerprint(
             save(self.folder / f"model-{len(self.entries)}.safetensors", weights), dimensions=dimensions
         )
-        self.state(author, state_imprint(made, made.measured.name))
+        self.state(author, make_fingerprint_attestation(made, made.measured.name))
         if first is not None:
             like = {one.name for one in made.matrices}
             begun = compute_fingerprint(save(self.folder / "first.safetensors", first), like=like)
-            self.state(author, state_imprint(made, made.measured.name, begun))
+            self.state(author, make_fingerprint_attestation(made, made.measured.name, begun))
 
     def add_by_hand(self, author: str, weights: Weights) -> None:
         """State an imprint as another program might: of every matrix, formulas among them."""
@@ -86,7 +86,7 @@ class Log:
             matrices.append(MatrixSigns(rows, columns, (first, second)))
         measured = measure(path)
         made = ModelFingerprint(measured, measured.content_root or b"", matrices, {}, PUBLIC)
-        self.state(author, state_imprint(made, "by hand"))
+        self.state(author, make_fingerprint_attestation(made, "by hand"))
 
     def state(self, author: str, statement: Statement) -> None:
         entry = read_logged(statement, 10 + len(self.entries), author)
@@ -98,7 +98,7 @@ class Log:
         path = weights if isinstance(weights, Path) else save(self.folder / "suspect.safetensors", weights)
         trained, initial = ([one for one in self.entries if (one.first is None) is known] for known in (True, False))
         imprints = LoggedFingerprints(trained, initial, 0)
-        return trace_weights(path, imprints, show=lambda _: nullcontext(lambda _: None), **how)[1]
+        return match_weights(path, imprints, show=lambda _: nullcontext(lambda _: None), **how)[1]
 
     def tell(self, traced: ModelMatch) -> list[str]:
         authors = {one.index: one.author for one in self.entries}
@@ -305,7 +305,7 @@ def test_rebuilt_weights_have_to_be_those_that_the_model_began_from(log: Log) ->
     made, begun = (compute_fingerprint(save(log.folder / "any.safetensors", one)) for one in (model, first))
     rebuilt = save(log.folder / "rebuilt.safetensors", make_model(7))
     root = measure(rebuilt).content_root or b""
-    log.state(OWNER, state_imprint(made, "model", replace(begun, root=root)))
+    log.state(OWNER, make_fingerprint_attestation(made, "model", replace(begun, root=root)))
     (traced,) = log.trace(make_model(2, first=first), rebuilt=rebuilt, committed={(OWNER, root)})
     assert traced.outcome == "inconclusive"
 
@@ -537,7 +537,7 @@ def test_a_statement_holds_it(tmp_path: Path, dimensions: int) -> None:
         f"{at}.{kind}": draw(at, *shape) for at in range(12) for kind, shape in enumerate([(1024, 100), (64, 1040)])
     }
     made = compute_fingerprint(save(tmp_path / "model.safetensors", model), dimensions=dimensions)
-    statement = state_imprint(made, "model")
+    statement = make_fingerprint_attestation(made, "model")
     assert len(encode_statement(statement)) < 60_000
     entry = read_logged(statement, 1, OWNER)
     assert entry is not None
@@ -551,7 +551,7 @@ def test_a_statement_holds_it(tmp_path: Path, dimensions: int) -> None:
 def test_what_strangers_log_as_an_imprint_stops_nobody(log: Log) -> None:
     log.add(OWNER, make_model(1))
     made = compute_fingerprint(log.folder / "model-0.safetensors")
-    said = state_imprint(made, "model")
+    said = make_fingerprint_attestation(made, "model")
     wrong = {"signs": "AAAA", "matrices": [{"rows": 1 << 40, "columns": 7}], "dimensions": 0, "method": "matrices-v9"}
     for member, value in wrong.items():
         changed: Any = {**said, "predicate": {**cast("dict[str, Any]", said["predicate"]), member: value}}
@@ -566,7 +566,7 @@ def test_one_memory_under_two_names_and_shapes_counts_once(log: Log) -> None:
     (log.folder / "tied.pt").write_bytes(make_torch_zip(opcodes, storages))
     made = compute_fingerprint(log.folder / "tied.pt")
     assert {(one.rows, one.columns) for one in made.matrices} <= {(256, 128), (128, 256)}
-    log.state(OWNER, state_imprint(made, "tied"))
+    log.state(OWNER, make_fingerprint_attestation(made, "tied"))
     (traced,) = log.trace(log.folder / "tied.pt")
     assert (traced.hits, traced.left) == (LAYERS, LAYERS)
 

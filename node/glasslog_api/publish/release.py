@@ -391,7 +391,7 @@ def _find_provenance(request: _Request, measured: ModelMeasured, *, is_optional:
 
 
 def _take_fingerprint(request: _Request, measured: ModelMeasured) -> Statement | None:
-    from glasslog_lab.detection.fingerprint.attestations import state_imprint
+    from glasslog_lab.detection.fingerprint.attestations import make_fingerprint_attestation
     from glasslog_lab.detection.fingerprint.extraction import compute_fingerprint
 
     location = request.location
@@ -405,7 +405,7 @@ def _take_fingerprint(request: _Request, measured: ModelMeasured) -> Statement |
         return None
     if taken.root != measured.content_root:
         refuse("FILE-05", f"{location} changed while it was read")
-    return state_imprint(taken, request.name)
+    return make_fingerprint_attestation(taken, request.name)
 
 
 def _check(statements: Sequence[Statement], own: OwnEntries, request: _Request) -> tuple[str, ...]:

@@ -62,7 +62,7 @@ def attest_fingerprint(
     designed to survive fine-tuning and quantization.
     """
     require_numpy()
-    from glasslog_lab.detection.fingerprint.attestations import state_imprint
+    from glasslog_lab.detection.fingerprint.attestations import make_fingerprint_attestation
     from glasslog_lab.detection.fingerprint.extraction import PUBLIC, SEALED, compute_fingerprint
 
     check_destination(to)
@@ -75,13 +75,13 @@ def attest_fingerprint(
     options: dict[str, Any] = {"dimensions": PUBLIC if seal is None else SEALED, "main": main, "follow": follow_links}
     with show_reading(location := as_location(weights, weights_only=True)) as on_read:
         fingerprint = compute_fingerprint(location, on_read=on_read, **options)
-    statements = [state_imprint(fingerprint, name or fingerprint.measured.name)]
+    statements = [make_fingerprint_attestation(fingerprint, name or fingerprint.measured.name)]
     if initial is not None:
         with show_reading(location := as_location(initial, weights_only=True)) as on_read:
             first = compute_fingerprint(
                 location, like={matrix.name for matrix in fingerprint.matrices}, on_read=on_read, **options
             )
-        statements.append(state_imprint(fingerprint, name or fingerprint.measured.name, first))
+        statements.append(make_fingerprint_attestation(fingerprint, name or fingerprint.measured.name, first))
     if seal is None:
         emit(statements, to)
     else:
@@ -166,7 +166,7 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
         describe_outcome,
         make_findings,
     )
-    from glasslog_lab.detection.fingerprint.model_matching import trace_weights
+    from glasslog_lab.detection.fingerprint.model_matching import match_weights
     from glasslog_lab.weights.sides import require_tensors
 
     check_destination(to)
@@ -175,7 +175,7 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     fingerprints, searched, committed, status = _search(log, policy, opened or (), rebuilt, run)
     examined, *older = (as_location(word, weights_only=True) for word in (suspect, *(public or ())))
     first = None if rebuilt is None else as_location(rebuilt, weights_only=True)
-    measured, traced = trace_weights(
+    measured, traced = match_weights(
         examined, fingerprints, public=older, rebuilt=first, committed=committed, main=main, follow=follow_links,
         show=show_reading,
     )  # fmt: skip

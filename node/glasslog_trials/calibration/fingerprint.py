@@ -21,11 +21,11 @@ from glasslog.detection.overlap.confidence_interval import WHOLE, bound_share
 from glasslog_lab.detection.fingerprint.attestations import (
     LoggedFingerprint,
     LoggedFingerprints,
+    make_fingerprint_attestation,
     read_logged,
-    state_imprint,
 )
 from glasslog_lab.detection.fingerprint.extraction import PUBLIC, SEALED, compute_fingerprint
-from glasslog_lab.detection.fingerprint.model_matching import ModelMatch, trace_weights
+from glasslog_lab.detection.fingerprint.model_matching import ModelMatch, match_weights
 from glasslog_lab.detection.fingerprint.significance import MATCH
 from glasslog_lab.weights.files import Progress
 from glasslog_lab.weights.measuring import measure
@@ -272,7 +272,7 @@ def _trace(folder: Path, pair: Pair) -> ModelMatch:
         trained.append(_log(folder, pair.owner, 2, "owner", dimensions))
         initial = [] if pair.first is None else [_log(folder, pair.owner, 3, "owner", dimensions, pair.first)]
         imprints = LoggedFingerprints(trained, initial, 0)
-        found.append(trace_weights(suspect, imprints, show=_show_nothing)[1][-1])
+        found.append(match_weights(suspect, imprints, show=_show_nothing)[1][-1])
     return max(found, key=lambda result: result.z)
 
 
@@ -284,7 +284,7 @@ def _log(
     if first is not None:
         like = {matrix.name for matrix in trained.matrices}
         initial = compute_fingerprint(save(folder / "first.safetensors", first), dimensions=dimensions, like=like)
-    entry = read_logged(state_imprint(trained, author, initial), index, author)
+    entry = read_logged(make_fingerprint_attestation(trained, author, initial), index, author)
     assert entry is not None, "it was just encoded"
     return entry
 
@@ -309,7 +309,7 @@ def measure_cost(folder: Path, rounds: int = 3) -> tuple[float, float]:
         return min(taken)
 
     alone, hashing = time(lambda: measure(path, digests={"tensors"})), time(lambda: sha256(data))
-    traced = time(lambda: trace_weights(path, imprints, show=_show_nothing), 1)
+    traced = time(lambda: match_weights(path, imprints, show=_show_nothing), 1)
     return (time(lambda: compute_fingerprint(path)) - alone) / hashing, traced / hashing
 
 

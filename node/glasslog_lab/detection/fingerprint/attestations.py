@@ -24,7 +24,9 @@ _FIRST = "first weights"
 _LEFT_OUT_MAX = 256  # distinct shapes; few models have more, and this many fit in an attestation
 
 
-def state_imprint(taken: ModelFingerprint, name: str, first: ModelFingerprint | None = None) -> Statement:
+def make_fingerprint_attestation(
+    taken: ModelFingerprint, name: str, first: ModelFingerprint | None = None
+) -> Statement:
     """Build the attestation of a model's fingerprint or, if ``first`` is given, of its initial weights' fingerprint.
 
     Raises:

@@ -234,7 +234,7 @@ def _exclude_duplicates(imprint: LoggedFingerprint) -> Iterator[tuple[int, Exclu
             yield at, Exclusion("double")
 
 
-def trace_weights(
+def match_weights(
     path: Path | Location,
     imprints: LoggedFingerprints,
     *,
