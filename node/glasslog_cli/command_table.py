@@ -26,7 +26,7 @@ COMMANDS: Words = {
         },
     ),
     "record": ("Record a training run.", ".publish.training_run:record"),
-    "publish": ("Publish a model with its lineage.", ".publish.model_release"),
+    "publish": ("Publish a model with its lineage.", ".publish.model_release:command"),
     "attest": (
         "Create single attestations; import and export.",
         {
@@ -38,39 +38,39 @@ COMMANDS: Words = {
             "run": ("Attest a training run from its journal.", ".publish.training_run:attest_run"),
             "segment": (
                 "Attest a range of training steps by hand.",
-                ".publish.generated_attest:state_training_segment",
+                ".publish.generated_attest:attest_training_segment",
             ),
             "threshold": (
                 "Pre-register the pass threshold of an evaluation.",
-                ".publish.generated_attest:state_evaluation_bar",
+                ".publish.generated_attest:attest_evaluation_bar",
             ),
-            "evaluation": ("Attest an evaluation result.", ".publish.generated_attest:state_evaluation"),
-            "release": ("Attest that a model is placed on the market.", ".publish.generated_attest:state_release"),
+            "evaluation": ("Attest an evaluation result.", ".publish.generated_attest:attest_evaluation"),
+            "release": ("Attest that a model is placed on the market.", ".publish.generated_attest:attest_release"),
             "usage": (
                 "Attest how much of an API was used, and under which contract.",
-                ".publish.generated_attest:state_api_usage",
+                ".publish.generated_attest:attest_api_usage",
             ),
-            "rights": ("Attest a licence or another legal basis.", ".publish.generated_attest:state_rights"),
-            "author": ("Attest which organisation you are.", ".publish.generated_attest:state_author"),
+            "rights": ("Attest a licence or another legal basis.", ".publish.generated_attest:attest_rights"),
+            "author": ("Attest which organisation you are.", ".publish.generated_attest:attest_author"),
             "content-summary": (
                 "Attest the EU AI Act's summary of training content.",
-                ".publish.generated_attest:state_content_summary",
+                ".publish.generated_attest:attest_content_summary",
             ),
-            "replay": ("Attest the result of replaying a training run.", ".publish.generated_attest:state_replay"),
+            "replay": ("Attest the result of replaying a training run.", ".publish.generated_attest:attest_replay"),
             "finding": (
                 "Attest the result of examining a suspect model or dataset.",
-                ".publish.generated_attest:state_finding",
+                ".publish.generated_attest:attest_finding",
             ),
             "fingerprint": (
                 "Attest a weight fingerprint, which also matches modified copies.",
                 ".investigate.fingerprint:attest_fingerprint",
             ),
-            "withdrawal": ("Withdraw an earlier attestation.", ".publish.generated_attest:state_withdrawal"),
+            "withdrawal": ("Withdraw an earlier attestation.", ".publish.generated_attest:attest_withdrawal"),
             "audit-report": (
                 "Attest the result of an audit of the log.",
-                ".publish.generated_attest:state_audit_report",
+                ".publish.generated_attest:attest_audit_report",
             ),
-            "compromise-notice": ("Report a compromised key.", ".publish.generated_attest:state_compromise_notice"),
+            "compromise-notice": ("Report a compromised key.", ".publish.generated_attest:attest_compromise_notice"),
             "import": (
                 "Convert model cards, SBOMs and experiment logs to attestations.",
                 ".publish.import_formats:import_",
@@ -118,14 +118,20 @@ COMMANDS: Words = {
             ),
         },
     ),
-    "verify": ("Verify a model, or any proof.", ".verify.any_proof"),
-    "audit": ("Verify a whole copy of the log.", ".verify.audit"),
+    "verify": ("Verify a model, or any proof.", ".verify.any_proof:command"),
+    "audit": ("Verify a whole copy of the log.", ".verify.audit:command"),
     "replay": ("Re-run part of a training run.", ".publish.training_run:replay"),
     "model": (
         "Assess, match and compare models.",
         {
-            "assess": ("Check a model's attestations, and list the missing ones.", ".investigate.assess_model"),
-            "lineage": ("Show a model's provenance as text, SVG or PROV-JSON.", ".investigate.model_lineage"),
+            "assess": (
+                "Check a model's attestations, and list the missing ones.",
+                ".investigate.assess_model:assess_model",
+            ),
+            "lineage": (
+                "Show a model's provenance as text, SVG or PROV-JSON.",
+                ".investigate.model_lineage:show_lineage",
+            ),
             "match": (
                 "Match a model against the weight fingerprints in a log.",
                 ".investigate.fingerprint:match_model",
@@ -196,13 +202,13 @@ COMMANDS: Words = {
     "log": (
         "Search, list, prove, mirror, report.",
         {
-            "search": ("Find all attestations about a model or digest.", ".investigate.log.search"),
-            "list": ("List entries by author, date and type.", ".investigate.log.list_entries"),
+            "search": ("Find all attestations about a model or digest.", ".investigate.log.search:command"),
+            "list": ("List entries by author, date and type.", ".investigate.log.list_entries:command"),
             "submit": ("Submit attestations to your node.", ".node.submit:command"),
             "prove": ("Fetch the inclusion proof of an entry.", ".node.prove:command"),
             "receipt": ("Collect the validators' SCITT receipts for an entry.", ".node.receipt:command"),
-            "compare": ("Compare copies of a log to detect a fork.", ".investigate.log.compare_copies"),
-            "report": ("Write, verify or reproduce an audit report.", ".investigate.log.audit_report"),
+            "compare": ("Compare copies of a log to detect a fork.", ".investigate.log.compare_copies:command"),
+            "report": ("Write, verify or reproduce an audit report.", ".investigate.log.audit_report:command"),
             "mirror": (
                 "Keep a static copy of the log that any web server can serve.",
                 {
@@ -239,7 +245,10 @@ COMMANDS: Words = {
                         "Print a trust policy in the format that other C2SP tools read.",
                         ".investigate.log.trust_policy:export_policy",
                     ),
-                    "update": ("Update a trust policy to the log's latest epoch.", ".investigate.log.trust_policy"),
+                    "update": (
+                        "Update a trust policy to the log's latest epoch.",
+                        ".investigate.log.trust_policy:update",
+                    ),
                     "receipt-keys": (
                         "Collect the receipt keys that validators declared in the log.",
                         ".node.keys:collect_receipt_keys",
@@ -344,7 +353,7 @@ COMMANDS: Words = {
             ),
         },
     ),
-    "completion": ("Print a completion script for bash, zsh or fish.", ".completion"),
+    "completion": ("Print a completion script for bash, zsh or fish.", ".completion:command"),
     "help": (
         "Explain a command, exit codes, environment variables or errors.",
         {
@@ -361,7 +370,7 @@ SECTIONS = {
     "Investigate": ("model", "dataset", "watermark", "log"),
     "Operate": ("node", "network"),
 }
-"""The headings of ``glasslog --help``. All other commands follow under "More"."""
+"""The headings of ``glasslog --help``. All other commands follow under "More".:command"""
 
 ALIASES = {
     "testnet": "network testnet",

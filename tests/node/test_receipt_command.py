@@ -153,7 +153,7 @@ def test_too_few_are_too_few_however_often_they_answer(town: Town) -> None:
     log = town.office.store
     with pytest.raises(RequestError, match="RECEIPT-06 2 validators agree"):
         town.ask(sha256(LEAF).hexdigest(), (0, log), (0, log), (1, log), (4, log))
-    with pytest.raises(RequestError, match="RECEIPT-09 nobody whose key is trusted"):
+    with pytest.raises(RequestError, match="RECEIPT-09 no validator with a trusted key"):
         town.ask(sha256(LEAF).hexdigest(), (4, log))
     with pytest.raises(RequestError, match=r"RECEIPT-09 .*SCITT-02"):
         town.ask("rubbish", (0, log))

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from glasslog_cli.__main__ import run
-from glasslog_lab.imprints import findings
-from glasslog_trials.calibration.imprints import begin, measure_accuracy, train
+from glasslog_lab.detection.fingerprint import findings
+from glasslog_trials.calibration.fingerprint import begin, measure_accuracy, train
 from support.fingerprint_models import make_model, save
 from support.paths import TESTS
 from support.weights_files import torch_zip_of
@@ -54,7 +54,7 @@ def write_figures(found: dict[str, Any]) -> Iterator[str]:
         highest = [f"{one['z']:.1f}" if one["z"] else "all struck" for one in both]
         halves = [f"{one['linked']} of {one['pairs']} | {z}" for one, z in zip(both, highest, strict=True)]
         yield f"| {both[0]['kind']} | {' | '.join(halves)} |"
-    yield f"linked in at most {100 * found['bound']:.1f} % of cases (95 % confidence)."
+    yield f"match in at most {100 * found['bound']:.1f} % of cases (95 % confidence)."
     for one in found["copies"]:
         yield f"| {one['kind']} | {one['linked']} of {one['pairs']} | {round(one['z'])} |"
 
