@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 
 from glasslog.claims import Answer, Judgement, Outcome, assess
 from glasslog.claims.findings import Examination, list_examinations
-from glasslog.detection.checking import count_tries, tell_odds, work_out
-from glasslog.detection.coins import bound
+from glasslog.detection.grading import count_tries, format_odds, recompute_grade
+from glasslog.detection.watermark.scoring import log10_p_bound
 from glasslog.gate.check import find_statement_faults
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examination import Finding, GradedFinding, Share, Tries
@@ -58,7 +58,7 @@ def with_rule(state: str) -> tuple[object, ...]:
 
 def test_honest_finding_bears_its_grade() -> None:
     for said in (GRADED, changed(**OF_WEIGHTS), changed(**OF_DATA), changed(**NEGATIVE), changed(**UNABLE)):
-        assert (work_out(said).grade, work_out(said).faults) == (said.grade, ())
+        assert (recompute_grade(said).grade, recompute_grade(said).faults) == (said.grade, ())
 
 
 @pytest.mark.parametrize(
@@ -84,27 +84,27 @@ def test_honest_finding_bears_its_grade() -> None:
     ids=str,
 )
 def test_grade_above_what_the_statement_bears_is_pointed_out(members: Mapping[str, Any], borne: str) -> None:
-    found = work_out(changed(**members))
+    found = recompute_grade(changed(**members))
     assert found.grade == borne
-    assert found.faults[0].startswith("The statement calls this evidence.")
+    assert found.faults[0].startswith("The attestation grades this as evidence.")
 
 
 def test_bound_below_that_of_its_own_z_and_tries_is_pointed_out() -> None:
     """The bound of a test without tries, beside two million of them."""
-    found = work_out(changed(statistic="6.00", log10_bound=say_bound("6.00", 1)))
+    found = recompute_grade(changed(statistic="6.00", log10_bound=say_bound("6.00", 1)))
     assert found.grade == "nothing"
-    assert found.log10_bound == pytest.approx(bound(6.0, count_tries(GRADED.tries)), abs=0.02)
+    assert found.log10_bound == pytest.approx(log10_p_bound(6.0, count_tries(GRADED.tries)), abs=0.02)
     assert found.faults[1] == (
-        f"The statement says that chance does the same at most once in {tell_odds(float(say_bound('6.00', 1)))}."
-        " By its own numbers that is once in 16."
+        f"The attestation claims a probability by chance of at most 1 in {format_odds(float(say_bound('6.00', 1)))}."
+        " Its own numbers give 1 in 16."
     )
 
 
 @given(z=st.floats(0, 40), tries=st.integers(1, 1 << 70), places=st.integers(0, 6))
 def test_rounding_of_an_honest_program_is_no_fault(z: float, tries: int, places: int) -> None:
-    members = {"statistic": f"{z:.{places}f}", "log10_bound": f"{bound(z, tries) + 0.0:.{places}f}"}
+    members = {"statistic": f"{z:.{places}f}", "log10_bound": f"{log10_p_bound(z, tries) + 0.0:.{places}f}"}
     said = changed(tries=(Tries(what="tries", count=str(tries)),), grade="nothing", **members)
-    assert work_out(said).faults == ()
+    assert recompute_grade(said).faults == ()
 
 
 @pytest.mark.parametrize(
@@ -125,13 +125,15 @@ def test_rounding_of_an_honest_program_is_no_fault(z: float, tries: int, places:
     ids=str,
 )
 def test_bounds_of_a_share_follow_from_its_counts(share: Share, fits: bool) -> None:
-    found = work_out(changed(**{**OF_DATA, "share": share, "grade": "nothing"}))
-    assert ("The statement's bounds for the share do not follow from its own counts." in found.faults) is not fits
+    found = recompute_grade(changed(**{**OF_DATA, "share": share, "grade": "nothing"}))
+    assert (
+        "The attestation's confidence bounds for the overlap do not follow from its own counts." in found.faults
+    ) is not fits
 
 
 @given(records(GradedFinding))
 def test_whatever_is_stated_is_worked_out(said: GradedFinding) -> None:
-    assert work_out(said).grade in ("evidence", "lead", "nothing")
+    assert recompute_grade(said).grade in ("evidence", "lead", "nothing")
 
 
 @pytest.mark.parametrize(
@@ -140,7 +142,7 @@ def test_whatever_is_stated_is_worked_out(said: GradedFinding) -> None:
      (-9.0, "1,000 million"), (-300.0, "1,000 million"), (-5_000.0, "1,000 million")],
 )  # fmt: skip
 def test_odds_are_never_told_as_longer_than_they_are(log10_bound: float, odds: str) -> None:
-    assert tell_odds(log10_bound) == odds
+    assert format_odds(log10_bound) == odds
 
 
 # --- what a log tells ---------------------------------------------------------------------------------
@@ -166,65 +168,74 @@ def test_each_outcome_and_grade_is_told_in_words_that_accuse_nobody(case: Story,
     told = {one.index: one for one in list_examinations(judged.claims, None)}
     at = case.indices
     assert {name: told[at[name]].brief for name in ("measured", "by-coins", "by-imprint", "by-overlap")} == {
-        "measured": f"Measured for a test by sealed coins: {EXAMINER} logged what it had measured of “student” before"
-        f" it tested that. The test is at log index {at['by-coins']}.",
-        "by-coins": f"Evidence by sealed coins, says {EXAMINER}: “student” is linked with answers of “tuned”.",
-        "by-imprint": f"A lead by an imprint of the weights, says {EXAMINER}: “student” is linked with “tuned”. That"
-        " is a reason to look further, and no more.",
-        "by-overlap": f"Evidence by the overlap of the records, says {EXAMINER}: “harvest” is linked with “corpus”.",
+        "measured": f"Measured for a check by text watermark: {EXAMINER} logged its measurement of “student” before"
+        f" testing it. The test result is at log index {at['by-coins']}.",
+        "by-coins": f"Evidence by text watermark, says {EXAMINER}: “student” is linked with outputs of “tuned”.",
+        "by-imprint": f"A lead by weight fingerprint, says {EXAMINER}: “student” is linked with “tuned”. That"
+        " is only a reason to investigate further.",
+        "by-overlap": f"Evidence by dataset overlap, says {EXAMINER}: “harvest” is linked with “corpus”.",
     }
-    assert told[at["negative"]].brief.endswith("That clears nobody, for such a test misses much.")
-    assert told[at["pending"]].brief.startswith(f"Measured and not tested: {EXAMINER} measured “student”")
+    assert told[at["negative"]].brief.endswith("That clears nobody, because such a test misses many links.")
+    assert told[at["pending"]].brief.startswith(f"Measured but not yet tested: {EXAMINER} measured “student”")
     assert told[at["by-coins"]].facts[:2] == (
-        "Chance does the same at most once in 1,000 million.",
-        "That allows for 4 million tries (coins statements 1, looks at this suspect 2, public models 2 million).",
+        "The probability of such a result by chance is at most 1 in 1,000 million.",
+        (
+            "That is corrected for a multiple-testing factor of 4 million"
+            " (coins statements 1, looks at this suspect 2, public models 2 million)."
+        ),
     )
     assert told[at["by-overlap"]].facts[0] == (
-        "Of 400 pieces that were looked for, 163 were found: 36 to 45.6 % of all, with 95 % confidence."
+        "Of 400 sampled items, 163 were found: 36 to 45.6 % of the total, with 95 % confidence."
     )
-    assert "Whether rule common start held is not known." in told[at["by-imprint"]].facts[1]
+    assert "Rule common start is undetermined." in told[at["by-imprint"]].facts[1]
     assert not ACCUSING.search(json.dumps([one.to_value() for one in told.values()]))
 
 
 def test_what_could_not_be_tested_names_its_reason() -> None:
     assert tell(**UNABLE).brief.endswith(
-        "The reason: the suspect is older than the key, so it cannot have learned from answers under it."
+        "Reason: the suspect model is older than the key,"
+        " so it cannot have been distilled from outputs watermarked with it."
     )
     noted = {**UNABLE, "rules": (rule("COINS-04", "broken", "it was open by log index 9."),)}
-    assert tell(**noted).brief.endswith("The reason: it was open by log index 9.")
+    assert tell(**noted).brief.endswith("Reason: it was open by log index 9.")
     assert tell(**{**UNABLE, "rules": (), "says": "The texts are too few."}).brief.endswith(
-        "The reason: The texts are too few."
+        "Reason: The texts are too few."
     )
-    assert "Undecided by sealed coins" in tell(**{**UNABLE, "outcome": "inconclusive"}).brief
+    assert "Inconclusive by text watermark" in tell(**{**UNABLE, "outcome": "inconclusive"}).brief
 
 
 def test_rule_that_nobody_looked_at_is_not_told_as_broken() -> None:
     facts = tell(rules=(*COINS_RULES[:2], rule("COINS-03", "unknown")), grade="lead").facts
     assert (
-        "Whether rule COINS-03 held is not known. It guards against this: the suspect is older than the key,"
-        " so it cannot have learned from answers under it."
+        "Rule COINS-03 is undetermined. It guards against this case: the suspect model is older than the key,"
+        " so it cannot have been distilled from outputs watermarked with it."
     ) in facts
     broken = tell(rules=(rule("own", "broken"),), grade="lead").facts
-    assert "Rule own did not hold." in broken
+    assert "Rule own failed." in broken
 
 
 def test_more_tries_than_can_be_printed_stop_no_reader() -> None:
     told = tell(tries=(Tries(what="keys", count="9" * 41),) * 120, statistic="1000")
-    assert any(one.startswith(f"That allows for {10**35:,} million tries") for one in told.facts)
+    assert any(
+        one.startswith(f"That is corrected for a multiple-testing factor of {10**35:,} million (") for one in told.facts
+    )
 
 
 def test_link_that_the_rules_leave_nothing_of_is_no_link() -> None:
     found = tell(statistic="5.00", log10_bound=say_bound("5.00"))
     assert (found.grade, found.stated_grade, found.links) == ("nothing", "evidence", False)
-    assert found.brief.startswith("Of no weight by the rules:")
+    assert found.brief.startswith("No finding under the rules:")
 
 
 def test_who_examines_in_its_own_cause_is_named() -> None:
     story = make_story().add("accusing", Step(LAB, graded())).add("defending", Step(OTHER_LAB, graded(**NEGATIVE)))
     told = [one.brief for one in list_examinations(story.tell().claims, None) if one.suspect.name == "student"]
-    assert [one.partition("answers of “tuned”.")[2].strip() for one in told] == [
-        f"{LAB} itself entered what it looked for.",
-        f"That clears nobody, for such a test misses much. {OTHER_LAB} itself entered what it examined.",
+    assert [one.partition("outputs of “tuned”.")[2].strip() for one in told] == [
+        f"{LAB} itself entered the reference that it tested for.",
+        (
+            f"That clears nobody, because such a test misses many links."
+            f" {OTHER_LAB} itself entered the suspect that it tested."
+        ),
     ]
 
 
@@ -237,7 +248,7 @@ def test_withdrawn_finding_is_told_as_that_and_links_nothing() -> None:
         story = make_story().add("found", Step(EXAMINER, graded())).add("gone", Step(author, withdraw))
         judgement = story.tell()
         (told,) = [one for one in list_examinations(judgement.claims, None) if one.author == EXAMINER]
-        assert (told.links, told.brief.startswith(f"Withdrawn by {EXAMINER} from 2027-03-01 on")) == (links, not links)
+        assert (told.links, told.brief.startswith(f"Withdrawn by {EXAMINER} as of 2027-03-01")) == (links, not links)
         failed = {one.rule.name for one in judgement.results if one.outcome is Outcome.FAIL}
         assert failed == ({"undeclared-derivation"} if links else set())
 
@@ -262,16 +273,16 @@ def answers_about(judged: Judgement, name: str) -> dict[str, Answer]:
 
 def test_first_page_tells_evidence_first_and_what_was_found_in_others(case: Story, judged: Judgement) -> None:
     checked = answers_about(judged, "student")["Who else checked it?"]
-    assert checked.says == f"Evidence by sealed coins, says {EXAMINER}: “student” is linked with answers of “tuned”."
+    assert checked.says == f"Evidence by text watermark, says {EXAMINER}: “student” is linked with outputs of “tuned”."
     assert case.indices["measured"] not in checked.indices, "its test is there"
-    used = answers_about(judged, "tuned")["Did a test look for it in other models?"]
+    used = answers_about(judged, "tuned")["Were other models tested for being derived from it?"]
     assert used.says == checked.says
-    assert "Did a test look for it in other models?" not in answers_about(judged, "base")
+    assert "Were other models tested for being derived from it?" not in answers_about(judged, "base")
 
 
 def test_text_without_weights_is_known_by_its_name() -> None:
     found = tell(suspect=Resource(digest={"sha256": root("answers")}))
-    assert "“student” is linked with answers of “tuned”" in found.brief
+    assert "“student” is linked with outputs of “tuned”" in found.brief
     assert found.to_value()["suspect"] == {"kind": "model", "digest": None, "name": "student", "called": "student"}
 
 
@@ -286,7 +297,7 @@ def outcome_of(story: Story, name: str) -> tuple[Outcome, list[str]]:
 def test_only_evidence_asks_for_a_declaration() -> None:
     name = "undeclared-derivation"
     outcome, facts = outcome_of(make_story().add("found", Step(EXAMINER, graded())), name)
-    said = f"a test links “student” with “tuned”: evidence, by sealed coins, says {EXAMINER}"
+    said = f"a test links “student” with “tuned”: evidence, by text watermark, says {EXAMINER}"
     assert (outcome, facts) == (Outcome.FAIL, [said])
     for members in (OF_WEIGHTS, NEGATIVE, UNTESTED, {"rules": with_rule("unknown")}):
         assert outcome_of(make_story().add("found", Step(EXAMINER, graded(**members))), name)[0] is Outcome.PASS
@@ -303,7 +314,7 @@ def test_declared_answers_of_a_model_are_a_declaration() -> None:
 def test_link_with_what_nobody_can_trace_is_undecided() -> None:
     story = make_story().add("found", Step(EXAMINER, graded(reference=Resource(name="a secret"))))
     assert outcome_of(story, "undeclared-derivation") == (
-        Outcome.UNABLE, ["it links what has no content root and no records root"],
+        Outcome.UNABLE, ["the finding does not identify two models or two datasets by their roots"],
     )  # fmt: skip
     story = make_story().drop("student").add("found", Step(EXAMINER, graded()))
     assert outcome_of(story, "undeclared-derivation")[0] is Outcome.UNABLE
@@ -323,8 +334,8 @@ def test_overstated_finding_fails_a_rule_that_weighs_against_nobody() -> None:
     judgement = story.tell()
     result = next(one for one in judgement.results if one.rule.name == "overstated-finding")
     assert result.kept[0].fact == (
-        f"{EXAMINER} claims too much. The statement calls this evidence. By its own outcome, numbers and rules it is a"
-        " lead"
+        f"{EXAMINER} overstates its finding. The attestation grades this as evidence."
+        " Its own outcome, numbers and rules make it a lead"
     )
     assert result not in judgement.weighing
 
@@ -345,7 +356,9 @@ def test_report_has_each_finding_with_what_was_worked_out(case: Story) -> None:
     assert not ACCUSING.search(document.to_json().decode())
     whole = report_story(make_case(), model=None)
     assert whole.tests_count == 7, "a report on the whole log has all"
-    limit = "Of a link by a test: who made it or knew of it, that it is direct, or that anything was forbidden."
+    limit = (
+        "For a link found by a test: who created it or knew of it, that it is direct, or that anything was forbidden."
+    )
     assert document.summary.does_not_show[0] == limit, "who reads the first page alone reads of the link there"
     assert limit not in report_story(Story(), model=root("base")).summary.does_not_show
 

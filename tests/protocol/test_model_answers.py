@@ -34,14 +34,14 @@ def test_five_questions_are_answered_with_who_says_so() -> None:
     assert answers[DATA].says == f"{LAB} says that “tuned” was fine-tuned from “base”."
     assert f"{LAB} says that “tuned” was trained on “corpus”, 1000 records." in answers[DATA].more
     assert answers[RIGHT].says == f"“tuned” is under Apache-2.0, says {LAB}."
-    assert f"{LAB} grants {OTHER_LAB} terms for “tuned”." in answers[RIGHT].more
+    assert f"{LAB} grants {OTHER_LAB} terms of use for “tuned”." in answers[RIGHT].more
     assert answers[GOOD].says == (
-        f"{LAB} says that it measured accuracy 0.95 on “holdout”, and that this met the bar of 0.90, which stood in the"
-        " log before."
+        f"{LAB} says that it measured accuracy 0.95 on “holdout”, and that this met the threshold of 0.90,"
+        " which was logged in advance."
     )
     assert (
         answers[CHECKED].says
-        == f"{OTHER_LAB} says that it did 1 of 2 parts of the training again, with the same result."
+        == f"{OTHER_LAB} says that it replayed 1 of 2 segments of the training run, with the same result."
     )
     assert story.indices["replay"] in answers[CHECKED].indices
     for one in answers:
@@ -50,9 +50,12 @@ def test_five_questions_are_answered_with_who_says_so() -> None:
 
 def test_what_the_lab_repeats_itself_is_called_its_own() -> None:
     answer = ask(Story().by("replay", LAB).drop("finding"))[CHECKED]
-    assert (answer.says, answer.is_answered) == ("Nobody else, by any statement that glasslog can read.", False)
-    repeated = f"{LAB} says that it did 1 of 2 parts of the training again, with the same result."
-    assert answer.more == (f"Its own author repeated a part: {repeated}",)
+    assert (answer.says, answer.is_answered) == (
+        "Nobody else, according to the attestations that glasslog can read.",
+        False,
+    )
+    repeated = f"{LAB} says that it replayed 1 of 2 segments of the training run, with the same result."
+    assert answer.more == (f"Its own author replayed part of the training run: {repeated}",)
 
 
 def test_a_model_whose_training_nobody_knows_does_not_pass() -> None:
@@ -71,9 +74,9 @@ def test_what_was_done_to_the_numbers_is_told_with_whose_word_it_is() -> None:
     answer = ask(Story().change("tuned", operations=done))[DATA]
     repeated, believed = answer.more[1:3]
     assert repeated.startswith(
-        f"{LAB} made it by writing its numbers in another format, and says that doing this again"
+        f"{LAB} made it by casting its weights to another data type, and says that repeating this"
     )
-    assert believed.endswith("made by averaging over its training as it went. That is its word alone.")
+    assert believed.endswith("made by taking a moving average during training. This is self-reported and unverified.")
 
 
 def test_who_states_the_same_weights_too_is_no_independent_examiner() -> None:
@@ -81,7 +84,7 @@ def test_who_states_the_same_weights_too_is_no_independent_examiner() -> None:
     story = Story().copy("taken", "tuned").by("taken", OTHER_LAB)
     answers = ask(story)
     assert f"The same weights were also entered by {OTHER_LAB}." in answers[SAME].more
-    assert answers[CHECKED].says == "Nobody else, by any statement that glasslog can read."
+    assert answers[CHECKED].says == "Nobody else, according to the attestations that glasslog can read."
 
 
 def test_unknown_weights_are_neither_accused_nor_cleared() -> None:
@@ -90,9 +93,9 @@ def test_unknown_weights_are_neither_accused_nor_cleared() -> None:
     (answer,) = assessment.answers
     assert (answer.says, answer.is_answered) == ("This log cannot answer that.", False)
     assert "neither accuses nor clears anybody" in answer.more[0]
-    assert f"up to size {judgement.claims.size}" in answer.more[1]
+    assert f"up to log size {judgement.claims.size}" in answer.more[1]
     assert (assessment.status, assessment.judgement.consistency) == (3, ClaimsVerdict.UNABLE)
-    assert assessment.judgement.rules_sentence == "There is nothing here that a rule is about."
+    assert assessment.judgement.rules_sentence == "No rule applies to these attestations."
 
 
 def test_a_record_that_does_not_bear_it_answers_nothing() -> None:
@@ -109,20 +112,20 @@ def test_without_a_policy_it_says_whose_word_it_is() -> None:
     world, claims = Story().grow(), Claims(MemoryClaimStore())
     report = audit(world.source(), listener=claims)
     said = assess(claims, report, root("tuned")).answers[SAME].more
-    assert said[-1] == "Nothing confirms whose log this is: all of this is what the copy at hand says."
+    assert said[-1] == "The origin of this log is unconfirmed: all of this is taken from an unverified copy."
 
 
 def test_what_was_taken_back_is_said_at_once() -> None:
     story = Story().add("gone", Step(LAB, withdrawal("tuned", TENSORS)))
     answer = ask(story)[SAME]
-    assert f"{LAB} took a statement about them back from 2027-03-01 on. Reason: superseded." in answer.more
+    assert f"{LAB} withdrew an attestation about them as of 2027-03-01. Reason: superseded." in answer.more
     assert story.indices["gone"] in answer.indices
 
 
 def test_weights_that_only_a_run_names_are_known_all_the_same() -> None:
     answers = ask(Story().drop("base"), "base")
-    assert answers[SAME].says == f"Yes. {LAB} stated something about them."
-    assert answers[GOOD].says == "No statement that glasslog can read says it."
+    assert answers[SAME].says == f"Yes. {LAB} made an attestation about them."
+    assert answers[GOOD].says == "No attestation that glasslog can read answers this."
 
 
 def test_a_diverged_replay_and_many_results_are_told_as_they_are() -> None:
@@ -132,12 +135,12 @@ def test_a_diverged_replay_and_many_results_are_told_as_they_are() -> None:
     answers = ask(story)
     assert (
         answers[CHECKED].says
-        == f"{OTHER_LAB} says that it did 1 of 2 parts of the training again, and that they came out otherwise."
+        == f"{OTHER_LAB} says that it replayed 1 of 2 segments of the training run, and that the result diverged."
     )
     assert answers[GOOD].says.startswith(
-        f"{LAB} says that it measured accuracy 0.95 on “holdout”, and that this met the bar"
+        f"{LAB} says that it measured accuracy 0.95 on “holdout”, and that this met the threshold"
     )
-    assert answers[GOOD].more[-1] == "And 5 things more."
+    assert answers[GOOD].more[-1] == "And 5 more items."
 
 
 def test_long_names_are_cut_and_unnamed_data_is_called_so() -> None:
@@ -150,7 +153,7 @@ def test_long_names_are_cut_and_unnamed_data_is_called_so() -> None:
 
 def test_a_bar_that_was_lowered_afterwards_is_not_said_to_have_stood_before() -> None:
     answer = ask(Story().change("evaluation", threshold="0.10"))[GOOD]
-    assert f"{LAB} says that it measured accuracy 0.95 on “holdout”, and that this met the bar of 0.10." in (
+    assert f"{LAB} says that it measured accuracy 0.95 on “holdout”, and that this met the threshold of 0.10." in (
         answer.says, *answer.more,
     )  # fmt: skip
 
@@ -159,8 +162,8 @@ def test_weights_that_others_name_or_that_other_types_may_be_about_are_not_said_
     story = Story().add("foreign", Step(LAB, lambda _: decode_statement(make_statement(1))))
     story.change("tuned", base_model=(names(TENSORS, "wild"),))
     (answer,) = ask(story, "wild")
-    assert f"Other statements refer to them, by {LAB}." in answer.more
-    assert "One statement of another type was not searched." in answer.more
+    assert f"Attestations by {LAB} also refer to them." in answer.more
+    assert "One attestation of another type was not searched." in answer.more
 
 
 @pytest.mark.parametrize("name", SPOILERS)
@@ -178,7 +181,7 @@ def test_stranger_neither_hides_the_first_authors_word_nor_speaks_for_it(name: s
 def test_statement_that_is_withdrawn_by_its_id_is_said_at_once_too() -> None:
     story = Story().add("gone", Step(LAB, withdrawal_of("release")))
     answer = ask(story)[SAME]
-    assert f"{LAB} took a statement about them back from 2027-03-01 on. Reason: error." in answer.more
+    assert f"{LAB} withdrew an attestation about them as of 2027-03-01. Reason: error." in answer.more
     assert story.indices["gone"] in answer.indices
 
 
@@ -206,8 +209,6 @@ def test_result_or_check_that_its_author_took_back_is_told_as_that() -> None:
     answers = ask(story.add("not-gone", Step(LAB, withdrawal_of("finding"))))
     assert answers[GOOD].indices[1] == story.indices["secret-result"]
     assert answers[GOOD].says.startswith(f"{LAB} says that it measured")
-    assert (
-        answers[GOOD].more[0].startswith(f"Withdrawn by {LAB} from 2027-03-01 on, for the reason error. It was: {LAB}")
-    )
-    assert answers[CHECKED].says.startswith(f"Withdrawn by {OTHER_LAB} from 2027-03-01 on")
-    assert answers[CHECKED].more[0].startswith(f"{OTHER_LAB} examined whether")
+    assert answers[GOOD].more[0].startswith(f"Withdrawn by {LAB} as of 2027-03-01 (reason: error). It said: {LAB}")
+    assert answers[CHECKED].says.startswith(f"Withdrawn by {OTHER_LAB} as of 2027-03-01")
+    assert answers[CHECKED].more[0].startswith(f"{OTHER_LAB} tested whether")

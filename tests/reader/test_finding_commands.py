@@ -20,7 +20,7 @@ from support.graded_findings import EXAMINER, OF_WEIGHTS, graded, make_case
 from support.reports import report_story
 
 STUDENT = root("student").hex()
-LINK = f"Evidence by sealed coins, says {EXAMINER}: “student” is linked with answers of “tuned”."
+LINK = f"Evidence by text watermark, says {EXAMINER}: “student” is linked with outputs of “tuned”."
 ACCUSING = re.compile("taken|stolen|distilled from", re.IGNORECASE)
 
 Ask = Callable[..., str]
@@ -54,11 +54,14 @@ def ask(place: Path, capsys: pytest.CaptureFixture[str]) -> Ask:
 def test_find_tells_what_a_finding_came_to(case: Story, ask: Ask) -> None:
     """From the statement alone: what the log calls the secret's model is for who knows the log."""
     text = ask("find", STUDENT)
-    assert f"Evidence by sealed coins, says {EXAMINER}: “student” is linked with answers under the secret" in text
-    assert f"Measured: {EXAMINER} measured “student” for a test by sealed coins" in text
-    assert "The statement calls this evidence. By its own outcome, numbers and rules it is a lead." in text
+    assert (
+        f"Evidence by text watermark, says {EXAMINER}: “student” is linked with outputs watermarked with the secret"
+        in text
+    )
+    assert f"Measured: {EXAMINER} measured “student” to check by text watermark" in text
+    assert "The attestation grades this as evidence. Its own outcome, numbers and rules make it a lead." in text
     said = {one["index"]: one.get("said") for one in json.loads(ask("find", STUDENT, "--json"))["found"]}
-    assert str(said[case.indices["negative"]]).startswith("Nothing found by sealed coins")
+    assert str(said[case.indices["negative"]]).startswith("Nothing found by text watermark")
     assert said[case.indices["student"]] is None
 
 
@@ -83,8 +86,8 @@ def test_assess_tells_findings_and_keeps_links_apart(case: Story, ask: Ask) -> N
     text = ask("assess", STUDENT)
     assert LINK in text
     assert "Tests of “student” by Institute for Examinations, entered by examiner.example" in text
-    assert "Chance does the same at most once in 1,000 million." in text
-    assert "What it does not show, says the examiner: “Who asked," in text
+    assert "The probability of such a result by chance is at most 1 in 1,000 million." in text
+    assert "What it does not show, according to the examiner: “Who asked," in text
     value = json.loads(ask("assess", STUDENT, "--json"))
     assert {one["index"] for one in value["examinations"]} == {
         case.indices[name]
@@ -95,7 +98,7 @@ def test_assess_tells_findings_and_keeps_links_apart(case: Story, ask: Ask) -> N
 def test_lineage_has_tested_links_apart_from_declared_ones(case: Story, ask: Ask) -> None:
     lines = ask("lineage", STUDENT).splitlines()
     at = case.indices["by-coins"]
-    said = f"a test links “student” with “tuned”: evidence, by sealed coins, says {EXAMINER} (log index {at})"
+    said = f"a test links “student” with “tuned”: evidence, by text watermark, says {EXAMINER} (log index {at})"
     assert said in lines
     assert not any("tuned" in line for line in lines if not line.startswith("a test links"))
     value = json.loads(ask("lineage", STUDENT, "--format", "json"))
@@ -108,7 +111,7 @@ def test_lineage_has_tested_links_apart_from_declared_ones(case: Story, ask: Ask
 def test_drawing_has_tested_links_dotted_and_without_an_arrow(case: Story, ask: Ask) -> None:
     drawing = ET.fromstring(ask("lineage", STUDENT, "--format", "svg"))
     shown = [element.text for element in drawing.iter("{http://www.w3.org/2000/svg}text")]
-    assert f"a test links: evidence · {case.indices['by-coins']}" in shown
+    assert f"tested link: evidence · {case.indices['by-coins']}" in shown
     assert {"tuned", "corpus"} <= set(shown)
     lines = list(drawing.iter("{http://www.w3.org/2000/svg}path"))
     dotted = [line for line in lines if line.get("stroke-dasharray")]
@@ -146,4 +149,4 @@ def test_page_and_print_have_all_that_is_told() -> None:
     assert not ACCUSING.search(page)
     assert not ACCUSING.search(printed)
     empty = report_story(Story(), model=root("base"))
-    assert "No graded finding that glasslog can read is about this." in render_page(empty).decode()
+    assert "No graded finding that glasslog can read concerns this." in render_page(empty).decode()
