@@ -22,6 +22,9 @@ MODULES = (
 NAMES = {
     "glasslog": ("publish", "verify", "attest_model", "attest_dataset", "assess", "audit"),
     "glasslog_lab.datasets.options": ("ReadOptions",),
+    "glasslog_lab.watermark.huggingface": ("WatermarkProcessor",),
+    "glasslog_lab.watermark.vllm": ("WatermarkProcessor",),
+    "glasslog_lab.watermark.labels": ("ServingKey", "pick_candidate", "tabulate_choices"),
     "glasslog_lab.coins.huggingface": ("CoinsProcessor",),
     "glasslog_lab.coins.vllm": ("CoinsProcessor",),
     "glasslog_lab.coins.picking": ("pick_candidate",),

@@ -1,1 +1,1 @@
-"""FILL."""
+"""Measurements for the detection tests: text watermarks, weight fingerprints and dataset overlap."""

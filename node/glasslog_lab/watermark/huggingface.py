@@ -113,7 +113,7 @@ class WatermarkProcessor:
         Returns:
             A processor with the same key and fresh state.
         """
-        return type(self)(self.watermarker)
+        return WatermarkProcessor(self.watermarker)
 
     def validate(self) -> None:
         """Do nothing; transformers calls this on a ``watermarking_config``."""

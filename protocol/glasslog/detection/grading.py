@@ -1,8 +1,6 @@
-"""Grade a test outcome as *evidence*, a *lead* or *nothing*, by fixed rules that the examiner cannot influence.
+"""Grade a test outcome as *evidence*, a *lead* or *nothing*, and recheck the grade of a logged finding (Z5).
 
-Recompute a finding's p-value bound, confidence interval and grade from its attestation alone (Z5).
-
-The stated grade is self-reported by the examiner. Any reader can check that the stated numbers support it.
+A finding's grade is self-reported by the examiner. Any reader can check that its numbers support that grade.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Decide which logged models a suspect is related to, after excluding matrices that prove nothing (F5 to F9).
-
-Match a suspect's weight files against all fingerprints of a log (F5).
-"""
+"""Match a suspect's weights against a log's fingerprints, after excluding matrices that prove nothing (F5 to F9)."""
 
 from __future__ import annotations
 

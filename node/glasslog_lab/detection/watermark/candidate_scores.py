@@ -4,38 +4,24 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from glasslog.detection.watermark.score_table import Table, make_table
+from glasslog.detection.watermark.score_table import Table
 from glasslog.predicates.values import TENSORS
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.detection.watermark.input_files import Row, find_field, read_number, read_rows
 from glasslog_lab.detection.watermark.plan import Choice, Plan, describe_plan, make_table_header
 from glasslog_lab.progress import Steps
+from glasslog_lab.watermark.labels import tabulate_choices
 
 if TYPE_CHECKING:
     from glasslog_lab.detection.watermark.language_models import LanguageModel
 
 LOG_ODDS = "log_odds"
 PROBABILITY_MIN = 1e-6  # probability floor, so that a few very confident predictions cannot dominate
-
-
-def tabulate_choices(
-    about: Mapping[str, Any], suspect: Iterable[float], reference: Iterable[float] | None = None
-) -> Table:
-    """Return the table of log-odds between the two candidates of each input, in the plan's order.
-
-    Positive ones are for the first candidate. The reference's, where there are any, are taken off.
-    """
-    odds = list(map(float, suspect))
-    baselines = [0.0] * len(odds) if reference is None else list(map(float, reference))
-    measured = [
-        (number, 0, value - baseline) for number, (value, baseline) in enumerate(zip(odds, baselines, strict=True))
-    ]
-    return make_table({**about, "places": len(odds)}, 1, measured)
 
 
 def compute_log_odds(first: float, second: float) -> float:

@@ -8,7 +8,6 @@ from itertools import zip_longest
 from pathlib import Path
 from typing import NamedTuple
 
-from glasslog.detection.watermark.scoring import derive_g_value
 from glasslog_host.errors import refuse
 from glasslog_host.files import write_whole
 from glasslog_lab.datasets.canonical_json import Json, write
@@ -17,6 +16,7 @@ from glasslog_lab.detection.watermark.input_files import read_values
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.plan import FILE_BYTES_MAX, INPUTS, Choice, read_plan
 from glasslog_lab.locations import Location
+from glasslog_lab.watermark.labels import pick_candidate
 
 
 class PickCounts(NamedTuple):
@@ -24,11 +24,6 @@ class PickCounts(NamedTuple):
 
     records: int
     chosen: int
-
-
-def pick_candidate(key: ServingKey, number: int, candidates: tuple[str, str]) -> str:
-    """Return the candidate that the coin of an input picks. Inputs are numbered from 0, in the order of the plan."""
-    return candidates[0 if derive_g_value(key.key, number) else 1]
 
 
 def answer_inputs(key: ServingKey, folder: Path) -> Iterator[bytes]:

@@ -1,10 +1,8 @@
-"""Read a test plan: a folder with the texts, prompts and settings for measuring future suspects.
+"""Read and attest a test plan: a folder with the texts, prompts and settings for measuring future suspects (B2).
 
 ``texts.jsonl`` and ``prompts.jsonl`` have one text per line, as a JSON string or an object with ``text``. For labels,
 ``inputs.jsonl`` has objects with ``input`` and two ``candidates``. ``tokenizer.json`` is a Hugging Face tokenizer, and
 the optional ``plan.toml`` has settings and reference models.
-
-Build a test plan's attestation, and compare a plan folder with it (specs/coins.md, B2).
 """
 
 from __future__ import annotations

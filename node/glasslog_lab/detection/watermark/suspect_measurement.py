@@ -1,10 +1,6 @@
 """Build a suspect's score table from its weights, its API or a file of its outputs (specs/coins.md, B10).
 
 No key is needed. The table records the settings actually used, so that the test can detect deviations from the plan.
-
-Build a suspect's score table by following a test plan, without the key (specs/coins.md, B10).
-
-The table records the settings actually used, so that the test can detect deviations from the plan.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Benchmark the command line: start-up against `glasslog --help`, and `verify` against OpenSSF's model_signing.
-
-Verify.
-"""
+"""Benchmark the command line: start-up against `glasslog --help`, and `verify` against OpenSSF's model_signing."""
 
 from __future__ import annotations
 
@@ -63,14 +60,6 @@ def _write_keys(folder: Path) -> tuple[Path, Path]:
     return private, public
 
 
-_VERIFY = (
-    Trial(
-        [Row("verify-model", "verify of a 1 GiB folder, wall time", "model_signing verify", "s", at_most=1)],
-        _measure_verify,
-    ),
-)
-
-
 def _measure_start_up(setting: BenchSettings, word: str) -> list[Outcome]:
     command, baseline = partial(run, setting.ours, word, "--help"), partial(run, setting.ours, "--help")
     for compiling in (command, baseline):
@@ -78,10 +67,14 @@ def _measure_start_up(setting: BenchSettings, word: str) -> list[Outcome]:
     return [Pairs([(ours.cpu, bare.cpu) for ours, bare in setting.in_turn(command, baseline, _REPEATS)])]
 
 
-_START_UP = tuple(
-    Trial(
-        [Row(f"start-{word}", f"{word} --help, processor time", "glasslog --help", "s", at_most=1.3)],
-        partial(_measure_start_up, word=word),
-    )
-    for word in _WORDS
+_VERIFY = Row("verify-model", "verify of a 1 GiB folder, wall time", "model_signing verify", "s", at_most=1)
+TRIALS = (
+    Trial([_VERIFY], _measure_verify),
+    *(
+        Trial(
+            [Row(f"start-{word}", f"{word} --help, processor time", "glasslog --help", "s", at_most=1.3)],
+            partial(_measure_start_up, word=word),
+        )
+        for word in _WORDS
+    ),
 )

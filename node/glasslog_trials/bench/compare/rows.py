@@ -1,7 +1,4 @@
-"""Types for benchmark rows, each a ratio of glasslog's figure to a baseline's with a goal, and for their settings.
-
-Settings.
-"""
+"""Types for benchmark rows, each a ratio of glasslog's figure to a baseline's with a goal, and for their settings."""
 
 from __future__ import annotations
 

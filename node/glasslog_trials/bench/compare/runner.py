@@ -9,7 +9,6 @@ import httpx
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_trials.bench.compare import command_line, datasets, files, long_log, network, reproducibility
-from glasslog_trials.bench.compare import command_line as verifying
 from glasslog_trials.bench.compare.process_cost import OtherWork, adopt_orphans
 from glasslog_trials.bench.compare.rows import (
     BenchSettings,
@@ -22,8 +21,7 @@ from glasslog_trials.bench.compare.rows import (
 )
 
 TRIALS: tuple[Trial, ...] = (
-    *network.TRIALS, *datasets.TRIALS, *reproducibility.TRIALS, *files.TRIALS, *verifying.TRIALS, *command_line.TRIALS,
-    *long_log.TRIALS,
+    *network.TRIALS, *datasets.TRIALS, *reproducibility.TRIALS, *files.TRIALS, *command_line.TRIALS, *long_log.TRIALS,
 )  # fmt: skip
 
 

@@ -1,1 +1,1 @@
-"""FILL."""
+"""Measure the watermark test's power and robustness on small teacher and student language models."""

@@ -1,7 +1,4 @@
-"""Run the watermark experiment: train, measure and test every student, with the code that examiners use.
-
-Build a student model's score tables with the same code that examiners use (specs/coins.md).
-"""
+"""Run the watermark experiment: train, measure and test every student, with the code that examiners use."""
 
 from __future__ import annotations
 

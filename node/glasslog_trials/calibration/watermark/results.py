@@ -1,7 +1,4 @@
-"""Store the watermark experiment's results after each student, so that an interrupted run can resume.
-
-Define the watermark experiment's students, by teacher, share of watermarked training data and evasion.
-"""
+"""Define the watermark experiment's students, and store their results so that an interrupted run can resume."""
 
 from __future__ import annotations
 

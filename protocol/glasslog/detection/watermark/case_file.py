@@ -1,8 +1,7 @@
-"""The case file: an offline proof of a watermark secret, its key and their dates (specs/coins.md, B16).
+"""Verify a case file: the offline proof of a watermark secret, its key and their dates (specs/coins.md, B16).
 
-Verify the inputs of a watermark key: the announced secret, the next log root and a later beacon value.
-
-If B4 and B5 of specs/coins.md hold, the owner could not choose the key. ``derive_key`` computes it from the secret.
+The key comes from the announced secret, the next log root and a later beacon value. If B4 and B5 hold, the owner
+could not choose it.
 """
 
 from __future__ import annotations
