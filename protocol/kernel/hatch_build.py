@@ -1,4 +1,4 @@
-"""What hatchling does to build the kernel's wheel: cargo compiles the library, which then lies in the package."""
+"""Build the native extension's wheel: a hatchling hook that runs cargo and puts the library in the package."""
 
 from __future__ import annotations
 

@@ -45,7 +45,7 @@ def test_two_workers_of_which_one_is_killed_make_the_same_index(folder: Path, mo
         refusal = measure_all(folder, Means(scheduler=local.address, on_steps=lose_the_last))
         assert str(refusal).startswith("CLUSTER-02 the cluster is gone, or has no worker left")
         said = list[str]()
-        assert measure_all(folder, Means(jobs=1, tell=said.append)) == expected
+        assert measure_all(folder, Means(jobs=1, report=said.append)) == expected
         assert said[0].startswith("going on from an earlier run")
 
 
@@ -73,7 +73,7 @@ class Worker(Executor):
 def test_neither_secret_nor_record_travels(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     worker, said = Worker(monkeypatch), list[str]()
     (folder / "g.jsonl").write_bytes((folder / "b.jsonl").read_bytes().decode().encode("utf-16"))
-    found = measure_all(folder, Means(scheduler="there", tell=said.append), secret=7, overlap=True)
+    found = measure_all(folder, Means(scheduler="there", report=said.append), secret=7, overlap=True)
     assert found == measure_all(folder, Means(jobs=1), secret=7, overlap=True)
     assert "'g.jsonl' was keyed on this machine: workers can read no range of it by itself" in said
     wire = b"".join(worker.wire)

@@ -46,7 +46,7 @@ def data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def run(data: Path, **how: Any) -> tuple[DatasetMeasured, bool]:
     """Return what is measured with the cache, which must be what is measured without, and whether files were read."""
     counts, said, index = list[int](), list[str](), data.parent / "index"
-    means = Means(cache=Cache(data.parent / "cache"), tell=said.append)
+    means = Means(cache=Cache(data.parent / "cache"), report=said.append)
     measured = measure_dataset(data, index, on_read=counts.append, means=means, **how)
     assert replace(measured, files=tuple(measured.files)) == measure_dataset(data, data.parent / "other", **how)
     assert index.read_bytes() == (data.parent / "other").read_bytes()

@@ -42,7 +42,7 @@ class Runs:
     def finish(self, **options: Any) -> object:
         self.keyed, self.said = 0, []
         found = measure_all(
-            self.path, Means(jobs=1, tell=self.said.append), **{"secret": None, "normal": False} | options
+            self.path, Means(jobs=1, report=self.said.append), **{"secret": None, "normal": False} | options
         )
         assert not self.left.exists()
         return found

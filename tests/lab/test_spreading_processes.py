@@ -125,7 +125,7 @@ def test_killed_worker_is_reported_and_changes_no_index(folder: Path) -> None:
             with suppress(ProcessLookupError):
                 os.kill(worker, signal.SIGKILL)
 
-    measured = measure_all(folder, Means(jobs=2, on_steps=kill_workers, tell=lines.append), secret=None)
+    measured = measure_all(folder, Means(jobs=2, on_steps=kill_workers, report=lines.append), secret=None)
     assert measured == measure_all(folder, Means(jobs=1), secret=None)
     assert lines == ["a worker process died or could not start; continuing in a single process"]
 

@@ -211,7 +211,7 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
         scheduler=scheduler,
         cache=Cache(find_cache_folder()) if cache else None,
         on_steps=on_progress or ignore_progress,
-        tell=on_note or ignore_note,
+        report=on_note or ignore_note,
     )
     created = [file for file in (secret, index) if file is not None and not file.exists()]
     blinding = None if secret is None else open_blinding(secret, create=True)

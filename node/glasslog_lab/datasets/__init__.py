@@ -1,1 +1,8 @@
-"""Data sets: records in the containers labs keep them in, and what a set of records is known by (specs/datasets.md)."""
+"""Read datasets record by record, and commit to the records with Merkle roots (specs/datasets.md).
+
+``measure.measure_dataset`` is the entry point. ``readers`` split files into chunks of records, ``execution`` digests
+the chunks in parallel, and ``index`` stores the digests for proofs.
+
+A record's *key* is its digest, blinded with the dataset's secret if there is one. A *reading version* is a version of
+the rules that split files into records.
+"""

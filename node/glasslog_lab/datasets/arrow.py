@@ -1,7 +1,6 @@
-"""Parquet files, and Arrow's own files and streams, Feather among them, row by row (D3).
+"""Read the rows of Parquet, Arrow and Feather files as records (D3).
 
-Needs pyarrow, which is asked for only here: the readers without it that are light (fastparquet among them, for Parquet)
-need a compiler of their own or pandas.
+This needs pyarrow, which is imported on first use. Lighter readers such as fastparquet need a compiler or pandas.
 """
 
 from __future__ import annotations
@@ -24,23 +23,23 @@ _BATCH_ROWS = 1_024
 _BATCH_BYTES = 16 << 20  # batches of large rows, such as pictures, have fewer rows
 _BATCH_BYTES_MAX = 1 << 29
 _PIECE_BYTES = 2 << 20
-_ROW_BYTES = 64  # what a row counts beside its values: its keys
+_ROW_BYTES = 64  # the memory that a row's keys take
 _LIMITS = {
-    "thrift_string_size_limit": 64 << 20,  # of one text in a footer
-    "thrift_container_size_limit": 1_000_000,  # of one list in it, such as columns times row groups
+    "thrift_string_size_limit": 64 << 20,  # of one string in a footer
+    "thrift_container_size_limit": 1_000_000,  # of one list in a footer, such as columns times row groups
 }
 _NARROW_FLOAT = re.compile(r"\b(?:half)?float\b(?!:)")  # as pyarrow names the types, also nested ones
 _SECONDS_MAX = (1 << 63) // 10**9 - 1  # as nanoseconds in 64 bits
 
-_Counted: TypeAlias = tuple[ArrowObject, int]  # a batch, and its size
+_Counted: TypeAlias = tuple[ArrowObject, int]  # a batch and its size in bytes
 
 
 def read_parquet(name: str, reading: Input, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
-    """Yield pieces of a file's rows, or of one column: row groups, compression and encodings make no difference.
+    """Yield chunks of a Parquet file's rows, or of one column. Row groups and encodings do not affect the records.
 
     Raises:
-        OperatingError: EXTRA-01 pyarrow is not installed, DATA-16, DATA-21 it expands too much, DATA-23 not Parquet or
-            a column of a type that has no canonical form, DATA-27 no such column.
+        OperatingError: EXTRA-01 pyarrow is missing; DATA-16 rows too large; DATA-21 expands too much; DATA-23 not
+            Parquet, or a type without a canonical form; DATA-27 no such column.
     """
     arrow, library = import_arrow(name, "pyarrow.parquet")
     source = ColumnsFile(name, "Parquet", reading.head, options)
@@ -58,8 +57,8 @@ def read_parquet(name: str, reading: Input, options: ReadOptions, notes: Notes) 
         size = stream.seek(0, 2)
         groups = [file.metadata.row_group(at) for at in range(file.metadata.num_row_groups)]
         batch_rows = min((_fit_rows(group.num_rows, group.total_byte_size) for group in groups), default=1)
-        # An honest bomb is refused before any of it is expanded; one whose footer lies, batch by batch.
-        declared = sum(max(one.total_byte_size, one.num_rows) for one in groups)
+        # Refuse a decompression bomb early if its footer admits the size, otherwise batch by batch.
+        declared = sum(max(group.total_byte_size, group.num_rows) for group in groups)
         _Bounds(name, size, options.expansion_max).check(declared)
         if options.reading > 1 and (times := _find_int96(file.schema)):
             seconds = read_batches(open_as("s"), times)
@@ -71,7 +70,7 @@ def read_parquet(name: str, reading: Input, options: ReadOptions, notes: Notes) 
 
 
 def read_arrow(name: str, reading: Input, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
-    """Yield the pieces of an Arrow file or stream, as of the same table in Parquet; raises as ``read_parquet``."""
+    """Yield the same chunks for an Arrow file or stream as for that table in Parquet; raises as ``read_parquet``."""
     arrow, library = import_arrow(name, "pyarrow.ipc")
     source = ColumnsFile(name, "Arrow", reading.head, options)
     is_file = source.head.startswith(b"ARROW1")
@@ -86,7 +85,7 @@ def read_arrow(name: str, reading: Input, options: ReadOptions, notes: Notes) ->
 
 def _slice(batches: Iterable[ArrowObject], rows: Rows, field: str | None) -> Iterator[ArrowObject]:
     for batch in batches:
-        batch.validate(full=True)  # its bytes are used as they lie: damaged ones would lead out of memory
+        batch.validate(full=True)  # buffers are used in place, so damaged offsets could read out of bounds
         chosen = batch if field is None else batch.select(rows.names)
         step = _fit_rows(batch.num_rows, chosen.nbytes)
         for at in range(0, batch.num_rows, step):
@@ -94,73 +93,65 @@ def _slice(batches: Iterable[ArrowObject], rows: Rows, field: str | None) -> Ite
 
 
 def _fit_rows(count: int, size: int) -> int:
-    """Return how many rows make a batch, where ``count`` rows have ``size`` bytes."""
+    """Return the batch size in rows, given that ``count`` rows take ``size`` bytes."""
     return max(1, min(_BATCH_ROWS, _BATCH_BYTES * count // size)) if count and size > 0 else _BATCH_ROWS
 
 
 def _gather(source: ColumnsFile, rows: Rows, batches: Iterable[_Counted], notes: Notes) -> Iterator[Piece]:
-    """Yield batches some at a time. Take note of columns of one name, and of rows that only say where a picture is."""
+    """Group batches into chunks, and note duplicate column names and media columns that hold only paths."""
     if _NARROW_FLOAT.search(" ".join(map(str, rows.schema.types))):
         notes.contents.add("float32")
-    held, size, lacks_media = list[ArrowObject](), 0, False
+    pending, size, lacks_media = list[ArrowObject](), 0, False
     try:
         for batch, batch_bytes in batches:
             lacks_media |= rows.lacks_media(batch)
-            held.append(batch)
+            pending.append(batch)
             size += batch_bytes + _ROW_BYTES * batch.num_rows
             if size >= _PIECE_BYTES:
-                piece, held, size = Batches(source, rows, held), [], 0
+                piece, pending, size = Batches(source, rows, pending), [], 0
                 yield piece
     except Exception:
-        if held:
-            yield Batches(source, rows, held)  # a fault in these comes first
+        if pending:
+            yield Batches(source, rows, pending)  # an error in these rows must be reported first
         raise
-    if held:
-        yield Batches(source, rows, held)
+    if pending:
+        yield Batches(source, rows, pending)
     if rows.twice is not None:
-        notes.add(f"has two columns {quote(rows.twice)}; the second is called by its place too", source.name)
+        notes.add(f"has two columns {quote(rows.twice)}; the second gets its position added to its name", source.name)
     if lacks_media:
-        fact = "names pictures or sounds by their paths and does not hold them, so the paths are the records"
+        fact = "lists images or audio by path without their content, so the paths are the records"
         notes.add(fact, source.name)
 
 
 class _Bounds:
-    """How much the rows of one file may take, all together and at a time."""
+    """Limits on the decompressed size of a file's rows, in total and per batch."""
 
     def __init__(self, name: str, size: int, expansion_max: int) -> None:
         self._name = name
         self._times = expansion_max
         self._most = max(EXPANSION_FREE_BYTES, expansion_max * size)
-        self._made = 0
+        self._total = 0
 
     def check(self, size: int) -> None:
-        """Refuse what the file says of itself.
-
-        Raises:
-            OperatingError: DATA-21 more than may be.
-        """
+        """Raise OperatingError DATA-21 if a decompressed size exceeds the file's limit."""
         if size > self._most:
             refuse("DATA-21", f"{quote(self._name)} expands to more than {self._times} times its size")
 
     def add(self, batch: ArrowObject) -> _Counted:
-        """Count a batch in, and return it with its size.
-
-        Raises:
-            OperatingError: DATA-16 it is too large by itself, DATA-21 all are together.
-        """
+        """Count a batch and return it with its size; raises OperatingError DATA-16 or DATA-21 beyond a limit."""
         size = batch.nbytes
-        # A run of one value is one value in the file and many records: each counts as a byte at least.
-        self._made += max(size, batch.num_rows)
-        self.check(self._made)
+        # Run-length encoding stores many records as one value, so count at least a byte for each.
+        self._total += max(size, batch.num_rows)
+        self.check(self._total)
         if size > _BATCH_BYTES_MAX:
             refuse("DATA-16", f"{quote(self._name)} has {batch.num_rows} rows of {size} bytes together")
         return batch, size
 
 
 def _find_int96(schema: ArrowObject) -> list[str]:
-    """Return the columns with times of the older kind, which may lie where nanoseconds in 64 bits do not reach."""
+    """Return the columns of legacy INT96 timestamps, which can overflow 64-bit nanoseconds."""
     leaves = (schema.column(at) for at in range(len(schema)))
-    return sorted({one.path.partition(".")[0] for one in leaves if one.physical_type == "INT96"})
+    return sorted({leaf.path.partition(".")[0] for leaf in leaves if leaf.physical_type == "INT96"})
 
 
 def _is_far(arrow: ArrowObject, column: ArrowObject) -> bool:

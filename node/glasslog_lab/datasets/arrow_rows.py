@@ -1,7 +1,7 @@
-"""Rows of Arrow's columns: each as JSON where JSON has its values, else as JSON with types written out (D3).
+"""Convert rows of Arrow or Parquet columns to records: plain JSON, or type-tagged JSON for other types (D3).
 
-Parquet and Arrow files both come as such columns. What a row says beside its exact record is what programs write that
-save the same table as CSV: a decimal is a number, a day is ``2024-05-01``, NaN is an empty field.
+A row's normal form uses the values that a CSV export would have: a decimal is a number, a date is ``2024-05-01``, and
+NaN is an empty field.
 """
 
 from __future__ import annotations
@@ -32,11 +32,11 @@ from glasslog_lab.datasets.options import ReadOptions
 from glasslog_lab.datasets.record import Record, read_bytes, read_field, read_value
 
 _NESTING_MAX = 32
-_COUNTS = re.compile(r"__index_level_\d+__")  # where pandas keeps the places that rows had, which says nothing of them
+_COUNTS = re.compile(r"__index_level_\d+__")  # pandas' row index, which is not data
 _NANOSECONDS = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 _DAY_NANOSECONDS = 86_400 * 10**9
 _EPOCH = date(1970, 1, 1).toordinal()
-# Types by the names that the library has for them.
+# Types by their pyarrow names.
 _BYTES = ("binary", "large_binary", "fixed_size_binary", "binary_view")
 _TEXTS = ("string", "large_string", "string_view")
 _LISTS = ("list", "large_list", "fixed_size_list")
@@ -47,19 +47,19 @@ Convert: TypeAlias = Callable[[Any], Json]
 
 
 class _Form(Enum):
-    """What a value is made into."""
+    """The representation that a value is converted to."""
 
-    PLAIN = auto()  # JSON; a value that has none raises _Typed
-    TYPED = auto()  # JSON with types written out, names escaped
-    SAID = auto()  # what a program writes that saves the table as text
+    PLAIN = auto()  # JSON; a value that JSON cannot express raises _Typed
+    TYPED = auto()  # JSON with type tags and escaped field names
+    EXPORTED = auto()  # the value as a CSV export writes it
 
 
-class _Typed(Exception):  # noqa: N818  no error: the row has a value that JSON has not
+class _Typed(Exception):  # noqa: N818  control flow: the row has a value that JSON cannot express
     pass
 
 
 class Rows:
-    """How the rows of one file become records."""
+    """A converter from one file's Arrow rows to records."""
 
     def __init__(self, name: str, arrow: ArrowObject, schema: ArrowObject, options: ReadOptions) -> None:
         field = options.field
@@ -67,41 +67,43 @@ class Rows:
         self.arrow, self.schema = arrow, schema
         self._field = field
         self._texts = options.texts
-        names = self._tell_apart(list(schema.names))
+        names = self._make_unique(list(schema.names))
         self._above = {key: value for key, value in options.above if key not in names}
         if field is not None and field not in names and field not in self._above:
             refuse("DATA-27", f"{quote(name)} has no column {quote(field)}")
-        self.names = [one for one in names if field in {None, one}]
-        self._kinds = kinds = [schema.field(at).type for at, one in enumerate(names) if field in {None, one}]
+        self.names = [column_name for column_name in names if field in {None, column_name}]
+        self._kinds = kinds = [
+            schema.field(at).type for at, column_name in enumerate(names) if field in {None, column_name}
+        ]
         for kind in kinds:
             self._check_nesting(kind, 0)
         self._joined = [self._join_type(kind) for kind in kinds]
-        self._is_plain = [one == kind for one, kind in zip(self._joined, kinds, strict=True)]
+        self._is_plain = [joined == kind for joined, kind in zip(self._joined, kinds, strict=True)]
         self._is_bytes = field is not None and any(map(self._holds_bytes, self._joined))
         self._stored = [self._stored_type(kind) for kind in self._joined]
         self._media = [at for at, kind in enumerate(kinds) if self._holds_media(kind)]
-        self._counts = field is None and any(_COUNTS.fullmatch(one) for one in names)
+        self._counts = field is None and any(_COUNTS.fullmatch(column_name) for column_name in names)
         self._members = {form: self._list_members(form) for form in _Form}
 
     def list_members(self, *, meant: bool = False) -> Members:
-        """Return the members of a record or of its meaning, in order: each the place of a column, or its value."""
-        places = [(self.names[at], at) for at, _, _ in self._members[_Form.SAID if meant else _Form.PLAIN]]
+        """Return the fields of a record, or of its normal form if ``meant``: each a column index or a constant."""
+        places = [(self.names[at], at) for at, _, _ in self._members[_Form.EXPORTED if meant else _Form.PLAIN]]
         return cast("Members", order_members([*places, *self._above.items()]))
 
     def is_plain(self, batch: ArrowObject) -> bool:
-        """Whether a batch has just the columns that the schema names, and no name could be taken for a type."""
+        """Return whether a batch matches the schema and no column name could be mistaken for a type tag."""
         return batch.schema.types == self._kinds and not any(name[:1] == "$" for name in (*self.names, *self._above))
 
     def lacks_media(self, batch: ArrowObject) -> bool:
-        """Whether some row names a picture or a sound by its path, and does not hold it."""
+        """Return whether any row has only the path of an image or audio file, and not its bytes."""
         media = (batch.column(at) for at in self._media)
-        return any(one.field("bytes").null_count > one.field("path").null_count for one in media)
+        return any(column.field("bytes").null_count > column.field("path").null_count for column in media)
 
     def read(self, batch: ArrowObject) -> list[Record]:
-        """Return the records that a batch of rows is, which has the columns ``names``.
+        """Return the records of a batch that has the columns ``names``.
 
         Raises:
-            OperatingError: DATA-16 a row longer than 16 MiB, DATA-23 one that has no canonical form.
+            OperatingError: DATA-16 a row longer than 16 MiB, DATA-23 a row without a canonical form.
         """
         columns = [self._read_column(batch.column(at), at) for at in range(len(self.names))]
         try:
@@ -115,8 +117,8 @@ class Rows:
             code = "DATA-16" if error.code == "DATA-16" else "DATA-23"
             raise OperatingError(code, f"{quote(self._name)} has a row that {error.fact}") from error
 
-    def _tell_apart(self, names: list[str]) -> list[str]:
-        """Return a name for each column: a second one of the same name is known by its place too, as in D17."""
+    def _make_unique(self, names: list[str]) -> list[str]:
+        """Return unique column names: a repeated name gets its position appended, as in D17."""
         self.twice = find_twice(names)
         if self.twice is None:
             return names
@@ -131,26 +133,30 @@ class Rows:
         return cast("list[Any]", stored.to_pylist())
 
     def _list_members(self, form: _Form) -> list[tuple[int, str, Convert]]:
-        """Return a column's place, its name in a record, and how its values are written there."""
+        """Return each column's index, field name and value converter."""
         listed = enumerate(zip(self.names, self._joined, strict=True))
-        said = [one for one in listed if form is not _Form.SAID or not (self._counts and _COUNTS.fullmatch(one[1][0]))]
-        return [(at, _name(name, form), self._converter(kind, form)) for at, (name, kind) in said]
+        kept = [
+            column
+            for column in listed
+            if form is not _Form.EXPORTED or not (self._counts and _COUNTS.fullmatch(column[1][0]))
+        ]
+        return [(at, _name(name, form), self._converter(kind, form)) for at, (name, kind) in kept]
 
     def _read_row(self, row: tuple[Any, ...]) -> Record:
         try:
             plain = self._object(row, _Form.PLAIN)
-            return read_value(plain, meaning=self._object(row, _Form.SAID) if self._counts else None)
+            return read_value(plain, meaning=self._object(row, _Form.EXPORTED) if self._counts else None)
         except _Typed:
-            return read_value(self._object(row, _Form.TYPED), "typed", meaning=self._object(row, _Form.SAID))
+            return read_value(self._object(row, _Form.TYPED), "typed", meaning=self._object(row, _Form.EXPORTED))
 
     def _read_one(self, value: Any) -> Record:  # noqa: ANN401  whatever the column holds
         if isinstance(value, bytes) and self._is_bytes:
             return read_bytes([value], texts=self._texts)
-        plain, typed, said = (self._members[form][0][2] for form in _Form)
+        plain, typed, exported = (self._members[form][0][2] for form in _Form)
         try:
             return read_field(plain(value))
         except _Typed:
-            return read_value(typed(value), "typed", meaning=said(value) or "")
+            return read_value(typed(value), "typed", meaning=exported(value) or "")
 
     def _object(self, row: tuple[Any, ...], form: _Form) -> Json:
         members = [(name, convert(row[at])) for at, name, convert in self._members[form]]
@@ -163,26 +169,25 @@ class Rows:
             self._check_nesting(kind.field(at).type, depth + 1)
 
     def _is(self, kind: ArrowObject, names: Sequence[str]) -> bool:
-        """Whether a type is one of those with these names."""
         return any(getattr(self.arrow.types, f"is_{name}")(kind) for name in names)
 
     def _holds_bytes(self, kind: ArrowObject) -> bool:
         return self._is(kind.value_type if self.arrow.types.is_dictionary(kind) else kind, _BYTES)
 
     def _holds_media(self, kind: ArrowObject) -> bool:
-        """Whether a column is one of pictures or sounds, as `datasets` of Hugging Face has them."""
+        """Return whether a column has the image or audio type of Hugging Face ``datasets``."""
         if not self.arrow.types.is_struct(kind) or kind.num_fields != 2:
             return False
         return {kind.field(at).name for at in range(2)} == {"bytes", "path"}
 
     def _change_members(self, kind: ArrowObject, change: Callable[[ArrowObject], ArrowObject]) -> ArrowObject:
-        """Return a structure's type with those of its members changed."""
+        """Return a struct type with ``change`` applied to each field's type."""
         fields = [kind.field(at) for at in range(kind.num_fields)]
-        changed = [(one.name, change(one.type)) for one in fields]
-        return kind if changed == [(one.name, one.type) for one in fields] else self.arrow.struct(changed)
+        changed = [(field.name, change(field.type)) for field in fields]
+        return kind if changed == [(field.name, field.type) for field in fields] else self.arrow.struct(changed)
 
     def _join_type(self, kind: ArrowObject) -> ArrowObject:
-        """Return the type that a column has once runs and views in it are written out."""
+        """Return a column's type after run-end encodings and list views are expanded."""
         arrow, types = self.arrow, self.arrow.types
         if types.is_run_end_encoded(kind):
             return self._join_type(kind.value_type)
@@ -192,7 +197,7 @@ class Rows:
         return self._change_members(kind, self._join_type) if types.is_struct(kind) else kind
 
     def _join(self, column: ArrowObject) -> ArrowObject:
-        """Return a column of the type ``_join_type``: the library's own cast of a view of lists loses their items."""
+        """Expand a column to its ``_join_type``. pyarrow's own cast of a list view loses the items."""
         arrow, kind = self.arrow, column.type
         if self._join_type(kind) == kind:
             return column
@@ -209,7 +214,7 @@ class Rows:
         return arrow.ListArray.from_arrays(arrow.array(offsets, arrow.int32()), items, mask=column.is_null())
 
     def _stored_type(self, kind: ArrowObject) -> ArrowObject:
-        """Return the type to cast a column to, so that its times come as plain integers."""
+        """Return the type to cast a column to, so that its times come out as plain integers."""
         arrow, types = self.arrow, self.arrow.types
         if isinstance(kind, arrow.BaseExtensionType):
             return self._stored_type(kind.storage_type)
@@ -237,19 +242,21 @@ class Rows:
             return self._converter(kind.value_type, form)
         if self._is(kind, _LISTS):
             item = self._converter(kind.value_type, form)
-            return _optional(lambda value: [item(one) for one in value])
+            return _optional(lambda value: [item(element) for element in value])
         if types.is_struct(kind):
             fields = [kind.field(at) for at in range(kind.num_fields)]
-            if (twice := find_twice([one.name for one in fields])) is not None:
-                self._refuse_twice("a structure with two members of one name", twice)
-            inner = [(one.name, _name(one.name, form), self._converter(one.type, form)) for one in fields]
+            if (twice := find_twice([field.name for field in fields])) is not None:
+                self._refuse_twice("a struct with two fields of one name", twice)
+            inner = [(field.name, _name(field.name, form), self._converter(field.type, form)) for field in fields]
             return _optional(
                 lambda value: order_members((written, convert(value[own])) for own, written, convert in inner)
             )
         if types.is_map(kind):
-            key = _as_name(None if self._is(kind.key_type, _TEXTS) else self._converter(kind.key_type, _Form.SAID))
+            key = _as_name(None if self._is(kind.key_type, _TEXTS) else self._converter(kind.key_type, _Form.EXPORTED))
             item = self._converter(kind.item_type, form)
-            return _optional(lambda value: order_members((_name(key(name), form), item(one)) for name, one in value))
+            return _optional(
+                lambda value: order_members((_name(key(name), form), item(element)) for name, element in value)
+            )
         return _optional(self._scalar(kind)[form])
 
     def _scalar(self, kind: ArrowObject) -> Mapping[_Form, Convert]:  # noqa: PLR0911  one for each type
@@ -259,34 +266,36 @@ class Rows:
         if types.is_integer(kind):
             return _in_json(plain_integer)
         if types.is_floating(kind):
-            return {_Form.PLAIN: _plain_finite, _Form.TYPED: _type_float, _Form.SAID: _say_float}
+            return {_Form.PLAIN: _plain_finite, _Form.TYPED: _type_float, _Form.EXPORTED: _export_float}
         if self._holds_bytes(kind):
-            return _with_type(lambda value: {"$bytes": base64.b64encode(value).decode()}, _say_bytes)
+            return _with_type(lambda value: {"$bytes": base64.b64encode(value).decode()}, _export_bytes)
         if types.is_decimal(kind):
             return _with_type(lambda value: {"$decimal": _plain_decimal(value)}, _plain_decimal)
         if types.is_date32(kind):
-            return _with_type(lambda value: {"$day": value}, _say_day)
+            return _with_type(lambda value: {"$day": value}, _export_day)
         if types.is_date64(kind):
-            return _with_type(lambda value: {"$day": value // 86_400_000}, lambda value: _say_day(value // 86_400_000))
+            return _with_type(
+                lambda value: {"$day": value // 86_400_000}, lambda value: _export_day(value // 86_400_000)
+            )
         if types.is_duration(kind):
             return _in_nanoseconds("$duration", kind.unit, lambda value: {"$duration": str(value)})
         if types.is_time(kind):
-            return _in_nanoseconds("$time", kind.unit, _say_time)
+            return _in_nanoseconds("$time", kind.unit, _export_time)
         if types.is_timestamp(kind):
             zone = "+00:00" if kind.tz else ""
             return _in_nanoseconds(
-                "$instant" if kind.tz else "$local", kind.unit, lambda value: _say_moment(value, zone)
+                "$instant" if kind.tz else "$local", kind.unit, lambda value: _export_moment(value, zone)
             )
         fact = f"{quote(self._name)} has a column of the type {quote(str(kind))}, which has no canonical form"
         raise OperatingError("DATA-23", fact)
 
     def _refuse_twice(self, what: str, name: str) -> NoReturn:
-        step = "write the file anew, each under a name of its own"
+        step = "write the file again with unique names"
         raise OperatingError("DATA-23", f"{quote(self._name)} has {what}, {quote(name)}", step)
 
 
 def find_twice(names: list[str]) -> str | None:
-    """Return the first of the names that stands there twice."""
+    """Return the first name that is repeated."""
     seen = set[str]()
     for name in names:
         if name in seen:
@@ -296,18 +305,18 @@ def find_twice(names: list[str]) -> str | None:
 
 
 def _name(name: str, form: _Form) -> str:
-    """Return a member's name; where types are written out, none of ours is taken for a type."""
+    """Return a field name, escaped in the typed form so that it cannot be mistaken for a type tag."""
     return "$" + name if form is _Form.TYPED and name.startswith("$") else name
 
 
 def _as_name(convert: Convert | None) -> Callable[[Any], str]:
-    """Return how a map's keys become names: text as it is, else as the value is written."""
+    """Return a function that converts map keys to field names: strings as they are, other values as JSON."""
     if convert is None:
         return lambda key: key
 
     def written(key: Any) -> str:  # noqa: ANN401  whatever the map's keys are
-        said = convert(key)
-        return said if isinstance(said, str) else write(said).decode()
+        exported = convert(key)
+        return exported if isinstance(exported, str) else write(exported).decode()
 
     return written
 
@@ -324,13 +333,13 @@ def _in_json(convert: Convert) -> Mapping[_Form, Convert]:
     return dict.fromkeys(_Form, convert)
 
 
-def _with_type(typed: Convert, said: Convert) -> Mapping[_Form, Convert]:
-    return {_Form.PLAIN: _raise_typed, _Form.TYPED: typed, _Form.SAID: said}
+def _with_type(typed: Convert, exported: Convert) -> Mapping[_Form, Convert]:
+    return {_Form.PLAIN: _raise_typed, _Form.TYPED: typed, _Form.EXPORTED: exported}
 
 
-def _in_nanoseconds(word: str, unit: str, said: Convert) -> Mapping[_Form, Convert]:
+def _in_nanoseconds(word: str, unit: str, exported: Convert) -> Mapping[_Form, Convert]:
     scale = _NANOSECONDS[unit]
-    return _with_type(lambda value: {word: str(value * scale)}, lambda value: said(value * scale))
+    return _with_type(lambda value: {word: str(value * scale)}, lambda value: exported(value * scale))
 
 
 def _plain_finite(value: float) -> Json:
@@ -343,7 +352,7 @@ def _type_float(value: float) -> Json:
     return plain_float(float(value)) if value - value == 0 else {"$float": _not_finite(value)}
 
 
-def _say_float(value: float) -> Json:
+def _export_float(value: float) -> Json:
     if value != value:  # noqa: PLR0124  that is what NaN is
         return None
     return plain_float(float(value)) if value - value == 0 else _not_finite(value)
@@ -353,34 +362,34 @@ def _not_finite(value: float) -> str:
     return "nan" if value != value else "inf" if value > 0 else "-inf"  # noqa: PLR0124  that is what NaN is
 
 
-def _say_bytes(value: bytes) -> Json:
-    said = read_bytes([value]).meaning
-    return {"$sha256": said.hex()} if isinstance(said, bytes) else said
+def _export_bytes(value: bytes) -> Json:
+    exported = read_bytes([value]).meaning
+    return {"$sha256": exported.hex()} if isinstance(exported, bytes) else exported
 
 
 def _plain_decimal(value: Decimal) -> str:
-    """Return a decimal without an exponent or zeros at its end, which are its column's and not its own."""
+    """Format a decimal without an exponent or trailing zeros, which depend on the column's scale."""
     text = format(value, "f")
     plain = (text.rstrip("0").rstrip(".") if "." in text else text) or "0"
     return "0" if plain == "-0" else plain
 
 
-def _say_day(days: int) -> Json:
-    """Return a day as ISO 8601 has it; one that its four digits do not reach keeps its number."""
+def _export_day(days: int) -> Json:
+    """Format a date in ISO 8601; a date outside the years 1 to 9999 stays a day count."""
     ordinal = _EPOCH + days
     return date.fromordinal(ordinal).isoformat() if 0 < ordinal <= date.max.toordinal() else {"$day": days}
 
 
-def _say_time(nanoseconds: int) -> str:
+def _export_time(nanoseconds: int) -> str:
     seconds, fraction = divmod(nanoseconds, 10**9)
     text = f"{seconds // 3600:02}:{seconds // 60 % 60:02}:{seconds % 60:02}"
     return f"{text}.{fraction:09}".rstrip("0") if fraction else text
 
 
-def _say_moment(nanoseconds: int, zone: str) -> Json:
+def _export_moment(nanoseconds: int, zone: str) -> Json:
     days, rest = divmod(nanoseconds, _DAY_NANOSECONDS)
-    day = _say_day(days)
-    return f"{day} {_say_time(rest)}{zone}" if isinstance(day, str) else {"$nanoseconds": str(nanoseconds)}
+    day = _export_day(days)
+    return f"{day} {_export_time(rest)}{zone}" if isinstance(day, str) else {"$nanoseconds": str(nanoseconds)}
 
 
 def _uuid(_form: _Form) -> Convert:
@@ -392,7 +401,7 @@ def _json(form: _Form) -> Convert:
         try:
             value = parse(text.encode())
         except JsonError as error:
-            raise JsonError(error.code, f"holds, in a column of JSON, what {error.fact}") from error
+            raise JsonError(error.code, f"has a JSON column with a value that {error.fact}") from error
         return _escape_all(value) if form is _Form.TYPED else value
 
     return converted
@@ -408,4 +417,4 @@ _EXTENSIONS: Mapping[str, Callable[[_Form], Convert]] = {
     "arrow.uuid": _uuid,
     "arrow.json": _json,
     "arrow.bool8": lambda _form: bool,
-}  # any other is what it is stored as
+}  # any other extension type is read as its storage type

@@ -1,5 +1,3 @@
-"""The digests by which somebody's text is asked for (specs/datasets.md, D19). The explorer makes the same."""
-
 from __future__ import annotations
 
 import codecs
@@ -14,7 +12,7 @@ from glasslog_lab.datasets.normal import digest_normal
 from glasslog_lab.datasets.record import TEXT_BYTES_MAX
 
 LINES_MAX = 256
-_LONG_BYTES = TEXT_BYTES_MAX // 2  # a file of twice that has no normal form, and another copy may have more white space
+_LONG_BYTES = TEXT_BYTES_MAX // 2  # a file of twice this size has no normal form, and another copy may add white space
 
 Doubt: TypeAlias = Literal["number", "newer", "long"]
 
@@ -24,9 +22,10 @@ _ROW = re.compile(r'\{ ?".*\}')
 
 @dataclass(frozen=True, slots=True)
 class AskedText:
-    """``whole`` are the digests of all of it; ``lines`` those of each different line, by its first number.
+    """The digests to look up for a text: ``whole`` for all of it, ``lines`` for each distinct line by its number.
 
-    ``is_cut``: it has more lines. ``doubt``: why a missing normal form may say nothing. ``is_row``: it looks like JSON.
+    ``is_cut`` marks a text with more lines than are looked up, and ``is_row`` a text that looks like JSON. ``doubt`` is
+    the reason why an absent normal form may be inconclusive.
     """
 
     whole: tuple[Asked, ...]
@@ -38,19 +37,19 @@ class AskedText:
 
     @property
     def digests(self) -> set[Asked]:
-        """All that a question asks for."""
-        return {*self.whole, *(one for line in self.lines.values() for one in line)}
+        """All digests that a question about the text contains."""
+        return {*self.whole, *(digest for line in self.lines.values() for digest in line)}
 
 
 def digest_text(data: bytes) -> AskedText | None:
-    """Return the digests of a text or any other file; None where it is blank."""
+    """Return the digests to look up for a text or other file (D19); None if it is blank."""
     if (text := _decode(data)) is None:
         return AskedText((_exact(data),), {}, is_text=False)
     body = text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n").rstrip("\n")
     if not (plain := _plain(body)):
         return None
     saved = [(body + last).replace("\n", end).encode() for end in ("\n", "\r\n") for last in ("", "\n")]
-    whole = [_exact(one) for one in dict.fromkeys([data, *saved])]
+    whole = [_exact(variant) for variant in dict.fromkeys([data, *saved])]
     doubt: Doubt | None = "long" if len(body.encode()) > _LONG_BYTES else None
     if _NUMBER.fullmatch(plain):
         doubt = "number"
@@ -85,7 +84,7 @@ def _decode(data: bytes) -> str | None:
 
 
 def _list_lines(body: str) -> list[tuple[str, int]]:
-    """Return the different lines that are not blank, each with its first number; one more than are asked for."""
+    """Return the distinct non-blank lines with their first line numbers, at most ``LINES_MAX`` + 1."""
     found = dict[str, int]()
     for number, line in enumerate(body.split("\n"), 1):
         if len(found) > LINES_MAX:

@@ -1,7 +1,7 @@
-"""JSON in its one canonical form: RFC 8785, with integers of 64 bits kept exact (specs/datasets.md, D3).
+"""Parse JSON and write it in canonical form: RFC 8785, but with exact 64-bit integers (specs/datasets.md, D3).
 
-Two serialisations of one value are one record. Where RFC 8785 would lose digits of an integer, they are kept: two
-records that differ in a long identifier must not become one.
+Two serialisations of the same value are the same record. RFC 8785 would round long integers, so two records that differ
+only in a long identifier would collide.
 """
 
 from __future__ import annotations
@@ -17,13 +17,13 @@ from typing import TypeAlias
 
 DEPTH_MAX = 128
 ITEMS_MAX = 1_000_000
-LARGE_BYTES = 1 << 20  # below, there cannot be too many items
+LARGE_BYTES = 1 << 20  # a shorter text cannot exceed ITEMS_MAX
 
 Json: TypeAlias = "bool | int | float | str | Literal | list[Json] | dict[str, Json] | None"
 
 
 class JsonError(ValueError):
-    """Why a text is no JSON of ours: ``code`` is the DATA code it is refused with, ``at`` where the fault is."""
+    """JSON that cannot be a record: ``code`` is the DATA error code, and ``at`` the position of the error."""
 
     def __init__(self, code: str, fact: str, at: int = 0) -> None:
         super().__init__(fact)
@@ -34,23 +34,23 @@ class JsonError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Literal:
-    """A number as it is written, where Python writes it otherwise."""
+    """A number's canonical text, for numbers that Python would format differently."""
 
     text: str
 
 
 def canonicalize(data: bytes) -> bytes:
-    """Return the canonical bytes of one JSON text.
+    """Return the canonical bytes of a JSON text.
 
     Raises:
-        JsonError: DATA-14 not JSON, a member twice, half a surrogate pair; DATA-15 a number that would change;
-            DATA-16 too deep or too many items; DATA-17 not UTF-8.
+        JsonError: DATA-14 not JSON, a duplicate field or a lone surrogate; DATA-15 a number that would change; DATA-16
+            too deep or too many items; DATA-17 not UTF-8.
     """
     return write(parse(data))
 
 
 def parse(data: bytes) -> Json:
-    """Return the value of one JSON text, its odd numbers as ``write`` takes them; raises as ``canonicalize``."""
+    """Parse a JSON text into a value that ``write`` accepts; raises as ``canonicalize``."""
     try:
         text = data.decode()
     except UnicodeDecodeError as error:
@@ -67,7 +67,7 @@ def parse(data: bytes) -> Json:
 
 
 def parse_usual(texts: Sequence[bytes]) -> Sequence[Json] | None:
-    """Return what ``parse`` makes of each text, at less cost; None where one is large, faulty, or has space around."""
+    """Parse many texts faster than ``parse``; return None if any is large, invalid or padded with white space."""
     if max(map(len, texts), default=LARGE_BYTES) >= LARGE_BYTES:
         return None
     try:
@@ -82,11 +82,7 @@ def parse_usual(texts: Sequence[bytes]) -> Sequence[Json] | None:
 
 
 def parse_next(text: str, at: int) -> tuple[Json, int]:
-    """Return the JSON value that begins at a place in a text, and where it ends.
-
-    Raises:
-        JsonError: as ``parse``; DATA-14 with ``at`` the place of the fault.
-    """
+    """Parse the JSON value at position ``at`` and return it with its end; raises as ``parse``."""
     try:
         value, end = _DECODER.raw_decode(text, at)
     except (json.JSONDecodeError, RecursionError) as error:
@@ -99,7 +95,7 @@ def parse_next(text: str, at: int) -> tuple[Json, int]:
 
 
 def _check_items(text: str, start: int, end: int) -> None:
-    if sum(text.count(mark, start, end) for mark in ",[{") > ITEMS_MAX:
+    if sum(text.count(character, start, end) for character in ",[{") > ITEMS_MAX:
         raise JsonError("DATA-16", f"holds more than {ITEMS_MAX} items")
 
 
@@ -111,15 +107,15 @@ def _explain(error: json.JSONDecodeError | RecursionError, *, where: bool) -> Js
 
 
 def write(value: Json) -> bytes:
-    """Return the canonical bytes of a value whose objects ``parse`` or ``order_members`` made.
+    """Return the canonical bytes of a value whose objects come from ``parse`` or ``order_members``.
 
     Raises:
-        JsonError: DATA-14 half a surrogate pair; DATA-15 a number that JSON has not.
+        JsonError: DATA-14 a lone surrogate; DATA-15 a number that JSON cannot express.
     """
     try:
         try:
             text = "".join(_encode_in_parts(value, 0))
-        except TypeError:  # a literal is in it
+        except TypeError:  # the value contains a Literal
             text = _write(value)
         return text.encode()
     except UnicodeEncodeError:
@@ -127,25 +123,21 @@ def write(value: Json) -> bytes:
 
 
 def plain_float(number: float) -> int | float | Literal:
-    """Return a finite float as something that is written as RFC 8785 says."""
+    """Convert a finite float to a value that is written as RFC 8785 requires."""
     if 1e-4 <= abs(number) < 1e16 or not number:  # where Python writes no exponent
         return int(repr(number)[:-2]) if number.is_integer() else number
     return Literal(_format(repr(number)))
 
 
 def plain_integer(number: int) -> int:
-    """Return an integer that keeps its value.
-
-    Raises:
-        JsonError: DATA-15 more than 64 bits.
-    """
+    """Return the integer unchanged; raises JsonError DATA-15 if it needs more than 64 bits."""
     if not -(1 << 63) <= number < 1 << 64:
-        raise JsonError("DATA-15", f"holds the integer {str(number)[:24]}, which 64 bits do not hold")
+        raise JsonError("DATA-15", f"holds the integer {str(number)[:24]}, which does not fit in 64 bits")
     return number
 
 
 def _format(text: str) -> str:
-    """Return a float's shortest digits as ECMAScript writes them (ECMA-262, Number::toString)."""
+    """Format a float's shortest digits as ECMAScript does (ECMA-262, Number::toString)."""
     sign, digits_of, exponent = Decimal(text).as_tuple()
     digits = "".join(map(str, digits_of)).rstrip("0")
     point = len(digits_of) + int(exponent)  # the value is 0.digits times ten to this
@@ -174,15 +166,15 @@ def _check_depth(value: Json, depth: int) -> None:
                 _check_depth(item, depth + 1)
 
 
-_BEYOND = re.compile("[\U00010000-\U0010ffff]")  # with one of these, UTF-16 may sort otherwise than code points
+_BEYOND = re.compile("[\U00010000-\U0010ffff]")  # with these, UTF-16 order can differ from code point order
 _NAME = itemgetter(0)
 
 
 def order_members(pairs: Iterable[tuple[str, Json]]) -> dict[str, Json]:
-    """Return an object whose members stand as RFC 8785 sorts them: by the UTF-16 code units of their names.
+    """Return an object with its fields in RFC 8785 order, by UTF-16 code units.
 
     Raises:
-        JsonError: DATA-14 a member stands twice.
+        JsonError: DATA-14 a duplicate field.
     """
     listed = list(pairs)
     members = dict(sorted(listed, key=_NAME))
@@ -190,7 +182,7 @@ def order_members(pairs: Iterable[tuple[str, Json]]) -> dict[str, Json]:
         seen = set[str]()
         for name, _ in listed:
             if name in seen:
-                raise JsonError("DATA-14", f"has the member {ascii(name)[:60]} twice")
+                raise JsonError("DATA-14", f"has the field {ascii(name)[:60]} twice")
             seen.add(name)
     names = "".join(members)
     if not names.isascii() and _BEYOND.search(names):
@@ -204,20 +196,20 @@ def _read_integer(text: str) -> int | Literal:
     number = int(text) if len(text) < 40 else 1 << 100
     if not -(1 << 63) <= number < 1 << 64:
         if abs(number) < 1 << 70 and _format(repr(float(number))) == text:
-            return Literal(text)  # a double that is written just so: what this writes, it reads
-        raise JsonError("DATA-15", f"holds the integer {text[:24]}, which 64 bits do not hold")
+            return Literal(text)  # the canonical text of a double: ``parse`` must accept whatever ``write`` produces
+        raise JsonError("DATA-15", f"holds the integer {text[:24]}, which does not fit in 64 bits")
     return number
 
 
 def _read_float(text: str) -> int | float | Literal:
     number = float(text)
     if isinf(number) or (not number and text.lower().partition("e")[0].strip("-0.")):
-        raise JsonError("DATA-15", f"holds the number {text[:24]}, which no double comes near")
+        raise JsonError("DATA-15", f"holds the number {text[:24]}, which is outside the range of a double")
     return plain_float(number)
 
 
 def _refuse_constant(word: str) -> Json:
-    raise JsonError("DATA-15", f"holds {word}, which JSON has not")
+    raise JsonError("DATA-15", f"holds {word}, which is not valid JSON")
 
 
 _DECODER = json.JSONDecoder(
@@ -230,21 +222,21 @@ _encode = _ENCODER.encode
 
 
 def _make_encoder() -> Callable[[Json, int], Iterable[str]]:
-    """Return the encoder in C that ``_encode`` makes anew for each value, which is half of what a short one costs."""
+    """Build the C encoder once. ``JSONEncoder`` builds it for each value, which doubles the cost of a short value."""
     try:
-        made: Callable[[Json, int], Iterable[str]] = vars(json.encoder)["c_make_encoder"](
+        encoder: Callable[[Json, int], Iterable[str]] = vars(json.encoder)["c_make_encoder"](
             None, _ENCODER.default, json.encoder.encode_basestring, None, ":", ",", False, False, False
         )
-    except (KeyError, TypeError):  # no manual promises it
+    except (KeyError, TypeError):  # it is undocumented
         return lambda value, _: [_encode(value)]
-    return made
+    return encoder
 
 
 _encode_in_parts = _make_encoder()
 
 
 def _write(value: Json) -> str:
-    """Return what ``_encode`` makes of a value, also where literals are in it."""
+    """Encode a value that contains ``Literal`` numbers."""
     if isinstance(value, Literal):
         return value.text
     if isinstance(value, dict):

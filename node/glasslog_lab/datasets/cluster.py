@@ -1,7 +1,7 @@
-"""A pass over a data set with the workers of a Dask cluster, which read the files where they lie (D26).
+"""Digest a dataset on a Dask cluster whose workers read the files from a shared file system (D26).
 
-Names of files and places in them go out; digests of records come back. The secret stays here, and so does blinding.
-This machine hashes every file too, and takes nothing from a worker that has read other bytes.
+File names and byte ranges go out, and record digests come back. The secret and the blinding stay on this machine, which
+also hashes every file and rejects results from a worker that read different bytes.
 """
 
 from __future__ import annotations
@@ -39,8 +39,8 @@ from glasslog_lab.datasets.table_pieces import RegularRows
 _T = TypeVar("_T")
 _Arguments = TypeVarTuple("_Arguments")
 
-TASK_BYTES = 8 << 20  # a task costs the scheduler milliseconds
-_BEHIND_BYTES = 4 << 20  # a reader is not further ahead of its piece
+TASK_BYTES = 8 << 20  # each task costs the Dask scheduler milliseconds
+_BEHIND_BYTES = 4 << 20  # the most that a reader reads ahead of its chunk
 _BLIND_BYTES = 32 << 13
 
 
@@ -71,7 +71,7 @@ class Cluster:
 
 
 def _do_task(theirs: dict[str, str], task: bytes) -> bytes | str:
-    """On a worker: return a task's result, packed; or how the software differs. Either may lack the kernel."""
+    """Run a pickled task on a worker, or describe how its software differs. The extension is optional on both sides."""
     ours = describe_software(with_arrow="pyarrow" in theirs)
     for part, version in theirs.items():
         if ours.get(part) != version and (part != KERNEL or part in ours):
@@ -81,7 +81,7 @@ def _do_task(theirs: dict[str, str], task: bytes) -> bytes | str:
 
 
 class _Range(NamedTuple):
-    """A piece without its bytes, and where these stand in its file."""
+    """A chunk without its bytes, and the byte range of its file that holds them."""
 
     piece: Lines | RegularRows
     start: int
@@ -89,12 +89,12 @@ class _Range(NamedTuple):
 
 
 def _key_ranges(job: Job, source: FoundFile, ranges: Sequence[_Range]) -> tuple[bytes | None, Keyed | OperatingError]:
-    """On a worker: return the digest of the bytes that it finds, if any; and their keys, or the first fault."""
+    """On a worker, return the SHA-256 of the ranges' bytes, and their record keys or the first error."""
     try:
-        found = [_read_range(source, one.start, one.size) for one in ranges]
+        found = [_read_range(source, byte_range.start, byte_range.size) for byte_range in ranges]
     except OperatingError as error:
         return None, error
-    pieces = (replace(one.piece, data=data) for one, data in zip(ranges, found, strict=True))
+    pieces = (replace(byte_range.piece, data=data) for byte_range, data in zip(ranges, found, strict=True))
     try:
         return _digest(found), join_keyed([piece.keys(job.keying) for piece in pieces])
     except OperatingError as error:
@@ -131,35 +131,35 @@ def _blind(job: Job, level: int, digests: bytes) -> bytes:
 
 def _refuse_other(source: FoundFile, why: str | None = None) -> NoReturn:
     if why is None:
-        refuse("CLUSTER-04", f"a worker finds other bytes in {source.place} than this machine")
-    refuse("CLUSTER-04", f"this machine reads {quote(source.name)}, and a worker says: {why}")
+        refuse("CLUSTER-04", f"a worker read different bytes from {source.place} than this machine")
+    refuse("CLUSTER-04", f"this machine can read {quote(source.name)}, but a worker reports: {why}")
 
 
 @dataclass(kw_only=True)
 class ClusterPass(Pass):
-    """Has a cluster read batches of files, and ranges of those that are plain text. The rest is done here."""
+    """A scheduler that sends file batches and ranges of plain-text files to a cluster, and does the rest locally."""
 
     cluster: Cluster
-    tell: Callable[[str], object]
+    report: Callable[[str], object]
 
     def __post_init__(self) -> None:
         keying = self.job.keying
         sequences = keying.sequences and replace(keying.sequences, blinding=None)
         keying, options = replace(keying, blinding=None, sequences=sequences), replace(self.job.options, tmp=None)
-        self._sent = replace(self.job, options=options, keying=keying)  # all that workers are told of the job
+        self._sent = replace(self.job, options=options, keying=keying)  # without the secret
 
     @property
     def prefetch(self) -> int:
-        """How many tasks are under way at most."""
+        """The number of tasks to keep in flight."""
         return max(self.cluster.prefetch, self.machine.threads.prefetch)
 
     @property
     def sorters(self) -> Executor:
-        """Who sorts and folds keys: the kernel does that faster than they travel."""
+        """The executor that sorts and hashes keys. The native extension does that faster than the keys can be sent."""
         return self.machine.keying if has_kernel() else self.cluster
 
     def start_batch(self, files: Planned) -> Task[Stretch]:
-        """Have whole files read, and hash them meanwhile."""
+        """Start a task that reads whole files on the cluster, and hash the same files locally."""
         task, digests = (
             self.cluster.start(read_batch, self._sent, files),
             self.machine.threads.start(digest_files, files),
@@ -182,35 +182,35 @@ class ClusterPass(Pass):
     def start_pieces(
         self, source: FoundFile, form: RecordFormat | None, pieces: Iterable[tuple[Piece | None, Stretch]]
     ) -> Iterator[Task[Stretch]]:
-        """Have pieces keyed: by the cluster those that stand in the file as they are, some at a time."""
-        held, end, sent, kept = list[tuple[_Range, bytes, Stretch]](), 0, 0, 0
+        """Start tasks that digest a file's chunks. Chunks stored as plain byte ranges go to the cluster in groups."""
+        pending, end, sent, kept = list[tuple[_Range, bytes, Stretch]](), 0, 0, 0
         try:
             for piece, stretch in pieces:
                 start = None
                 if isinstance(piece, Lines | RegularRows) and stretch.mark is not None and is_plain_text(source, form):
                     start = _locate(source, piece.data, end, stretch.mark.size)
                     if start is not None:
-                        held.append((_Range(replace(piece, data=b""), start, len(piece.data)), piece.data, stretch))
+                        pending.append((_Range(replace(piece, data=b""), start, len(piece.data)), piece.data, stretch))
                         end, sent = start + len(piece.data), sent + 1
-                if held and (start is None or end - held[0][0].start >= TASK_BYTES):
-                    some, held = held, []
-                    yield self._start_ranges(source, some)
+                if pending and (start is None or end - pending[0][0].start >= TASK_BYTES):
+                    group, pending = pending, []
+                    yield self._start_ranges(source, group)
                 if start is None:
                     kept += piece is not None
                     yield from Pass.start_pieces(self, source, form, [(piece, stretch)])
         except OperatingError:
-            if held:  # a fault in these comes first
-                yield self._start_ranges(source, held)
+            if pending:  # an error in these ranges must be reported first
+                yield self._start_ranges(source, pending)
             raise
         if kept > sent:
-            self.tell(f"{quote(source.name)} was keyed on this machine: workers can read no range of it by itself")
+            self.report(f"{quote(source.name)} was digested locally: workers cannot read it in ranges")
 
-    def _start_ranges(self, source: FoundFile, held: Sequence[tuple[_Range, bytes, Stretch]]) -> Task[Stretch]:
-        task = self.cluster.start(_key_ranges, self._sent, source, [one for one, _, _ in held])
-        digest = self.machine.threads.start(_digest, [data for _, data, _ in held])
-        stretch = Stretch(mark=held[-1][2].mark)
-        for _, _, one in held:
-            stretch.notes.merge(one.notes)
+    def _start_ranges(self, source: FoundFile, pending: Sequence[tuple[_Range, bytes, Stretch]]) -> Task[Stretch]:
+        task = self.cluster.start(_key_ranges, self._sent, source, [result for result, _, _ in pending])
+        digest = self.machine.threads.start(_digest, [data for _, data, _ in pending])
+        stretch = Stretch(mark=pending[-1][2].mark)
+        for _, _, byte_range in pending:
+            stretch.notes.merge(byte_range.notes)
 
         def wait() -> Stretch:
             seen, keyed = task()
@@ -223,23 +223,23 @@ class ClusterPass(Pass):
 
         return wait
 
-    def _find_fault(self, file: tuple[FoundFile, RecordFormat | None], said: str | None) -> NoReturn:
-        """Raise what this machine finds wrong with a file; where that is nothing, the fault is the worker's."""
+    def _find_fault(self, file: tuple[FoundFile, RecordFormat | None], worker_error: str | None) -> NoReturn:
+        """Raise the error that this machine finds in a file; if it finds none, blame the worker (CLUSTER-04)."""
         if (fault := read_batch(self.job, [file]).fault) is not None:
             raise fault
-        _refuse_other(file[0], said)
+        _refuse_other(file[0], worker_error)
 
     def _blind(self, stretch: Stretch) -> Stretch:
         if self.job.keying.blinding is not None:
             for level, parts in enumerate(stretch.keys):
-                some = (part[at : at + _BLIND_BYTES] for part in parts for at in range(0, len(part), _BLIND_BYTES))
-                tasks = [self.machine.keying.start(_blind, self.job, level, digests) for digests in some]
+                group = (part[at : at + _BLIND_BYTES] for part in parts for at in range(0, len(part), _BLIND_BYTES))
+                tasks = [self.machine.keying.start(_blind, self.job, level, digests) for digests in group]
                 parts[:] = [task() for task in tasks]
         return stretch
 
 
 def _locate(source: FoundFile, data: bytes, low: int, high: int) -> int | None:
-    """Return where bytes stand in a file between two places, most often at the first; None where they do not."""
+    """Return the offset of ``data`` in a file between ``low`` (the usual answer) and ``high``, or None."""
     if _read_range(source, low, len(data)) == data:
         return low
     low = max(low, high - len(data) - _BEHIND_BYTES)
@@ -249,13 +249,13 @@ def _locate(source: FoundFile, data: bytes, low: int, high: int) -> int | None:
 
 @contextmanager
 def open_cluster_pass(
-    job: Job, planned: Planned, jobs: int | None, scheduler: str, tell: Callable[[str], object]
+    job: Job, planned: Planned, jobs: int | None, scheduler: str, report: Callable[[str], object]
 ) -> Generator[Pass]:
-    """Give a pass with a cluster and ``jobs`` processors of this machine; raises as ``open_cluster``."""
+    """Open a scheduler that uses a cluster and ``jobs`` local processors; raises as ``open_cluster``."""
     sizes = find_sizes(planned)
     batches = make_batches(planned, sizes, TASK_BYTES, WHOLE_BYTES_MAX)
     software = describe_software(with_arrow=any(form in {"parquet", "arrow"} for _, form in planned))
     here = [batch._replace(whole=False) for batch in batches]  # this machine reads no batch
-    with open_local_executors(job, here, jobs, tell) as machine, open_cluster(scheduler) as executor:
+    with open_local_executors(job, here, jobs, report) as machine, open_cluster(scheduler) as executor:
         cluster = Cluster(executor, software)
-        yield ClusterPass(job, planned, sizes, batches, machine, cluster=cluster, tell=tell)
+        yield ClusterPass(job, planned, sizes, batches, machine, cluster=cluster, report=report)

@@ -1,4 +1,4 @@
-"""The columns of a table: what its first rows say of them, and the record that a row is (D3, D17)."""
+"""Detect the header and number format of a CSV table, and convert its rows to records (D3, D17)."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from glasslog_lab.datasets.native_rows import Members
 from glasslog_lab.datasets.options import Above
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX, Record, read_field, read_value
 
-_JUDGED_MAX = 50  # rows under the names that are looked at
+_JUDGED_MAX = 50  # rows below the header that are inspected
 
 _FIGURE = re.compile(r"[-+\u2212(<>~]*[$€£¥]?\d[\d.,:/ '\u00a0\u202f+TZ%-]*(?:[eE][-+]?\d+)?\)?")
 _YEAR = re.compile(r"(?:1[89]|20|21)\d\d")
@@ -34,9 +34,9 @@ _POINT = re.compile(r"-?(?:\d+|\d{1,3}(?:,\d{3})+)\.\d+")
 
 @dataclass(frozen=True, slots=True)
 class Columns:
-    """Names by place; None: a column without a name that holds nothing.
+    """The column names of a table; None for an empty column without a name.
 
-    ``counts``: the first numbers the rows, and says nothing of them. ``decimal_comma``: numbers are written so.
+    ``counts`` is true if the first column is only a row index, ``decimal_comma`` if numbers use a decimal comma.
     """
 
     names: tuple[str | None, ...]
@@ -44,16 +44,16 @@ class Columns:
     decimal_comma: bool = False
 
     def void(self) -> tuple[int, ...]:
-        """Return the places of columns that hold nothing."""
+        """Return the indexes of the empty, unnamed columns."""
         return tuple(place for place, name in enumerate(self.names) if name is None)
 
 
 @dataclass(frozen=True, slots=True)
 class RowMaking:
-    """How a row becomes a record: an object of its fields, all text, or ``field`` alone.
+    """A converter from CSV rows to records: an object of strings, or the value of ``field`` alone.
 
-    Its meaning has numbers as others write them, and not the place of the row. ``above`` are members that all rows
-    of the file have, where none of its own columns is called so.
+    The normal form uses decimal points and omits a row index. ``above`` are partition columns, added to every row
+    unless the table has a column of that name.
     """
 
     columns: Columns
@@ -61,36 +61,38 @@ class RowMaking:
     above: Above
 
     def list_members(self, *, meant: bool = False) -> Members:
-        """Return the members of a record or of its meaning, in order: each the place of a column, or its value."""
+        """Return the fields of a record, or of its normal form if ``meant``: each a column index or a constant."""
         names = self.columns.names
         named = [(name, place) for place, name in enumerate(names) if name is not None]
         extra = [(name, value) for name, value in self.above if name not in names]
         return cast("Members", order_members([*(named[1:] if meant and self.columns.counts else named), *extra]))
 
     def choose_maker(self) -> Callable[[list[str]], Record]:
-        """Return what makes a record of a row; that raises as ``read_value``."""
+        """Return the function that converts a row to a record; it raises as ``read_value``."""
         mean = _read_decimal_comma if self.columns.decimal_comma else str
         if self.field is not None:
             at = self.columns.names.index(self.field)
             return lambda row: read_field(row[at], meaning=mean(row[at]))
-        members, said = self.list_members().items(), self.list_members(meant=True).items()
+        members, normal_fields = self.list_members().items(), self.list_members(meant=True).items()
 
         def make(row: list[str]) -> Record:
             value: Json = {name: row[at] if isinstance(at, int) else at for name, at in members}
             if not (self.columns.counts or self.columns.decimal_comma):
                 return read_value(value)
-            return read_value(value, meaning={name: mean(row[at]) if isinstance(at, int) else at for name, at in said})
+            return read_value(
+                value, meaning={name: mean(row[at]) if isinstance(at, int) else at for name, at in normal_fields}
+            )
 
         return make
 
     def count_safe_bytes(self) -> int:
-        """Return how long a row may be whose record surely is not too long, though each byte were written as six."""
+        """Return the row length up to which a record cannot be too long, even if every byte is escaped as six."""
         written = [*self.columns.names, *chain.from_iterable(self.above)]
         return RECORD_BYTES_MAX // 6 - sum(len((text or "").encode()) + 2 for text in written)
 
 
 def name_columns(header: Sequence[str], void: frozenset[int]) -> tuple[str | None, ...]:
-    """Return a name for each column: one without a name, or with that of another, is known by its place too."""
+    """Return unique column names: a missing or repeated name is replaced or extended by the column's position."""
     names = list[str | None]()
     for place, text in enumerate(header):
         if place in void:
@@ -103,29 +105,29 @@ def name_columns(header: Sequence[str], void: frozenset[int]) -> tuple[str | Non
 
 
 class Likeness(Enum):
-    """What a first row is like."""
+    """The verdict on whether a row is a header."""
 
-    SURE = auto()  # names: it has text where all below it are figures
-    NAMES = auto()  # nothing speaks against names
-    DATA = auto()  # it may as well be a record
+    SURE = auto()  # a header: it has text where all rows below have numbers
+    NAMES = auto()  # probably a header
+    DATA = auto()  # could be a record
 
 
 def is_blank(cells: Sequence[str]) -> bool:
-    """Whether a row, or a part of one, holds nothing."""
+    """Return whether all cells are empty or white space."""
     return not any(map(str.strip, cells))
 
 
 def judge_header(header: Sequence[str], below: Sequence[Sequence[str]]) -> Likeness:
-    """Return whether a row names the columns of those below it."""
+    """Return whether a row looks like the header of the rows below it."""
     columns = _columns(below, len(header))
     if len(header) > 1 and not header[0] and columns[0] and all(map(_is_figure, columns[0])):
-        return Likeness.SURE  # an index numbers every record, and has no name itself
-    said = {_compare(text, column) for text, column in zip(header, columns, strict=True)}
-    if Likeness.DATA in said:
-        counted = list(header) == [str(place) for place in range(len(header))]  # as pandas names columns without names
+        return Likeness.SURE  # an unnamed index column
+    verdicts = {_compare(text, column) for text, column in zip(header, columns, strict=True)}
+    if Likeness.DATA in verdicts:
+        counted = list(header) == [str(place) for place in range(len(header))]  # pandas' default column names
         plain = below and not any(_is_figure(text) for column in columns for text in column)
         return Likeness.NAMES if counted and plain else Likeness.DATA
-    if Likeness.SURE in said:
+    if Likeness.SURE in verdicts:
         return Likeness.SURE
     if any(len(text.split()) > _PROSE_WORDS or text.endswith(_PROSE_END) for text in header):
         return Likeness.DATA
@@ -134,7 +136,7 @@ def judge_header(header: Sequence[str], below: Sequence[Sequence[str]]) -> Liken
 
 
 def _compare(text: str, column: Sequence[str]) -> Likeness:
-    """Return what one field says of a first row, by what stands below it."""
+    """Classify one cell of a possible header by comparing it with its column."""
     figures = bool(column) and all(map(_is_figure, column))
     if _YEAR.fullmatch(text) and not all(map(_YEAR.fullmatch, column)):
         return Likeness.SURE if figures else Likeness.NAMES
@@ -144,7 +146,7 @@ def _compare(text: str, column: Sequence[str]) -> Likeness:
 
 
 def spoils_records(below: Sequence[Sequence[str]], width: int) -> bool:
-    """Whether the first of some rows has text where all others have figures, as a row of units has."""
+    """Return whether the first row has text where all others have numbers, as a row of units does."""
     return len(below) > 2 and not all(below[0]) and any(
         text and not _is_figure(text) and column and all(map(_is_figure, column))
         for text, column in zip(below[0], _columns(below[1:], width), strict=False)
@@ -152,12 +154,12 @@ def spoils_records(below: Sequence[Sequence[str]], width: int) -> bool:
 
 
 def is_total(row: Sequence[str]) -> bool:
-    """Whether a row looks like the totals under a table."""
+    """Return whether a row looks like a table's totals."""
     return "" in row and next(filter(None, row), "").strip(" :").lower() in _TOTALS
 
 
 def has_decimal_comma(cells: Iterable[str]) -> bool:
-    """Whether a number has a decimal comma and can be nothing else, and no other has a decimal point."""
+    """Return whether some number unambiguously has a decimal comma, and none has a decimal point."""
     found = False
     for text in cells:
         if text[:1] not in _STARTS:
@@ -170,14 +172,14 @@ def has_decimal_comma(cells: Iterable[str]) -> bool:
 
 
 def _read_decimal_comma(text: str) -> str:
-    """Return a number as it is with a decimal point; any other text as it stands."""
+    """Rewrite a number with a decimal comma to use a point; leave other text unchanged."""
     if "," not in text or not _COMMA.fullmatch(text):
         return text
     return re.sub(r"[^\d,-]", "", text).replace(",", ".")
 
 
 def _columns(rows: Sequence[Sequence[str]], width: int) -> list[list[str]]:
-    """Return what stands in each column, without cells that say that there is nothing."""
+    """Return the first rows' cells by column, without missing values such as ``n/a``."""
     some = rows[:_JUDGED_MAX]
     return [
         [row[place] for row in some if place < len(row) and row[place].strip().lower() not in _NOTHING]

@@ -1,4 +1,4 @@
-"""The compressions that data sets come in, each unpacked front to back in pieces of bounded size."""
+"""Decompress gzip, zstd, bzip2 and xz as streams, in chunks of bounded size."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from glasslog_host.text_files import quote
 from glasslog_lab.datasets.signatures import HEAD_BYTES, is_text, tell_content, tell_page
 
 CHUNK_BYTES = 1 << 20
-_WINDOW_BYTES_MAX = 1 << 31  # of zstd: what `--long=31` asks for. Memory is used only as far as the window fills
-_MEMORY_BYTES_MAX = 1 << 29  # of xz: its strongest usual setting needs 65 MiB
-_UNREAD = {  # by what the libraries say of a file that is intact
+_WINDOW_BYTES_MAX = 1 << 31  # the zstd window of `--long=31`; memory is used only as the window fills
+_MEMORY_BYTES_MAX = 1 << 29  # for xz, whose highest preset needs 65 MiB
+_UNREAD = {  # library messages for intact files that exceed a limit
     "too much memory": "a window of more than 2 GiB, the limit,", "allocation error": "more memory than is free",
     "memory usage limit": "more than 512 MiB of memory, the limit,", "dictionary mismatch": "a dictionary",
 }  # fmt: skip
@@ -29,25 +29,25 @@ Buffer: TypeAlias = bytes | memoryview
 
 
 class ByteSource(Protocol):
-    """Bytes from front to back; ``size`` counts those that were read."""
+    """A sequential stream of bytes; ``size`` counts the bytes read so far."""
 
     size: int
 
     def read(self, size: int = CHUNK_BYTES) -> bytes:
-        """Return at most ``size`` bytes more, none at the end."""
+        """Read at most ``size`` bytes; return none at the end."""
         ...
 
 
-_Step: TypeAlias = Callable[[Any, Buffer], tuple[bytes, Buffer]]  # what an unpacker made of data, and what it left
+_Step: TypeAlias = Callable[[Any, Buffer], tuple[bytes, Buffer]]  # returns the output and the unconsumed input
 
 
 def detect_compression(head: bytes) -> str | None:
-    """Return the usual suffix of the compression that a file's first bytes show."""
+    """Return the usual suffix of the compression format that a file's first bytes indicate."""
     return next((suffix for suffix, magic in _MAGIC.items() if magic.match(head)), None)
 
 
 def inflate(name: str, reading: ByteSource) -> Iterator[bytes]:
-    """Yield what gzip packed; raises OperatingError, DATA-20, where the data is damaged, cut off or none."""
+    """Decompress gzip; raises OperatingError DATA-20 if the data is damaged, truncated or not gzip."""
 
     def step(member: Any, data: Buffer) -> tuple[bytes, Buffer]:  # noqa: ANN401  the library hides its type
         return member.decompress(data, CHUNK_BYTES), member.unconsumed_tail
@@ -56,7 +56,7 @@ def inflate(name: str, reading: ByteSource) -> Iterator[bytes]:
 
 
 def unpack_zstd(name: str, reading: ByteSource) -> Iterator[bytes]:
-    """Yield what zstd packed; raises as ``inflate``, and EXTRA-01 where its package is missing."""
+    """Decompress zstd; raises as ``inflate``, and EXTRA-01 if the package is missing."""
     try:
         import zstandard
     except ImportError as error:
@@ -66,7 +66,7 @@ def unpack_zstd(name: str, reading: ByteSource) -> Iterator[bytes]:
         return zstandard.ZstdDecompressor(max_window_size=_WINDOW_BYTES_MAX).decompressobj(write_size=CHUNK_BYTES)
 
     def step(member: Any, data: Buffer) -> tuple[bytes, Buffer]:  # noqa: ANN401  its stubs lack ``unused_data``
-        # Fed little by little: it returns all that its input makes, and a bomb makes much of little.
+        # Feed small slices: the library returns all output at once, which a decompression bomb would exploit.
         view = memoryview(data)
         return member.decompress(view[:256]), view[256:]
 
@@ -74,12 +74,12 @@ def unpack_zstd(name: str, reading: ByteSource) -> Iterator[bytes]:
 
 
 def unpack_bzip2(name: str, reading: ByteSource) -> Iterator[bytes]:
-    """Yield what bzip2 packed; raises as ``inflate``."""
+    """Decompress bzip2; raises as ``inflate``."""
     return _unpack(name, "bzip2", reading, bz2.BZ2Decompressor, _take_all)
 
 
 def unpack_xz(name: str, reading: ByteSource) -> Iterator[bytes]:
-    """Yield what xz or its forerunner lzma packed; raises as ``inflate``."""
+    """Decompress xz or legacy lzma; raises as ``inflate``."""
     return _unpack(name, "xz", reading, lambda: lzma.LZMADecompressor(memlimit=_MEMORY_BYTES_MAX), _take_all)
 
 
@@ -97,7 +97,7 @@ def _unpack(
     *,
     padding: bytes = b"\0",
 ) -> Iterator[bytes]:
-    """Yield what a file's members hold, one after another; ``padding`` may stand behind each."""
+    """Decompress a file's concatenated members; ``padding`` bytes may follow each."""
     data: Buffer = reading.read()
     head = bytes(data[:HEAD_BYTES])
     if not data:
@@ -105,7 +105,7 @@ def _unpack(
     while data:
         member = start()
         while not member.eof:
-            # Those of bzip2 and xz keep what they have not unpacked yet; the others hand it back.
+            # bzip2 and xz buffer unconsumed input; the others return it.
             if not data and getattr(member, "needs_input", True) and not (data := reading.read()):
                 refuse("DATA-20", f"{quote(name)} ends inside its compressed data")
             try:
@@ -118,7 +118,7 @@ def _unpack(
 
 
 def _blame(name: str, what: str, head: bytes, error: Exception) -> NoReturn:
-    """Refuse what cannot be unpacked, and say what it is instead where its beginning tells."""
+    """Raise DATA-20 for undecodable data, naming the file's actual format if known."""
     for sign, needs in _UNREAD.items():
         if sign in str(error).lower():
             step = f"decompress it with {what} and attest the result"
@@ -127,7 +127,7 @@ def _blame(name: str, what: str, head: bytes, error: Exception) -> NoReturn:
     if found is not None and not found.what.endswith(what):
         raise OperatingError("DATA-20", f"{quote(name)} is not {what} but {found.what}", found.step) from error
     if found is None and is_text(head):
-        step = "if it was unpacked on its way here, take the last part off its name; else fetch it again"
+        step = "if it was already decompressed, remove the last suffix from its name; otherwise download it again"
         raise OperatingError("DATA-20", f"{quote(name)} is not {what}: it begins as plain text", step) from error
     raise OperatingError("DATA-20", f"{quote(name)} is not {what}, or is damaged: {error}") from error
 

@@ -1,6 +1,6 @@
-"""What records contain, so that absence is claimed only where presence was possible (specs/datasets.md, D29).
+"""Classify the content of records, so that absence is claimed only where a match was possible (D29).
 
-Only ``text`` and ``media`` are positive findings. Whatever is not recognised is ``binary``.
+Only ``text`` and ``media`` are positive findings. Anything unrecognised is ``binary``.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from glasslog_lab.datasets.signatures import HEAD_BYTES, is_text
 
 ContentKind: TypeAlias = Literal["text", "media", "document", "structured", "tokens", "collection", "binary", "float32"]
 
-SAMPLE_RECORDS = 64  # of each file: its lines, or the values of a column, are alike
+SAMPLE_RECORDS = 64  # per file, whose lines or column values are assumed to be similar
 
 _MEDIA = re.compile(
     rb"\x89PNG|\xff\xd8\xff|GIF8[79]a|RIFF....(?:WEBP|WAVE|AVI )|II\*\0|MM\0\*|BM....\0\0\0\0"
@@ -49,7 +49,7 @@ _TOKEN_ROW = re.compile(r"(?:\d++|(?:\S++\s++)+?(?:O|[BI]-\w++))\s*+\Z")  # an i
 
 
 def classify_file(name: str, head: bytes, size: int) -> set[ContentKind]:
-    """Return what a file or archive member is that makes one record; nothing for an empty one."""
+    """Return the content kind of a file or archive member that is one record; no kind if it is empty."""
     if not (head := head[:HEAD_BYTES]):
         return set()
     if _MEDIA.match(head):
@@ -68,7 +68,7 @@ def classify_file(name: str, head: bytes, size: int) -> set[ContentKind]:
 
 
 def classify_lines(name: str, lines: Sequence[Meaning]) -> set[ContentKind]:
-    """Return what a file's first lines are. Rows of a table are structured, even if they begin like prose."""
+    """Return the content kinds of a file's first lines. Table rows are structured even if they begin like prose."""
     if lines and (_TABLE_NAME.search(name) or _is_mostly(_TABLE_ROW, lines)):
         return {"structured"}
     kinds = classify_values(lines)
@@ -76,13 +76,13 @@ def classify_lines(name: str, lines: Sequence[Meaning]) -> set[ContentKind]:
 
 
 def _is_mostly(pattern: re.Pattern[str], lines: Sequence[Meaning]) -> bool:
-    """Whether at least two lines, and two thirds of all, begin so; the others may be headers and comments."""
+    """Return whether at least two lines, and two thirds of all, match; the rest may be headers and comments."""
     count = sum(isinstance(line, str) and pattern.match(line, 0, HEAD_BYTES) is not None for line in lines)
     return count > 1 and 3 * count >= 2 * len(lines)
 
 
 def classify_later_lines(data: bytes) -> set[ContentKind]:
-    """Return what a quick search finds in lines beyond the sample: JSON objects, or binary data."""
+    """Scan the lines after the sample quickly for JSON objects and binary data."""
     kinds: set[ContentKind] = {"binary"} if b"\0" in data else set()
     if b"{" in data and (data.startswith(b'{"') or b'\n{"' in data):
         kinds.add("structured")
@@ -90,12 +90,12 @@ def classify_later_lines(data: bytes) -> set[ContentKind]:
 
 
 def choose_field(value: Meaning, fields: Sequence[str]) -> Meaning:
-    """Return the part of a record that a text is compared with: its one chosen field, or all of it."""
+    """Return the part of a record that a text is compared with: the single chosen field, or the whole record."""
     return value.get(fields[0]) if len(fields) == 1 and isinstance(value, dict) else value
 
 
 def classify_values(values: Iterable[Meaning]) -> set[ContentKind]:
-    """Return what a sample of lines or field values is. A few strings that only resemble markup or numbers are text."""
+    """Return the content kinds of sampled lines or field values. A few strings that resemble markup count as text."""
     kinds, strings = set[ContentKind](), Counter[ContentKind]()
     for value in values:
         if isinstance(value, str):

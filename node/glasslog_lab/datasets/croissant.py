@@ -1,7 +1,7 @@
-"""The files that a Croissant description names, and what becomes of the digests it declares (D10).
+"""Select the files that a Croissant description names, and verify its declared digests (D10).
 
-The description is read by ``glasslog_lab.formats.croissant``; here its files are held against bytes. Nothing is
-fetched. A digest that is none (an address, another length, one digit over and over) is kept as declared.
+``glasslog_lab.formats.croissant`` parses the description. Nothing is downloaded. An invalid digest (a URL, a wrong
+length, one repeated digit) is reported as declared and unverified.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _PATTERNS_MAX = 1_000
 
 
 class DigestCheck(StrEnum):
-    """What became of a declared digest."""
+    """The result of checking a declared digest."""
 
     VERIFIED = "verified"
     VERIFIED_MD5 = "verified by MD5, which can be forged"
@@ -37,7 +37,7 @@ class DigestCheck(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class DeclaredFile:
-    """A file that a description declares, and what became of its digests; ``why`` says more where they do not match."""
+    """A file that a description declares, with the result of its digest check; ``why`` explains a failure."""
 
     name: str
     address: str | None
@@ -48,82 +48,78 @@ class DeclaredFile:
 
 @dataclass(frozen=True, slots=True)
 class Croissant:
-    """A description, its bytes and the name of its file."""
+    """A Croissant description: its file name, its bytes and its parsed content."""
 
     name: str
     data: bytes
     read: Description
 
     def select(self, names: Iterable[str]) -> frozenset[str]:
-        """Return those of the names, paths below the description, that are files of the data set."""
-        paths = {place for one in self.read.files for place in _list_places(one)}
+        """Return the paths among ``names`` that the description lists as dataset files."""
+        paths = {place for entry in self.read.files for place in _list_places(entry)}
         spellings = Spellings(paths)
         return frozenset(
             name
             for name in names
             if spellings.find(name) in paths
-            or any(_matches(name, one.includes) and not _matches(name, one.excludes) for one in self.read.sets)
+            or any(_matches(name, entry.includes) and not _matches(name, entry.excludes) for entry in self.read.sets)
         )
 
     @property
     def wants_md5(self) -> frozenset[str]:
-        """The files that only an MD5 is declared of, in each spelling that a system may give their names."""
-        paths = {place for one in self.read.files if set(one.digests) == {"md5"} for place in _list_places(one)}
+        """The files for which only an MD5 is declared, in both Unicode normalisations of their names."""
+        paths = {place for entry in self.read.files if set(entry.digests) == {"md5"} for place in _list_places(entry)}
         return frozenset(paths | {normalize(form, path) for path in paths for form in ("NFC", "NFD")})
 
     def check(self, read: Mapping[str, Mapping[str, bytes]]) -> tuple[DeclaredFile, ...]:
-        """Return what became of every declared digest; ``read`` has the digests of the files read, by name."""
+        """Check every declared digest against ``read``, the computed digests by file name."""
         spellings = Spellings(read)
         found = list[DeclaredFile]()
-        for one in self.read.files:
-            own = (read.get(spellings.find(place)) for place in _list_places(one))
-            checked, why = _judge(one, next((digests for digests in own if digests is not None), None))
-            found.append(DeclaredFile(one.identifier, one.address, one.stated, checked, why))
-        for among in self.read.sets:
-            why = "a set of files, which Croissant has no digest for"
-            found.append(DeclaredFile(among.identifier, None, (), DigestCheck.UNVERIFIED, why))
+        for entry in self.read.files:
+            own = (read.get(spellings.find(place)) for place in _list_places(entry))
+            checked, why = _check_digests(entry, next((digests for digests in own if digests is not None), None))
+            found.append(DeclaredFile(entry.identifier, entry.address, entry.stated, checked, why))
+        for file_set in self.read.sets:
+            why = "a file set, for which Croissant has no digest"
+            found.append(DeclaredFile(file_set.identifier, None, (), DigestCheck.UNVERIFIED, why))
         return tuple(found)
 
 
 def open_croissant(path: Path) -> Croissant:
-    """Return the description in a file; raises as ``read_croissant``, FILE-01 or FILE-09."""
+    """Read a description from a file; raises as ``read_croissant``, FILE-01 or FILE-09."""
     return read_croissant(path.name, read_small(path, _BYTES_MAX))
 
 
 def read_croissant(name: str, data: bytes) -> Croissant:
-    """Return a description.
-
-    Raises:
-        OperatingError: DATA-24 too many patterns; IMPORT-nn as ``read_description``.
-    """
+    """Parse a description; raises OperatingError DATA-24 for too many patterns, or IMPORT-nn."""
     from glasslog_lab.formats.croissant import read_description
 
     read = read_description(data, quote(name))
-    if sum(len(one.includes) + len(one.excludes) for one in read.sets) > _PATTERNS_MAX:
+    if sum(len(entry.includes) + len(entry.excludes) for entry in read.sets) > _PATTERNS_MAX:
         refuse("DATA-24", f"{quote(name)} has more than {_PATTERNS_MAX} patterns of file names")
     return Croissant(name, data, read)
 
 
-def _list_places(one: DescribedFile) -> tuple[str, ...]:
-    """Return where a file may lie: at its address as a path, or under a name that only looks escaped."""
-    if one.path is None or one.address is None:
+def _list_places(entry: DescribedFile) -> tuple[str, ...]:
+    """Return a file's possible paths: its URL decoded, and undecoded for a name that only looks escaped."""
+    if entry.path is None or entry.address is None:
         return ()
-    return tuple(dict.fromkeys((one.path, PurePosixPath(one.address).as_posix())))
+    return tuple(dict.fromkeys((entry.path, PurePosixPath(entry.address).as_posix())))
 
 
-def _judge(one: DescribedFile, own: Mapping[str, bytes] | None) -> tuple[DigestCheck, str | None]:
-    if one.path is None:
+def _check_digests(entry: DescribedFile, own: Mapping[str, bytes] | None) -> tuple[DigestCheck, str | None]:
+    if entry.path is None:
         return DigestCheck.UNVERIFIED, "not a file beside the description"
     if own is None:
         return DigestCheck.UNVERIFIED, "the file is not there"
-    if not one.digests:
-        return DigestCheck.UNVERIFIED, "what is declared is no digest" if one.stated else "no digest is declared"
-    for algorithm, text in one.digests.items():
+    if not entry.digests:
+        return DigestCheck.UNVERIFIED, "the declared value is not a digest" if entry.stated else "no digest is declared"
+    for algorithm, text in entry.digests.items():
         if algorithm in own and own[algorithm].hex() != text:
             return DigestCheck.MISMATCH, f"the {algorithm} of the file is {own[algorithm].hex()}"
-    if not one.digests.keys() & own.keys():
-        return DigestCheck.UNVERIFIED, f"only its {' and '.join(one.digests)} is declared, which was not made"
-    return (DigestCheck.VERIFIED if "sha256" in one.digests else DigestCheck.VERIFIED_MD5), None
+    if not entry.digests.keys() & own.keys():
+        return DigestCheck.UNVERIFIED, f"only its {' and '.join(entry.digests)} is declared, which was not computed"
+    return (DigestCheck.VERIFIED if "sha256" in entry.digests else DigestCheck.VERIFIED_MD5), None
 
 
 def _matches(name: str, patterns: Sequence[str]) -> bool:

@@ -1,7 +1,7 @@
-"""What is declared about a data set: by its owner in a TOML file, or by a Croissant description (D9).
+"""Read the facts declared about a dataset, from its owner's TOML file or a Croissant description (D9).
 
-Facts have the members, names and forms of the `dataset` predicate (specs/statements/README.md), without those that are
-measured. What the owner says stands; what only Croissant says is marked as declared and unverified.
+Facts use the fields of the `dataset` predicate (specs/statements/README.md), except the measured ones. The owner's
+facts take precedence; facts that come only from Croissant are marked as declared and unverified.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from glasslog_lab.datasets.croissant import Croissant
 if TYPE_CHECKING:
     from glasslog_lab.formats.facts import Reference
 
-Facts: TypeAlias = dict[str, Any]  # as JSON: a predicate's members by their names in a statement
+Facts: TypeAlias = dict[str, Any]  # predicate fields as JSON
 
 _FACTS_BYTES_MAX = 1 << 20
 MEASURED = frozenset({
@@ -32,14 +32,14 @@ MEASURED = frozenset({
     "manifest", "metadata", "declaredUnverified", "overlap", "recordContents",
 })  # fmt: skip
 
-# The template's ranges: upper end, and the range in its words. What is above the last has the last words.
+# The size ranges of the EU training content template, as (upper bound, wording).
 _TOKENS = ((10**9, "less than 1 billion tokens"), (10**13, "1 billion to 10 trillion tokens"),
            (None, "more than 10 trillion tokens"))  # fmt: skip
 _IMAGES = ((10**6, "less than 1 million images"), (10**9, "1 million to 1 billion images"),
            (None, "more than 1 billion images"))  # fmt: skip
 _HOURS = ((10**4, "less than 10 000 hours"), (10**6, "10 000 to 1 million hours"),
           (None, "more than 1 million hours"))  # fmt: skip
-# Ours, for what the template leaves to free text.
+# Our own ranges, where the template allows free text.
 _BYTES = ((1 << 30, "less than 1 GiB"), (1 << 40, "1 GiB to 1 TiB"), (None, "more than 1 TiB"))
 _BANDS: dict[str, tuple[str, tuple[tuple[int | None, str], ...]]] = {
     "text": ("tokens", _TOKENS), "image": ("images", _IMAGES), "audio": ("hours", _HOURS), "video": ("hours", _HOURS),
@@ -48,7 +48,7 @@ _BANDS: dict[str, tuple[str, tuple[tuple[int | None, str], ...]]] = {
 
 
 def size_band(modality: str, amount: Decimal) -> str:
-    """Return the range of a quantity: tokens of text, images, hours of audio or video, bytes of anything else."""
+    """Return the size range for an amount: tokens of text, images, hours of audio or video, or otherwise bytes."""
     for end, words in _BANDS[modality][1]:
         if end is None or amount < end:
             return words
@@ -56,24 +56,24 @@ def size_band(modality: str, amount: Decimal) -> str:
 
 
 def read_size(text: str) -> Facts:
-    """Return the size band of ``text=1200000000``, a modality and its quantity; the quantity itself is not kept.
+    """Parse a size such as ``text=1200000000`` into its modality and size range; the exact amount is dropped.
 
     Raises:
-        OperatingError: DATA-28 no modality, or no number from 0 on.
+        OperatingError: DATA-28 an unknown modality, or not a non-negative number.
     """
     modality, _, number = text.partition("=")
     amount = _read_amount(number)
     if modality not in _BANDS or amount is None:
-        refuse("DATA-28", f"{quote(text)} is no size such as text=1200000000, with one of {', '.join(_BANDS)}")
+        refuse("DATA-28", f"{quote(text)} is not a size such as text=1200000000, with one of {', '.join(_BANDS)}")
     return {"modality": modality, "band": size_band(modality, amount)}
 
 
 def read_facts(path: Path) -> Facts:
-    """Return the facts in a file of TOML, or of JSON.
+    """Read facts from a TOML or JSON file. Their values are validated when the attestation is built.
 
     Raises:
-        OperatingError: FILE-01 not readable; DATA-28 neither of them, a member that there is not, one that is measured,
-            or a size whose band and number differ. What else a member may not be is found when the statement is made.
+        OperatingError: FILE-01 not readable; DATA-28 not TOML or JSON, an unknown or measured field, or a size whose
+            range and amount disagree.
     """
     data = read_small(path, _FACTS_BYTES_MAX)
     try:
@@ -81,47 +81,49 @@ def read_facts(path: Path) -> Facts:
     except TextError as error:
         raise OperatingError("DATA-28", f"{path} {error.fact}", error.next_step) from error
     if unknown := list_unknown(Dataset, cast("Map", facts)):
-        refuse("DATA-28", f"{path} says {quote(unknown[0])}, which a data set has not")
+        refuse("DATA-28", f"{path} sets {quote(unknown[0])}, which is not a dataset field")
     if measured := sorted(facts.keys() & MEASURED):
-        refuse("DATA-28", f"{path} says {measured[0]}, which is measured and not declared")
+        refuse("DATA-28", f"{path} sets {measured[0]}, which is measured and not declared")
     if isinstance(listed := facts.get("size"), list):
         sizes = cast("list[object]", listed)
-        facts["size"] = [_complete_size(cast("Facts", one), path) if isinstance(one, dict) else one for one in sizes]
+        facts["size"] = [
+            _complete_size(cast("Facts", size), path) if isinstance(size, dict) else size for size in sizes
+        ]
     return facts
 
 
 def read_croissant_facts(croissant: Croissant) -> tuple[Facts, list[str]]:
-    """Return what a Croissant description says of its data set, and notes on what a statement cannot carry of it.
+    """Return the facts in a Croissant description, and notes on values that an attestation cannot carry.
 
     Raises:
-        OperatingError: IMPORT-nn, it cannot be read.
+        OperatingError: IMPORT-nn the description cannot be read.
     """
     from glasslog_lab.formats.croissant import import_croissant
 
     imported = import_croissant(croissant.data, quote(croissant.name))
     notes, found = list(imported.notes), Facts()
-    for said in imported.datasets[:1]:
-        members: Facts = {
-            "name": said.name, "version": said.version, "description": said.description, "license": said.license,
-            "identifier": said.uri, "languages": list(said.languages),
-            "derivedFrom": [_as_resource(one) for one in said.derived_from],
+    for dataset in imported.datasets[:1]:
+        fields: Facts = {
+            "name": dataset.name, "version": dataset.version, "description": dataset.description, "license": dataset.license,
+            "identifier": dataset.uri, "languages": list(dataset.languages),
+            "derivedFrom": [*map(_as_resource, dataset.derived_from)],
         }  # fmt: skip
-        for member in list_members(Dataset):
-            if not (value := members.get(member.name)):
+        for field in list_members(Dataset):
+            if not (value := fields.get(field.name)):
                 continue
             try:
-                member.kind.load(value, member.name)
+                field.kind.load(value, field.name)
             except DecodeError:
                 notes.append(
-                    f"{member.name} {quote(str(value))} is left to the Croissant file: no statement can carry it"
+                    f"{field.name} {quote(str(value))} is left to the Croissant file: no attestation can carry it"
                 )
             else:
-                found[member.name] = value
+                found[field.name] = value
     return found, notes
 
 
 def _complete_size(size: Facts, path: Path) -> Facts:
-    """Return a size with the band that its exact number lies in."""
+    """Add the size range that contains a size's exact amount."""
     match size:
         case {"modality": str(modality), "exact": {"unit": str(unit), "amount": str(text)}}:
             amount = _read_amount(text)
@@ -131,7 +133,7 @@ def _complete_size(size: Facts, path: Path) -> Facts:
         return size
     fits, band = size_band(modality, amount), size.get("band")
     if band not in (None, fits):
-        refuse("DATA-28", f"{path} says {quote(band)} of {amount} {unit}, which is {fits}")
+        refuse("DATA-28", f"{path} gives the range {quote(band)} for {amount} {unit}, which is {fits}")
     return {**size, "band": fits}
 
 
@@ -144,20 +146,20 @@ def _read_amount(text: str) -> Decimal | None:
 
 
 def _as_json(value: object, path: str) -> object:
-    """Return a TOML value as JSON has it: days and times as RFC 3339 writes them, times in UTC to the second."""
+    """Convert a TOML value to JSON, with dates and times in RFC 3339 and times in UTC to the second."""
     if isinstance(value, Mapping):
         return {name: _as_json(item, path) for name, item in cast("Mapping[str, object]", value).items()}
     if isinstance(value, list):
         return [_as_json(item, path) for item in cast("list[object]", value)]
     if isinstance(value, datetime):
         if value.tzinfo is None:
-            refuse("DATA-28", f"{path} says the time {value.isoformat()} without its zone")
+            refuse("DATA-28", f"{path} has the time {value.isoformat()} without a time zone")
         return value.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     if isinstance(value, date):
         return value.isoformat()
     if isinstance(value, str | bool | int | float):
         return value
-    fact = f"holds {value}, a time without a day" if value is not None else "holds null, which says nothing"
+    fact = f"holds {value}, a time without a date" if value is not None else "holds null, which is not allowed"
     raise OperatingError("DATA-28", f"{path} {fact}")
 
 

@@ -1,7 +1,7 @@
-"""What the files of a folder are, told by their names: data, documents about it, or what programs left beside it (D18).
+"""Classify a folder's files by name: data, documentation, tool leftovers or unfinished downloads (D18).
 
-The lists are of names that no data set gives its records. Whoever means one all the same says ``--format files``, or
-names that file alone.
+The lists hold only names that no dataset gives to its records. To include such a file anyway, use ``--format files`` or
+name the file alone.
 """
 
 from __future__ import annotations
@@ -16,15 +16,15 @@ from urllib.parse import unquote
 
 
 class FileRole(Enum):
-    """What a file is in a data set."""
+    """The role of a file in a dataset folder."""
 
     DATA = auto()
-    DOCUMENT = auto()  # belongs to the data set and is no record
-    LEFT = auto()  # some program's own, and no part of the data set
-    PARTIAL = auto()  # a download or a job that has not come to its end
+    DOCUMENT = auto()  # belongs to the dataset but holds no records
+    LEFT = auto()  # left behind by a tool; not part of the dataset
+    PARTIAL = auto()  # an unfinished download or job
 
 
-# By whole names, in lower case: of folders with all that is in them, and of files anywhere.
+# Whole names in lower case: folders with all their contents, and files at any depth.
 _LEFT_FOLDERS = {
     "$recycle.bin", ".appledouble", ".documentrevisions-v100", ".dvc", ".fseventsd", ".git", ".hg",
     ".ipynb_checkpoints", ".spotlight-v100", ".svn", ".temporaryitems", ".trashes", "@eadir", "__macosx", "__pycache__",
@@ -35,15 +35,15 @@ _LEFT_FILES = {
     "_success", "desktop.ini", "ehthumbs.db", "ehthumbs_vista.db", "icon\r", "thumbs.db", "thumbs.db:encryptable",
 }  # fmt: skip
 _LEFT = re.compile(
-    r"\._.*"  # macOS: what other file systems do not hold of a file
+    r"\._.*"  # macOS resource forks
     r"|~\$.*|\.~lock\..*#|\.#.*"  # locks of Office, LibreOffice and Emacs
     r"|\..*\.crc|_committed_\d.*|_started_\d.*"  # Hadoop and Spark
-    r"|cache-[0-9a-f]{16,}(?:_\d+_of_\d+)?\.arrow"  # Hugging Face's datasets: what it computed once
+    r"|cache-[0-9a-f]{16,}(?:_\d+_of_\d+)?\.arrow"  # caches of Hugging Face datasets
     r"|\.nfs[0-9a-f]{8,}|\.fuse_hidden.*|\..*\.sw[a-p]",
     re.DOTALL,
 )
-_LEFT_END = ":zone.identifier"  # Windows: where a file was fetched
-_HUB = re.compile(r"(?:^|/)\.(?:cache/)?huggingface/")  # what `hf download` notes beside what it fetched
+_LEFT_END = ":zone.identifier"  # Windows' record of where a file was downloaded
+_HUB = re.compile(r"(?:^|/)\.(?:cache/)?huggingface/")  # metadata of `hf download`
 
 _PARTIAL = (
     ".aria2", ".crdownload", ".filepart", ".incomplete", ".inprogress", ".opdownload", ".part", ".partial", ".!qb",
@@ -51,7 +51,7 @@ _PARTIAL = (
     ".zip.tmp", ".zst.tmp",
 )  # fmt: skip
 
-# Beside the data, at its top alone: below, a corpus may hold other people's.
+# Only in the top folder: deeper down, such files may be part of a corpus.
 _DOCUMENT = re.compile(
     r"(?:readme|licen[cs]e|copying)(?:[._-][a-z-]{2,12}){0,2}"
     r"|(?:authors|change(?:log|s)|citation|code_of_conduct|contributing|data(?:set)?[_-]?(?:card|sheet)|notice|security)"
@@ -65,23 +65,23 @@ _ROWS = re.compile(r".*\.(?:arrow|csv|feather|jsonl|ndjson|parquet|tsv)(?:\.[a-z
 _BESIDE_ROWS = {
     ".bib", ".cff", ".cfg", ".ipynb", ".lock", ".md", ".pdf", ".py", ".rst", ".sh", ".toml", ".yaml", ".yml",
 }  # fmt: skip
-_DESCRIBES_FILES = re.compile(r"metadata\.(?:csv|jsonl|parquet)", re.IGNORECASE)  # as ImageFolder has it
-_FOLDERS_KEPT = 1_024  # what is known of a folder serves the files in it, which follow one another
+_DESCRIBES_FILES = re.compile(r"metadata\.(?:csv|jsonl|parquet)", re.IGNORECASE)  # the ImageFolder convention
+_FOLDERS_KEPT = 1_024  # files of one folder come in sequence, so a small cache is enough
 _HIVE_NULL = "__HIVE_DEFAULT_PARTITION__"
 _SNAPSHOT = re.compile(r"(?:.*/)?snapshots/[0-9a-f]{40}(?=/)")
-_WRITE_ANEW = "write what it holds now to a folder of its own as Parquet; --format parquet takes deleted rows too"
+_EXPORT_STEP = "export its current rows to a new folder as Parquet; --format parquet would include deleted rows"
 _VERSIONED = {"_delta_log": "a Delta table", ".hoodie": "a Hudi table"}
 
 
 def tell_parts(names: Sequence[str]) -> list[FileRole]:
-    """Return what each file is, by its path below the folder."""
+    """Return the role of each file, from its path below the folder."""
     top, roles, above = find_top(names), list[FileRole](), None
     is_temporary = is_own = is_left_folder = False
     for name in names:
         folder, _, last = name.rpartition("/")
         if folder != above:
             above, folders = folder, _list_folders(folder)
-            is_temporary = "_temporary" in folders  # of Spark and Hadoop, a job that did not commit
+            is_temporary = "_temporary" in folders  # a Spark or Hadoop job that did not commit
             is_own, is_left_folder = _LEFT_FOLDERS.isdisjoint(folders), _is_left_folder(folder)
         if ((last := last.lower()).endswith(_PARTIAL) or is_temporary) and is_own:
             roles.append(FileRole.PARTIAL)
@@ -95,7 +95,7 @@ def tell_parts(names: Sequence[str]) -> list[FileRole]:
 
 
 def is_left(name: str) -> bool:
-    """Whether some program left a file beside the data, for itself."""
+    """Return whether a file is a tool's leftover, such as ``.DS_Store``."""
     folder, _, last = name.rpartition("/")
     return _is_left_folder(folder) or _is_left_file(last.lower())
 
@@ -115,7 +115,7 @@ def _is_left_folder(folder: str) -> bool:
 
 
 def find_top(names: Iterable[str]) -> str:
-    """Return the folder that all files lie in, with its slash; an archive often holds just one."""
+    """Return the folder that contains all files, with a trailing slash; archives often have a single top folder."""
     folders = set[str]()
     for name in names:
         folder, _, last = name.rpartition("/")
@@ -127,18 +127,18 @@ def find_top(names: Iterable[str]) -> str:
 
 
 def is_beside_rows(name: str) -> bool:
-    """Whether a file beside files of rows is about them: a script, a page, a setting, something hidden."""
+    """Return whether a file next to data files is auxiliary: a script, document, setting or hidden file."""
     path = PurePosixPath(name)
     return path.suffix.lower() in _BESIDE_ROWS or any(part.startswith(".") for part in path.parts)
 
 
 def describes_files(name: str) -> bool:
-    """Whether a table says something of each file beside it, as those of ImageFolder and AudioFolder do."""
+    """Return whether a table is metadata for the files next to it, as in ImageFolder and AudioFolder."""
     return _DESCRIBES_FILES.fullmatch(name.rpartition("/")[2]) is not None
 
 
 def find_versioned(names: Iterable[str]) -> tuple[str, str] | None:
-    """Return what a folder is whose history says which files count, and what to do about it; None for a plain one."""
+    """Return the kind of a versioned folder, such as a Delta table, and a next step; None for a plain folder."""
     last_seen = None
     for name in names:
         if (above := name.rpartition("/")[0]) == last_seen and not name.endswith(".metadata.json"):
@@ -146,15 +146,15 @@ def find_versioned(names: Iterable[str]) -> tuple[str, str] | None:
         folders, last_seen = name.split("/")[:-1], above
         for folder, what in _VERSIONED.items():
             if folder in folders:
-                return what, _WRITE_ANEW
+                return what, _EXPORT_STEP
         if "metadata" in folders and name.endswith(".metadata.json"):
-            return "an Iceberg table", _WRITE_ANEW
+            return "an Iceberg table", _EXPORT_STEP
         if (snapshot := _SNAPSHOT.match(name)) is not None:
             return "a cache of the Hugging Face Hub", f"name one of its snapshots, such as {snapshot[0]}"
     return None
 
 
 def read_partition(name: str) -> dict[str, str | None]:
-    """Return the columns that folders of Hive's manner give to the rows below them: ``year=2024/part-0.parquet``."""
+    """Return the Hive partition columns in a path such as ``year=2024/part-0.parquet``."""
     pairs = (folder.partition("=") for folder in name.split("/")[:-1] if "=" in folder)
     return {unquote(key): None if value == _HIVE_NULL else unquote(value) for key, _, value in pairs if key}

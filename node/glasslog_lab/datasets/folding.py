@@ -1,4 +1,4 @@
-"""The hashes of both trees over many keys at a time: what ``records.fold`` and ``merkle.root`` make one by one."""
+"""Hash the records tree and the order tree in bulk, with the results of ``records.fold`` and ``merkle.root``."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ from glasslog.records.tree import KEY_BITS, KEY_BYTES
 from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.sorting import ENTRY_BYTES, cut
 
-TILE = 4_096  # keys in order under one hash of the index
-SUBTREE = ">32sQ32s"  # a key below it, how many entries are, and its hash
+TILE = 4_096  # keys in dataset order under each stored hash of the order tree
+SUBTREE = ">32sQ32s"  # any key below the subtree, its number of entries, and its hash
 
 _ENTRY_BITS = 8 * ENTRY_BYTES
-# By the height of a node: how many bits of an entry there are from its depth on.
+# Hash states by node height: the number of an entry's bits from the node's depth on.
 _NODES = {_ENTRY_BITS - depth: sha256(bytes((1, depth))).copy for depth in range(KEY_BITS)}
 
 
 def hash_tiles(keys: bytes) -> bytes:
-    """Return the RFC 9162 root over each tile of keys, of which the last may be short (D7)."""
+    """Return the RFC 9162 root of each tile of keys; the last tile may be short (D7)."""
     if has_kernel():
         from glasslog_kernel import folding
 
@@ -31,7 +31,7 @@ def hash_tiles(keys: bytes) -> bytes:
 
 
 def hash_bucket_keys(blinding: Blinding | None) -> bytes | None:
-    """Return the root over the keys of a secret's buckets (D4); None where there is no secret."""
+    """Return the root over a secret's bucket keys (D4); None without a secret."""
     if blinding is not None and has_kernel():
         from glasslog_kernel import folding, records
 
@@ -40,7 +40,7 @@ def hash_bucket_keys(blinding: Blinding | None) -> bytes | None:
 
 
 def fold_entries(entries: bytes, bits: int) -> bytes:
-    """Return a ``SUBTREE`` for each beginning of ``bits`` bits that sorted entries of distinct keys have (D5)."""
+    """Return a packed ``SUBTREE`` for each ``bits``-bit prefix among sorted, distinct entries (D5)."""
     if has_kernel():
         from glasslog_kernel import folding
 
@@ -49,7 +49,7 @@ def fold_entries(entries: bytes, bits: int) -> bytes:
     numbers = [*map(int.from_bytes, listed)]
     between = chain(map(int.bit_length, map(int.__xor__, numbers, islice(numbers, 1, None))), [_ENTRY_BITS + 1])
     highest, found, first = _ENTRY_BITS - bits, list[bytes](), 0
-    lefts, heights, lowest = list[bytes](), list[int](), _ENTRY_BITS + 1  # of the nodes that wait for their right side
+    lefts, heights, lowest = list[bytes](), list[int](), _ENTRY_BITS + 1  # of nodes that wait for their right child
     for end, (leaf, height) in enumerate(zip(cut(merkle.hash_leaves(listed), 32), between, strict=False), 1):
         node = leaf
         while lowest < height:

@@ -1,12 +1,11 @@
-"""The index file of a measured data set: its keys, and what else a statement about it needs (D12).
+"""Write and read a dataset's index file: its record keys, and everything else an attestation needs (D12).
 
-Version 2:
+Version 2 is: magic, the keys of the exact records, the keys of the normal forms (unordered), a CBOR array per file, a
+CBOR array of metadata, a CBOR array of section ends, and that array's length in 4 bytes. Version 1 is only the exact
+keys. The module ``keys`` defines a key section.
 
-    magic · the exact records' keys · the normal forms' keys, without their order · for each file a CBOR array · a CBOR
-    array that says the rest · a CBOR array of where each part ends · its length, 4 bytes
-
-The keys are as ``keys`` has them. Version 1 is the exact records' keys and nothing else. An index holds no content of
-any record, but names of files and columns; without blinding, guesses can be tested against it. It can be rebuilt.
+An index holds file and column names but no record content. Without blinding, guesses can be tested against it. It can
+be rebuilt from the dataset.
 """
 
 from __future__ import annotations
@@ -39,9 +38,9 @@ _FILE_BYTES_MAX = 8_192
 _FILES_AT_ONCE = 4_096
 
 
-@dataclass(slots=True, unsafe_hash=True)  # nobody changes one, but a frozen one takes four times as long to make
+@dataclass(slots=True, unsafe_hash=True)  # never modified, but a frozen dataclass takes four times as long to create
 class DatasetFile:
-    """A file as it was read. ``records`` is how many it holds, None where it was not read for records."""
+    """A file of a dataset. ``records`` is its record count, or None if it was not read for records."""
 
     name: str
     size: int
@@ -51,9 +50,9 @@ class DatasetFile:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MeasuredAs:
-    """What a dataset was measured as. ``reading`` is the version of the rules (D16); ``record_form`` as in D3.
+    """The metadata of an index: ``reading`` is the reading version (D16), and ``record_form`` is defined in D3.
 
-    ``contents`` are the kinds of content in its records (D29); indexes of releases before 0.3.0 have none.
+    ``contents`` are the content kinds of the records (D29); indexes of releases before 0.3.0 have none.
     """
 
     name: str
@@ -65,12 +64,12 @@ class MeasuredAs:
 
 
 def find_folder(index: Path) -> Path:
-    """Return where the work for an index is kept until it is done."""
+    """Return the folder that holds the unfinished work for an index."""
     return index.with_name(index.name + ".partial")
 
 
 def list_leftovers(index: Path) -> list[Path]:
-    """Return all that a pass may have left beside an index."""
+    """Return all files that an interrupted run may have left next to an index."""
     return [find_folder(index) / name for name in KEPT_NAMES]
 
 
@@ -84,7 +83,7 @@ def write_index(
     *,
     order: bool,
 ) -> tuple[RecordRoots, RecordRoots | None]:
-    """Write the index of the keys in ``exact`` and ``normal``, and return the roots; raises as ``KeysWriter.write``."""
+    """Write an index of the keys in ``exact`` and ``normal`` and return their roots; raises as ``KeysWriter.write``."""
     file.write(MAGIC)
     roots = writer.write(file, exact, order=order)
     ends = [file.tell()]
@@ -100,23 +99,19 @@ def write_index(
 
 
 def _write_files(file: BinaryIO, files: Sequence[DatasetFile]) -> None:
-    """Write an array for each file. Of such plain values the library writes what ``codec`` does, and much sooner."""
+    """Write a CBOR array per file. For such plain values cbor2 gives the same bytes as ``codec``, much faster."""
     import cbor2
 
     for at in range(0, len(files), _FILES_AT_ONCE):
-        rows = [(one.name, one.size, one.sha256, one.records) for one in files[at : at + _FILES_AT_ONCE]]
-        file.write(cbor2.dumps(rows)[len(codec.encode(len(rows))) :])  # without the head of their list
+        rows = [(entry.name, entry.size, entry.sha256, entry.records) for entry in files[at : at + _FILES_AT_ONCE]]
+        file.write(cbor2.dumps(rows)[len(codec.encode(len(rows))) :])  # without the outer array's header
 
 
 class RecordsIndex:
-    """An index, open for proofs. ``normal`` and ``about`` are None where it is of version 1."""
+    """An index file, open for proofs. ``normal`` and ``about`` are None for version 1."""
 
     def __init__(self, path: Path) -> None:
-        """Open an index.
-
-        Raises:
-            OperatingError: FILE-01 not readable, DATA-26 not an index, or of another size than it says.
-        """
+        """Open an index; raises OperatingError FILE-01 if it is unreadable, DATA-26 if it is invalid or damaged."""
         self._path = path
         self.normal: Keys | None = None
         self.about: MeasuredAs | None = None
@@ -140,7 +135,7 @@ class RecordsIndex:
         ends = [len(MAGIC), *(r.uint("end") for _ in range(4))]
         r.end()
         if sorted(ends) != ends or ends[4] != last or ends[4] - ends[3] > _ABOUT_BYTES_MAX:
-            refuse("DATA-26", f"{self._path} has another size than it says: it is damaged")
+            refuse("DATA-26", f"{self._path} is damaged: its size does not match its footer")
         exact, normal, self._files, about = (whole._replace(start=at, size=end - at) for at, end in pairwise(ends))
         self.exact = Keys(exact)
         self.normal = Keys(normal) if normal.size else None
@@ -153,11 +148,7 @@ class RecordsIndex:
         self._file.close()
 
     def files(self) -> list[DatasetFile]:
-        """Return the data set's files as they were read; none from version 1.
-
-        Raises:
-            OperatingError: DATA-26 the list is damaged.
-        """
+        """Return the dataset's files (none for version 1); raises OperatingError DATA-26 if the list is damaged."""
         data, at = b"" if self._files is None else self._files.read(0, self._files.size), 0
         found = list[DatasetFile]()
         try:
@@ -169,12 +160,12 @@ class RecordsIndex:
         return found
 
     def own_files(self, count: int) -> Sequence[DatasetFile]:
-        """Return what ``files`` does, unchecked: of an index that is known to be as glasslog wrote it, with so many."""
+        """Return the ``count`` files lazily and without validation, for an index that is known to be unmodified."""
         return _OwnFiles(b"" if self._files is None else self._files.read(0, self._files.size), count)
 
 
 class _OwnFiles(Sequence[DatasetFile]):
-    """Files that are decoded when somebody asks for them: a statement wants few of a million, or none."""
+    """A list of files that is decoded on demand, because an attestation needs few of a million, or none."""
 
     def __init__(self, data: bytes, count: int) -> None:
         self._data, self._count = data, count
@@ -226,10 +217,10 @@ def _decode_about(data: bytes) -> MeasuredAs:
     chosen = tuple(fields.text("field", most=4_096) for _ in range(fields.left))
     listed, shapes = r.array("shapes"), list[RecordShape]()
     while listed.left:
-        one = listed.array("shape")
-        kind = one.text("kind", most=16)
-        shapes.append((kind, None if one.skip_null() else _read_members(one.array("members"))))
-        one.end()
+        item = listed.array("shape")
+        kind = item.text("kind", most=16)
+        shapes.append((kind, None if item.skip_null() else _read_members(item.array("members"))))
+        item.end()
     shown = RecordShapes(shapes, r.value("one line") is True)
     contents = tuple(r.text("content", most=64) for _ in range(r.left))
     return MeasuredAs(
@@ -240,7 +231,7 @@ def _decode_about(data: bytes) -> MeasuredAs:
 def _read_members(members: ArrayReader) -> tuple[tuple[str, str], ...]:
     found = list[tuple[str, str]]()
     while members.left:
-        one = members.array("member")
-        found.append((one.text("name", most=_ABOUT_BYTES_MAX), one.text("word", most=16)))
-        one.end()
+        item = members.array("member")
+        found.append((item.text("name", most=_ABOUT_BYTES_MAX), item.text("word", most=16)))
+        item.end()
     return tuple(found)

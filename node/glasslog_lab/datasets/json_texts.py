@@ -1,4 +1,4 @@
-"""Records in files of JSON: one a line, one after another, or the elements of one array (specs/datasets.md, D17)."""
+"""Read records from JSON files: JSON Lines, concatenated values, or one array (specs/datasets.md, D17)."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ if TYPE_CHECKING:
 
 _SPACE = re.compile(r"[ \t\r\n]*")
 _BY_LINE = {".jsonl", ".ndjson"}
-_BEGINNINGS = frozenset(bytes([one]) for one in b'{["-0123456789tfnNI')
+_BEGINNINGS = frozenset(bytes([byte]) for byte in b'{["-0123456789tfnNI')
 
 
 def read_json(name: str, stream: Expanded, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
-    """Yield the pieces of a file whose records are the JSON values in it, or one member of each.
+    """Yield the chunks of a file whose records are its JSON values, or one field of each.
 
     Raises:
-        OperatingError: DATA-14 to DATA-17 and DATA-27, with the line.
+        OperatingError: DATA-14 to DATA-17 and DATA-27, with the line number.
     """
     reader = _JsonReader(options.field, options.above, strict=options.reading == 1)
     stream, converted = read_utf8(name, stream, options, notes)
@@ -49,13 +49,13 @@ def read_json(name: str, stream: Expanded, options: ReadOptions, notes: Notes) -
     elif first.startswith((b"[", b"{")) and (more or one_line or not by_line):
         taken_before = _is_json(first) and not converted and options.field is None
         records = _Values(name, stream, notes, taken_before=taken_before).read(reader.make)
-        return (ReadPiece(name, some) for some in in_lists(records))
+        return (ReadPiece(name, batch) for batch in in_lists(records))
     return cut_lines(name, stream, reader, notes)
 
 
 @dataclass(frozen=True, slots=True)
 class _JsonReader:
-    """``above`` are members that all objects of the file get; ``strict``: as the first release read lines."""
+    """A ``LineReader`` for JSON. ``above`` are partition columns to add; ``strict`` selects reading version 1."""
 
     field: str | None
     above: Above
@@ -63,7 +63,7 @@ class _JsonReader:
     end: bytes = b"\n"
 
     def read(self, line: bytes) -> Record:
-        """Return the record in a line as people leave them: with a comma at the end, as in an array."""
+        """Return the record in a line, tolerating a trailing comma unless ``strict``."""
         try:
             return self.make(parse(line))
         except JsonError as error:
@@ -84,17 +84,17 @@ class _JsonReader:
         except JsonError:
             return None
 
-    def key_natively(self, data: bytes, wanted: Wanted) -> KeyedLines | None:
+    def key_natively(self, data: bytes, request: Wanted) -> KeyedLines | None:
         from glasslog_kernel.lines import key_json_lines
 
         try:
             above = write(order_members(dict(self.above).items()))
         except JsonError:
-            return None  # each row has it, and is refused for it
-        return key_json_lines(data, wanted, field=self.field, above=above, commas=not self.strict)
+            return None  # Python reports the error with the first row
+        return key_json_lines(data, request, field=self.field, above=above, commas=not self.strict)
 
     def make(self, value: Json) -> Record:
-        """Return the record that a value is."""
+        """Convert a JSON value to a record."""
         if self.above and isinstance(value, dict):
             value = order_members({**dict(self.above), **value}.items())
         if self.field is None:
@@ -113,14 +113,14 @@ def _is_json(data: bytes) -> bool:
 
 
 class _Values:
-    """JSON values that follow one another over any lines; of an array at the beginning, its elements."""
+    """A streaming reader of concatenated JSON values, or of the elements of one top-level array."""
 
     def __init__(self, name: str, stream: Expanded, notes: Notes, *, taken_before: bool) -> None:
         self._name, self._chunks, self._notes = name, stream.chunks(), notes
-        self._taken_before = taken_before  # by rules 1, as one record
+        self._taken_before = taken_before  # reading version 1 read the file as one record
         self._decoder = codecs.getincrementaldecoder("utf-8")()
         self._text, self._at = "", 0
-        self._line, self._counted = 1, 0  # the line of a place in the text
+        self._line, self._counted = 1, 0  # the line number at position ``_counted``
         self._ended = False
 
     def read(self, make: Callable[[Json], Record]) -> Iterator[Record]:
@@ -135,16 +135,16 @@ class _Values:
         if self._peek() == "[":
             self._notes.read_otherwise |= self._taken_before
             self._at += 1
-            while (mark := self._peek()) != "]":
-                if not mark:
+            while (character := self._peek()) != "]":
+                if not character:
                     self._refuse("the file ends in its array")
                 yield self._next()
-                mark = self._peek()
-                if mark == ",":
+                character = self._peek()
+                if character == ",":
                     self._at += 1
-                elif mark != "]":
+                elif character != "]":
                     self._refuse(
-                        "an array's elements lack a comma between them" if mark else "the file ends in its array"
+                        "an array's elements lack a comma between them" if character else "the file ends in its array"
                     )
             self._at += 1
             if self._peek():
@@ -160,32 +160,32 @@ class _Values:
             self._notes.add("the whole file is one JSON object, and one record", self._name)
 
     def _peek(self) -> str:
-        """Go to the next character that is no space, and return it; nothing at the end."""
+        """Skip white space and return the next character; return nothing at the end."""
         while True:
             self._at = _skip(self._text, self._at)
             if self._at < len(self._text) or not self._fill():
                 return self._text[self._at : self._at + 1]
 
     def _next(self) -> tuple[Json, int]:
-        """Return the value that begins here, and its line."""
+        """Parse the next value and return it with its line number."""
         while True:
             try:
                 value, end = parse_next(self._text, self._at)
             except JsonError as error:
-                # It may go on in the next piece of the file.
+                # The value may continue in the next chunk of the file.
                 if error.code != "DATA-14" or not self._fill():
                     raise OperatingError(
                         error.code, f"{quote(self._name)} line {self._find_line(max(error.at, self._at))} {error.fact}"
                     ) from None
                 continue
-            # A number at the end of a piece may have more digits in the next.
+            # A number at the end of a chunk may have more digits in the next.
             if isinstance(value, dict | list | str) or end + 3 < len(self._text) or not self._fill():
                 line = self._find_line(self._at)
                 self._at = end
                 return value, line
 
     def _fill(self) -> bool:
-        """Read on, as much again as is held, so that no value is tried often; whether there was more."""
+        """Double the buffer, so that no value is parsed many times; return whether there was more to read."""
         if self._ended:
             return False
         line = self._find_line(self._at)
@@ -210,7 +210,7 @@ class _Values:
         return True
 
     def _find_line(self, at: int) -> int:
-        """Return the line of a place that is not before those asked about already."""
+        """Return the line number of a position; positions must not decrease between calls."""
         self._line += self._text.count("\n", self._counted, at)
         self._counted = max(self._counted, at)
         return self._line
@@ -219,16 +219,14 @@ class _Values:
         refuse("DATA-14", f"{quote(self._name)} line {self._find_line(self._at)}: {fact}")
 
 
-# --- which files hold records of JSON, and do not say so by their names ------------------------------
+# --- detecting JSON records in files with other suffixes ------------------------------
 
 
 def hold_json(sources: Sequence[FoundFile], opener: Opener, *, alone: bool, reading: int) -> bool:
-    """Whether files hold JSON values, and are no documents; ``alone``: there are no others.
-
-    The first stands for all, which are read in the same way, or refused.
+    """Return whether files hold JSON records, judging by the first; ``alone`` if the dataset has no other files.
 
     Raises:
-        OperatingError: DATA-13 the only file is one object that holds a table.
+        OperatingError: DATA-13 the only file is a single object that wraps a table.
     """
     suffixes = {find_suffix(source.name, reading) for source in sources}
     if suffixes != {".json"} and not (alone and suffixes == {".txt"}):
@@ -236,9 +234,9 @@ def hold_json(sources: Sequence[FoundFile], opener: Opener, *, alone: bool, read
     text = _read_beginning(sources[0], opener, reading)
     if holds_values(text, objects=suffixes == {".txt"}):
         return True
-    if alone and suffixes == {".json"} and (member := _find_table(text)) is not None:
-        fact = f"{quote(sources[0].name)} is one JSON object, with its records in {quote(member)}"
-        step = "write them as one array, in pandas with orient='records', or say --format files for one record"
+    if alone and suffixes == {".json"} and (field := _find_table(text)) is not None:
+        fact = f"{quote(sources[0].name)} is one JSON object, with its records in {quote(field)}"
+        step = "write them as one array (pandas: orient='records'), or use --format files for one record"
         raise OperatingError("DATA-13", fact, step)
     return False
 
@@ -250,11 +248,11 @@ def _read_beginning(source: FoundFile, opener: Opener, version: int) -> str:
             text, _ = read_utf8(source.name, stream, ReadOptions(), Notes())
             return text.peek(TEXT_HEAD_BYTES).decode(errors="replace")
     except (OSError, OperatingError):
-        return ""  # whoever reads it says what is wrong
+        return ""  # the reader will report the error
 
 
 def holds_values(text: str, *, objects: bool) -> bool:
-    """Whether a text begins with an array, or with several values; with ``objects``, none but these count."""
+    """Return whether a text begins with an array or several objects; with ``objects``, the array must hold objects."""
     at = _skip(text, 0)
     if text[at : at + 1] == "[":
         return not objects or text[_skip(text, at + 1) :].startswith("{")
@@ -271,18 +269,18 @@ def holds_values(text: str, *, objects: bool) -> bool:
 
 
 def _find_table(text: str) -> str | None:
-    """Return the member of an object that lists records, or holds a column or a row as pandas writes them."""
+    """Return the field of a JSON object that holds a table: a list of records, or pandas' columns or rows."""
     at = _skip(text, _skip(text, 0) + 1)
     while text[at : at + 1] == '"':
         try:
             name, at = parse_next(text, at)
-            at = _skip(text, _skip(text, at) + 1)  # behind the colon
+            at = _skip(text, _skip(text, at) + 1)  # after the colon
             if re.match(r'\[\s*[\[{]|\{\s*"0"\s*:', text[at : at + 100]) or (name == "0" and text[at : at + 1] == "{"):
                 return str(name)
             _, at = parse_next(text, at)
         except JsonError:
             return None
-        at = _skip(text, _skip(text, at) + 1)  # behind the comma
+        at = _skip(text, _skip(text, at) + 1)  # after the comma
     return None
 
 

@@ -1,9 +1,3 @@
-"""Finds the native kernel, which makes the same keys faster, and which nobody needs (specs/datasets.md, D28).
-
-Where ``has_kernel()`` is true, and only there, a function imports what it needs of ``glasslog_kernel``. It asks where
-the work is done: a piece may be keyed on another machine than the one that cut it.
-"""
-
 from __future__ import annotations
 
 import os
@@ -11,23 +5,26 @@ import shlex
 from functools import cache
 from pathlib import Path
 
-INTERFACE = 4  # a kernel of another one may make other keys, and is left alone
+INTERFACE = 4  # an extension with another interface version may produce different keys, so it is not used
 SWITCH = "GLASSLOG_KERNEL"
-_SOURCES = Path(__file__).parents[3] / "protocol" / "kernel"  # where glasslog runs from a checkout
+_SOURCES = Path(__file__).parents[3] / "protocol" / "kernel"  # exists when glasslog runs from a checkout
 
 
 def has_kernel() -> bool:
-    """Whether the kernel is to be used."""
+    """Return whether to use the optional native extension, which produces the same keys faster (D28).
+
+    Import ``glasslog_kernel`` only after this check, and check where the work is done: a cluster worker may lack it.
+    """
     return why_no_kernel() is None
 
 
 def why_no_kernel() -> str | None:
-    """Return why the kernel is not used; None where it is."""
+    """Return why the native extension is not used; None if it is used."""
     return f"{SWITCH}=off turns it off" if _is_off() else _try_loading()
 
 
 def describe_kernel() -> str:
-    """Return whether the kernel is used, and how to get it where it is not. No index of packages has it."""
+    """Describe whether the native extension is in use, and how to build it if not. It is not on any package index."""
     if (why := why_no_kernel()) is None:
         from glasslog_kernel.records import name_instructions
 

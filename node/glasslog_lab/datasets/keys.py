@@ -1,11 +1,10 @@
-"""The keys of a data set at one level, in order and sorted, so that a proof takes no second pass (D12).
+"""Store record keys in dataset order and in sorted order, so that proofs need no second pass over the data (D12).
 
-    magic · keys in the order given, 32 bytes each · sorted entries, 40 bytes each · for every 4,096 keys in order the
-    RFC 9162 hash over them · for each of 2^bits beginnings of a key: where its entries end, 8 bytes, and the hash of
-    their subtree, 32 bytes (zeros where there is none) · a CBOR array that says the counts · its length, 4 bytes
+A key section is: magic; the keys in dataset order, 32 bytes each; the sorted entries, 40 bytes each; the RFC 9162 hash
+of every 4,096 ordered keys; for each of 2^bits key prefixes, the end of its entries (8 bytes) and its subtree hash (32
+bytes, zeros if empty); a CBOR array of counts; and that array's length in 4 bytes.
 
-It is an index of version 1 by itself, and a part of those of version 2 (``index``). What is read from it is held in
-memory in pieces only, whatever it says its sizes are.
+One section alone is an index of version 1. Sections are read in bounded pieces, whatever sizes they declare.
 """
 
 from __future__ import annotations
@@ -55,7 +54,7 @@ _READ_ENTRIES = 4_096
 
 
 class IndexPart(NamedTuple):
-    """A part of an index: a mark, what it holds, a CBOR array that describes this, and how long that is, 4 bytes."""
+    """A section of an index file: magic, content, a CBOR footer, and the footer's length in 4 bytes."""
 
     path: Path
     file: BinaryIO
@@ -63,7 +62,7 @@ class IndexPart(NamedTuple):
     size: int
 
     def read(self, offset: int, size: int) -> bytes:
-        """Return ``size`` bytes; raises OperatingError, DATA-26, where there are fewer."""
+        """Read ``size`` bytes; raises OperatingError DATA-26 if the file is too short."""
         self.file.seek(self.start + offset)
         data = self.file.read(size)
         if len(data) < size:
@@ -71,11 +70,11 @@ class IndexPart(NamedTuple):
         return data
 
     def read_footer(self, magic: bytes, domain: str) -> tuple[ArrayReader, int]:
-        """Return what describes it, and where that begins.
+        """Return the section's footer and its offset.
 
         Raises:
-            DecodeError: it is no CBOR array of this domain.
-            OperatingError: DATA-26 it is no such part.
+            DecodeError: the footer is not a CBOR array of this domain.
+            OperatingError: DATA-26 the magic or the footer's length is wrong.
         """
         length = int.from_bytes(self.read(max(0, self.size - 4), 4), "big")
         if length > min(_FOOTER_BYTES_MAX, self.size - 4) or self.read(0, len(magic)) != magic:
@@ -89,7 +88,7 @@ class IndexPart(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class RecordRoots:
-    """What a measured data set is known by. ``keys_root`` None: not blinded; ``order_tree`` None: without its order."""
+    """The roots and counts of a dataset. ``keys_root`` is None without blinding, ``order_tree`` without order."""
 
     keys_root: bytes | None
     distinct: int
@@ -111,7 +110,7 @@ class RecordRoots:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeysWriter:
-    """Writes the keys of a level to where a file stands. ``on_sorted`` is told of each key twice, as work goes on."""
+    """A writer of key sections. ``on_sorted`` gets progress counts, in which each key counts twice."""
 
     keys_root: bytes | None
     tmp: Path | None = None
@@ -119,7 +118,7 @@ class KeysWriter:
     on_sorted: Callable[[int], None] = lambda _count: None
 
     def write(self, file: BinaryIO, keys: BinaryIO, *, order: bool) -> RecordRoots:
-        """Write all that ``keys`` holds, and return the roots. What a full disk says is the caller's to tell.
+        """Write a section of all ``keys`` and return its roots. The caller handles write errors on ``file``.
 
         Raises:
             OperatingError: FILE-08 no room for temporary files.
@@ -130,10 +129,10 @@ class KeysWriter:
         file.write(MAGIC)
 
         def start_runs() -> Iterator[Task[tuple[bytes, bytes]]]:
-            while some := keys.read(sorting.RUN_KEYS * _KEY):
-                yield workers.start(_sort_run, some, order)
-                file.write(some if order else b"")
-                self.on_sorted(len(some) // _KEY)
+            while run_keys := keys.read(sorting.RUN_KEYS * _KEY):
+                yield workers.start(_sort_run, run_keys, order)
+                file.write(run_keys if order else b"")
+                self.on_sorted(len(run_keys) // _KEY)
 
         with closing(Runs(self.tmp)) as runs:
             for run, hashes in in_order(start_runs(), lambda: workers.prefetch):
@@ -146,15 +145,15 @@ class KeysWriter:
         return RecordRoots(self.keys_root, distinct, total, bits, tree, order_tree)
 
     def _write_entries(self, file: BinaryIO, runs: Runs, bits: int, left: int) -> Iterator[tuple[bytes, int, bytes]]:
-        """Write the entries of all shards, and yield their subtrees, none of which is above a top."""
+        """Write the entries of all shards and yield their subtrees, each of which is within one key prefix."""
         workers = self.workers
-        tasks = (workers.start(_fold_shard, one.entries, max(bits, one.bits)) for one in runs.shards(workers))
+        tasks = (workers.start(_fold_shard, shard.entries, max(bits, shard.bits)) for shard in runs.shards(workers))
         for entries, subtrees in in_order(tasks, lambda: workers.prefetch):
             file.write(entries)
             left -= len(entries) // ENTRY_BYTES
             self.on_sorted(len(entries) // ENTRY_BYTES)
             yield from iter_unpack(SUBTREE, subtrees)
-        self.on_sorted(left)  # those that came again
+        self.on_sorted(left)  # duplicates
 
 
 def _sort_run(keys: bytes, order: bool) -> tuple[bytes, bytes]:
@@ -167,14 +166,14 @@ def _fold_shard(entries: bytes, bits: int) -> tuple[bytes, bytes]:
 
 
 def _fold_tops(subtrees: Iterable[tuple[bytes, int, bytes]], bits: int) -> tuple[bytearray, bytes, int]:
-    """Return the table of the tops, the hash of the tree, and how many entries it has."""
+    """Return the table of subtrees by key prefix, the tree's root hash, and its number of entries."""
     table, tops, end = bytearray(), list[Subtree](), 0
     for place, group in groupby(subtrees, key=lambda subtree: _beginning(subtree[0], bits)):
         below = list(group)
         table += pack(_TOP, end, b"") * (place - len(table) // _TOP_BYTES)
         key, count, top = below[0]
         if len(below) > 1:
-            count, top = sum(one[1] for one in below), fold((one[0], one[2]) for one in below)
+            count, top = sum(subtree[1] for subtree in below), fold((subtree[0], subtree[2]) for subtree in below)
         end += count
         table += pack(_TOP, end, top)
         tops.append((key, top))
@@ -183,15 +182,15 @@ def _fold_tops(subtrees: Iterable[tuple[bytes, int, bytes]], bits: int) -> tuple
 
 
 class Keys:
-    """A data set's keys at one level, for proofs. Every proof is verified before it is returned."""
+    """A reader of a key section that creates proofs. Every proof is verified before it is returned."""
 
     def __init__(self, part: IndexPart) -> None:
-        """Take the part of an open index that holds them.
+        """Open a key section.
 
         Raises:
             OSError: it cannot be read.
-            DecodeError: its counts are none.
-            OperatingError: DATA-26 it holds no keys, or is of another size than it says.
+            DecodeError: its counts are invalid.
+            OperatingError: DATA-26 it is not a key section, or its size is wrong.
         """
         self._path, self._at = part.path, part.read
         footer, end = part.read_footer(MAGIC, _DOMAIN)
@@ -201,13 +200,13 @@ class Keys:
         self._tiles_at = self._entries_at + self.roots.distinct * ENTRY_BYTES
         self._tops_at = self._tiles_at + -(-ordered // TILE) * 32
         if self._tops_at + (_TOP_BYTES << self.roots.bits) != end:
-            refuse("DATA-26", f"{self._path} has another size than its counts say: it is damaged")
+            refuse("DATA-26", f"{self._path} is damaged: its size does not match its counts")
 
     def prove(self, digest: bytes, blinding: Blinding | None) -> Inclusion | Exclusion:
-        """Return the proof that a record is in the data set, or that it is not.
+        """Return a record's inclusion or exclusion proof.
 
         Raises:
-            OperatingError: DATA-26 the index is damaged, DATA-30 not the secret it was measured with.
+            OperatingError: DATA-26 the index is damaged, DATA-30 the secret is wrong.
         """
         key = self._key_of(digest, blinding)
         opening = None if blinding is None else blinding.open_bucket(digest)
@@ -226,17 +225,17 @@ class Keys:
         return proof
 
     def prove_place(self, place: int, digest: bytes, blinding: Blinding | None) -> Placement:
-        """Return the proof that a record is the one at ``place``, from 0, in the order given.
+        """Return the proof that a record is at position ``place`` (from 0) in dataset order.
 
         Raises:
-            OperatingError: as ``prove``; DATA-26 also where another record, or none, is there, or no order was kept.
+            OperatingError: as ``prove``; DATA-26 also if the record is not at that position, or no order was stored.
         """
         if self.roots.order_tree is None or self.roots.order is None:
             fact = f"{self._path} was made without the order of the records"
-            raise OperatingError("DATA-26", fact, "measure the data set again without --no-order")
+            raise OperatingError("DATA-26", fact, "measure the dataset again without --no-order")
         if place < 0 or self.keys(place, 1) != [self._key_of(digest, blinding)]:
-            fact = f"record {place} of {self._path} is another, or is not there: it has {self.roots.total}"
-            refuse("DATA-26", fact, "name the place of this record, from 0, or leave --place out")
+            fact = f"this record is not at position {place} of {self._path}, which has {self.roots.total} records"
+            refuse("DATA-26", fact, "give the record's position, from 0, or leave --place out")
         path = merkle.inclusion_proof(place, self.roots.total, self._subtree)
         opening = None if blinding is None else blinding.open_bucket(digest)
         proof = Placement(opening, self.roots.total, place, self.roots.order_tree, b"".join(path))
@@ -244,7 +243,7 @@ class Keys:
         return proof
 
     def keys(self, place: int, count: int) -> list[bytes]:
-        """Return the keys of ``count`` records from ``place`` on, in the order given; fewer at the end."""
+        """Return up to ``count`` keys in dataset order, from position ``place``."""
         count = max(0, min(count, self.roots.total - place)) if self.roots.order_tree is not None else 0
         data = self._at(len(MAGIC) + place * _KEY, count * _KEY)
         return [data[at : at + _KEY] for at in range(0, len(data), _KEY)]
@@ -263,7 +262,7 @@ class Keys:
             raise OperatingError("DATA-26", f"{self._path} is damaged: {error.fact}") from error
 
     def _find(self, key: bytes) -> tuple[bytes, int, tuple[Branch, ...]]:
-        """Return the leaf that the way of ``key`` ends at, its count, and the branches passed."""
+        """Return the leaf at which the path of ``key`` ends, its count, and the branches along the path."""
         tops, ends = self._read_tops()
         top, above = walk(tops, key)
         start = ends[top - 1] if top else 0
@@ -275,12 +274,12 @@ class Keys:
         return entry[:_KEY], int.from_bytes(entry[_KEY:], "big"), (*above, *below)
 
     def entries(self, place: int, count: int) -> list[bytes]:
-        """Return ``count`` entries from ``place`` on, in ascending order of their keys."""
+        """Return ``count`` entries in key order, from index ``place``."""
         data = self._at(self._entries_at + place * ENTRY_BYTES, count * ENTRY_BYTES)
         return [entry for (entry,) in iter_unpack("40s", data)]
 
     def _read_tops(self) -> tuple[list[Subtree], list[int]]:
-        """Return the subtrees that are not empty, each by the beginning of its keys, and where their entries end."""
+        """Return the non-empty subtrees by key prefix, and where each subtree's entries end."""
         bits = self.roots.bits
         table = self._at(self._tops_at, _TOP_BYTES << bits)
         tops, ends, last = list[Subtree](), list[int](), 0
@@ -301,7 +300,7 @@ class Keys:
 
 
 class _Entries(Sequence[Subtree]):
-    """A range of the entries as leaves, read as they are asked for."""
+    """A range of entries as tree leaves, read on demand."""
 
     def __init__(self, index: Keys, low: int, high: int) -> None:
         self._index = index

@@ -1,5 +1,3 @@
-"""The list of a data set's files, which stands beside a statement that cannot or must not hold them (D8)."""
-
 from __future__ import annotations
 
 import hmac
@@ -19,7 +17,7 @@ _ESCAPES = str.maketrans({"\\": r"\\", "\n": r"\n", "\r": r"\r"})  # those of GN
 
 
 class FileTotals(NamedTuple):
-    """What a statement says of all files together: how many they are, their bytes, and the SHA-256 of their list."""
+    """The totals of a dataset's files: their number, their bytes, and the SHA-256 of their manifest."""
 
     files: int
     size: int
@@ -27,12 +25,12 @@ class FileTotals(NamedTuple):
 
 
 def total_files(files: Sequence[DatasetFile], blinding: Blinding | None) -> FileTotals:
-    """Return what these files come to."""
+    """Return the totals of a dataset's files."""
     return FileTotals(len(files), sum(file.size for file in files), sha256(make_manifest(files, blinding)).digest())
 
 
 def make_manifest(files: Iterable[DatasetFile], blinding: Blinding | None) -> bytes:
-    """Return the list of a data set's files as ``sha256sum`` reads it, salted where the data set is blinded."""
+    """Return the manifest of a dataset's files in ``sha256sum`` format, salted if the dataset is blinded (D8)."""
     salt = b"" if blinding is None else hmac.digest(blinding.secret, _SALT, "sha256")
     lines = [f"# glasslog files v1 {salt.hex()}".rstrip()]
     lines += [_escape(f"{file.sha256.hex()}  {file.name}") for file in files]
@@ -40,12 +38,12 @@ def make_manifest(files: Iterable[DatasetFile], blinding: Blinding | None) -> by
 
 
 def _escape(line: str) -> str:
-    """Return a file's line as one line, whatever its name is."""
+    """Escape a manifest line whose file name has a backslash or a line break."""
     return "\\" + line.translate(_ESCAPES) if "\\" in line or "\n" in line or "\r" in line else line
 
 
 def keep_manifest(path: Path, digest: bytes, files: Iterable[DatasetFile], blinding: Blinding | None) -> None:
-    """Write the list, unless the file has its ``digest`` already; raises OperatingError FILE-08."""
+    """Write the manifest unless the file already has ``digest``; raises OperatingError FILE-08."""
     with suppress(OSError):
         if path.is_file():
             with path.open("rb") as file:

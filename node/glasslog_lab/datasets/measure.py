@@ -1,4 +1,4 @@
-"""One pass over a data set: its files' digests, its records, and the roots that both are known by."""
+"""Measure a dataset in one pass: digest its files and records, write its index, and return its roots."""
 
 from __future__ import annotations
 
@@ -30,17 +30,17 @@ from glasslog_lab.progress import READING_BYTES, Steps, count_steps, tell_nobody
 if TYPE_CHECKING:
     from glasslog_lab.datasets.resuming import Found, Work
     from glasslog_lab.datasets.spreading import OnRecords, Pass
-    from glasslog_lab.overlap.texts import SequenceKeying
+    from glasslog_lab.detection.overlap.record_texts import SequenceKeying
 
 _SECRET_FILE_BYTES_MAX = 4_096
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DatasetMeasured:
-    """What one pass over a data set found. ``record_form`` says what a record is and how it becomes bytes (D3).
+    """The result of measuring a dataset. ``record_form`` says what a record is and how it is serialised (D3).
 
-    ``normal_root`` is over the records' normal forms (D15), None where they were not made; ``reading`` says by which
-    version of the rules files were read (D16). ``manifest`` is the SHA-256 of the list of its files (D8).
+    ``normal_root`` covers the records' normal forms (D15), if they were computed. ``reading`` is the reading version
+    (D16), and ``manifest`` the SHA-256 of the file manifest (D8).
     """
 
     name: str
@@ -63,36 +63,35 @@ class DatasetMeasured:
 
     @property
     def blinded(self) -> bool:
-        """Whether the roots are keyed, so that a stranger cannot test guesses against them."""
+        """Whether the roots are keyed with a secret, so that a third party cannot test guesses against them."""
         return self.keys_root is not None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Means:
-    """Who measures, and who is told how far they are. None of it changes what is measured (D24).
+    """Parallelism, caching and progress options for measuring a dataset. None of them changes the result (D24).
 
-    ``jobs`` is how many processors of this machine work, None for all that this process may use. ``scheduler`` is the
-    address of a Dask cluster (D26). ``tell`` gets a sentence where work is taken up again, or kept for that.
-    With a ``cache``, a data set that has not changed since its index was written is not read again (D27).
+    ``jobs`` is the number of local processors, by default all. ``scheduler`` is the address of a Dask cluster (D26).
+    ``report`` gets status lines, such as on resuming. With a ``cache``, an unchanged dataset is not read again (D27).
     """
 
     jobs: int | None = None
     scheduler: str | None = None
     cache: Cache | None = None
     on_steps: Steps = tell_nobody
-    tell: Callable[[str], object] = lambda _line: None
+    report: Callable[[str], object] = lambda _line: None
 
 
 class SequenceTaker(Protocol):
-    """Who makes an index of the word sequences that a pass finds."""
+    """A consumer of the n-grams found while a dataset is measured, such as the overlap index."""
 
     @property
     def keying(self) -> SequenceKeying:
-        """Which sequences it wants."""
+        """The selection of n-grams to digest."""
         ...
 
     def take(self, records_root: bytes, keys: BinaryIO, found: Found, writer: KeysWriter) -> None:
-        """Take their keys, once the data set's own index is written."""
+        """Receive the n-grams' keys, after the dataset's own index is written."""
         ...
 
 
@@ -109,17 +108,17 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
     sequences: SequenceTaker | None = None,
     means: Means | None = None,
 ) -> DatasetMeasured:
-    """Read every file of a data set and write its index; go on from where the same call was stopped (D25).
+    """Read a dataset and write its index, resuming an interrupted identical call (D25).
 
-    ``croissant`` describes the files beside it: those it names are the data set's, and their digests are checked.
-    Files in ``apart`` may lie in the folder and are no part of the data set: a secret, the facts. ``on_records`` is
-    given all records, some at a time: they are then all read in this thread, from the first on.
+    ``croissant`` selects the files next to it and declares digests to check. Files in ``apart``, such as the secret,
+    are excluded from the dataset. ``on_records`` gets all records in batches; they are then read in this thread, from
+    the start.
 
     Raises:
-        OperatingError: DATA-nn, and nothing is left where the index would have been; CLUSTER-nn; LOCATION-nn.
+        OperatingError: DATA-nn, which leaves no index behind; CLUSTER-nn; LOCATION-nn.
     """
     path = as_location(path, "dataset")
-    options, means, notes = options or ReadOptions(), _fit_means(means or Means(), path), Notes()
+    options, means, notes = options or ReadOptions(), _adapt_execution(means or Means(), path), Notes()
     described = None if croissant is None else open_croissant(croissant)
     others = [index, *list_leftovers(index), *apart, *([] if croissant is None else [croissant])]
     storage = path.storage
@@ -133,21 +132,21 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
     if means.cache is not None and is_cacheable and not isinstance(files, list):
         last = LastPass(means.cache, index, files, job, (name, None if described is None else described.data))
         if (known := last.find()) is not None:
-            means.tell(f"no file has changed since {index} was written, so none was read; --no-cache reads them")
+            means.report(f"no file has changed since {index} was written, so none was read; --no-cache reads them")
             return _describe(known, _check_declared(described, known.files, {}), described)
         last.prepare()
-    from glasslog_lab.datasets.planning import plan  # not above: what the cache knows takes no reader
+    from glasslog_lab.datasets.planning import plan  # imported late: a cache hit needs no reader
     from glasslog_lab.datasets.resuming import open_work
 
     planned = plan(files if isinstance(files, list) else name_sources(files), options, described, notes)
     opened = _open_pass(job, planned, means, on_records, None if last is None else last.list_sizes(planned))
-    with opened as reader, open_work(index, job, planned, means.tell) as work:
-        keys_root = reader.machine.keying.start(_hash_bucket_keys, job)  # beside the reading, and never on a cluster
+    with opened as reader, open_work(index, job, planned, means.report) as work:
+        keys_root = reader.machine.keying.start(_hash_bucket_keys, job)  # in parallel, and never on a cluster
         found = _read(reader, work, means, on_read)
         if not found.records and not options.empty and options.reading != 1:
             refuse("DATA-35", f"{path} holds no records")
         declared = _check_declared(described, found.files, found.md5)
-        about = _say_how(name, options, planned, found)
+        about = _make_metadata(name, options, planned, found)
         writer = KeysWriter(
             keys_root=keys_root(),
             tmp=options.tmp,
@@ -167,8 +166,8 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
     return _describe(indexed, declared, described)
 
 
-def _fit_means(means: Means, location: Location) -> Means:
-    """Return the means that can read a location. A store with a single connection is read by one process."""
+def _adapt_execution(means: Means, location: Location) -> Means:
+    """Adapt the options to a location: a store that allows one connection is read by one process."""
     if means.scheduler is not None:
         location.require_path("the workers of --scheduler read a shared file system")
     return replace(means, jobs=1) if location.objects is not None and location.objects.store.connections == 1 else means
@@ -177,16 +176,16 @@ def _fit_means(means: Means, location: Location) -> Means:
 def _make_job(
     options: ReadOptions, blinding: Blinding | None, described: Croissant | None, sequences: SequenceTaker | None
 ) -> Job:
-    wanted = None if sequences is None else sequences.keying
+    selection = None if sequences is None else sequences.keying
     keying = Keying(
-        blinding=blinding, normal=options.normal, normal_fields=options.normal_fields, sequences=wanted,
+        blinding=blinding, normal=options.normal, normal_fields=options.normal_fields, sequences=selection,
         reading=options.reading,
     )  # fmt: skip
     options = options if sequences is None else replace(options, texts=True)
     return Job(options, keying, frozenset() if described is None else described.wants_md5)
 
 
-def _say_how(name: str, options: ReadOptions, planned: Planned, found: Found) -> MeasuredAs:
+def _make_metadata(name: str, options: ReadOptions, planned: Planned, found: Found) -> MeasuredAs:
     from glasslog_lab.datasets.planning import name_forms
 
     shapes = found.shapes.result(one_line=all(form in {None, "lines"} for _, form in planned))
@@ -215,26 +214,26 @@ def _open_pass(
     if means.scheduler is None or on_records is not None:
         from glasslog_lab.datasets.spreading import open_pass
 
-        return open_pass(job, planned, means.jobs, on_records, sizes, means.tell)
+        return open_pass(job, planned, means.jobs, on_records, sizes, means.report)
     from glasslog_lab.datasets.cluster import open_cluster_pass
 
-    return open_cluster_pass(job, planned, means.jobs, means.scheduler, means.tell)
+    return open_cluster_pass(job, planned, means.jobs, means.scheduler, means.report)
 
 
 def _read(reader: Pass, work: Work, means: Means, on_read: OnRead) -> Found:
-    """Read all that is not done yet, and return what is found in all files."""
+    """Read the files that are not done yet, and return the summary of all files."""
     total = sum(reader.sizes)
     on_checked = count_steps(means.on_steps, "checking what is done", total)
-    if said := work.resume(reader if reader.on_records is None else None, on_checked):
-        means.tell(said)
+    if message := work.resume(reader if reader.on_records is None else None, on_checked):
+        means.report(message)
     done, advance = len(work.found.files), count_steps(means.on_steps, READING_BYTES, total)
     advance(sum(reader.sizes[:done]))
 
-    def tell_both(count: int) -> None:
+    def report_progress(count: int) -> None:
         on_read(count)
         advance(count)
 
-    with closing(reader.read(done, work.found.mark, tell_both)) as stretches:
+    with closing(reader.read(done, work.found.mark, report_progress)) as stretches:
         for stretch in stretches:
             work.take(stretch)
     return work.found
@@ -243,11 +242,11 @@ def _read(reader: Pass, work: Work, means: Means, on_read: OnRead) -> Found:
 def read_measured(
     index: Path, secret: Path, *, croissant: Path | None = None
 ) -> tuple[DatasetMeasured, Blinding | None]:
-    """Return what an index says was measured, and the secret that it was measured with.
+    """Load a measurement from its index, with the secret that it was blinded with.
 
     Raises:
-        OperatingError: DATA-25 what ``croissant`` declares of the files is otherwise, DATA-26 no index, or one of the
-            first release, which kept no list of files; DATA-30 another secret.
+        OperatingError: DATA-25 the files do not match ``croissant``; DATA-26 not an index, or an index of release
+            0.1.0, which has no file list; DATA-30 the secret is wrong.
     """
     described = None if croissant is None else open_croissant(croissant)
     with RecordsIndex(index) as opened:
@@ -256,7 +255,7 @@ def read_measured(
         if blinding is not None and blinding.keys_root() != roots.keys_root:
             refuse("DATA-30", f"{index} was measured with another secret than that of {secret}")
         if opened.about is None:
-            refuse("DATA-26", f"{index} is of the first release, and has no list of the files")
+            refuse("DATA-26", f"{index} was written by release 0.1.0, and has no list of the files")
         files = tuple(opened.files())
         normal = None if opened.normal is None else opened.normal.roots
         indexed = Indexed(opened.about, files, total_files(files, blinding), roots, normal)
@@ -264,7 +263,6 @@ def read_measured(
 
 
 def _describe(found: Indexed, declared: tuple[DeclaredFile, ...], croissant: Croissant | None) -> DatasetMeasured:
-    """Return what was measured, from what an index holds of it."""
     about, files, totals, exact, normal, notes = found
     return DatasetMeasured(
         name=about.name,
@@ -290,23 +288,25 @@ def _describe(found: Indexed, declared: tuple[DeclaredFile, ...], croissant: Cro
 def _check_declared(
     described: Croissant | None, files: Sequence[DatasetFile], md5: Mapping[str, bytes]
 ) -> tuple[DeclaredFile, ...]:
-    """Return what a description declares of the files; raises OperatingError DATA-25 where they are otherwise."""
+    """Check the files against a Croissant description; raises OperatingError DATA-25 on a mismatch."""
     if described is None:
         return ()
-    read = {one.name: {"sha256": one.sha256} | ({"md5": md5[one.name]} if one.name in md5 else {}) for one in files}
+    read = {
+        file.name: {"sha256": file.sha256} | ({"md5": md5[file.name]} if file.name in md5 else {}) for file in files
+    }
     declared = described.check(read)
-    wrong = [one for one in declared if one.checked is DigestCheck.MISMATCH]
+    wrong = [file for file in declared if file.checked is DigestCheck.MISMATCH]
     if wrong:
         first = f"{quote(wrong[0].name)}, {wrong[0].why}"
-        refuse("DATA-25", f"{len(wrong)} of {len(declared)} files are not what is declared of them: {first}")
+        refuse("DATA-25", f"{len(wrong)} of {len(declared)} files do not match their declared digests: {first}")
     return declared
 
 
 def open_blinding(path: Path, *, create: bool = False) -> Blinding:
-    """Return the secret in a file, hexadecimal; made there, for its owner alone to read, where it may be created.
+    """Read a blinding secret from a hexadecimal file. With ``create``, a missing file is created with mode 0600.
 
     Raises:
-        OperatingError: FILE-01 not there, FILE-08 it cannot be made, DATA-30 not 32 bytes, or readable by others.
+        OperatingError: FILE-01 missing, FILE-08 it cannot be created, DATA-30 not 32 bytes or readable by others.
     """
     if create and not path.exists():
         write_whole(path, f"{secrets.token_hex(SECRET_BYTES)}\n".encode(), mode=0o600, replace=False)

@@ -1,5 +1,3 @@
-"""Rows whose numbers a Parquet or Arrow file may have rounded: as a float32, 0.1 is 0.10000000149011612 (D1)."""
-
 from __future__ import annotations
 
 import json
@@ -17,12 +15,15 @@ _DECIMAL = re.compile(r"-?[0-9]{1,20}\.[0-9]{1,20}(?:[eE][+-]?[0-9]{1,2})?")
 
 
 def list_roundings(record: Record, *, in_strings: bool) -> Iterator[Record]:
-    """Yield the record with some columns rounded to 32 or 16 bits; ``in_strings``: also numbers written as text."""
+    """Yield variants of a record as Parquet may store it, with columns rounded to float32 or float16 (D1).
+
+    As a float32, 0.1 is 0.10000000149011612. With ``in_strings``, numbers written as text are rounded too.
+    """
     if record.kind not in {"json", "typed"} or isinstance(record.meaning, bytes):
         return
     value: Any = json.loads(write(record.meaning))
     row = cast("dict[str, Any]", value) if isinstance(value, dict) else {"": value}
-    # For each column its different values: as float32, as given, as float16.
+    # Each column's distinct values: as float32, as given, and as float16.
     choices = [
         [*{repr(item): item for item in (_round(given, width, in_strings) for width in "fde")}.values()]
         for given in row.values()

@@ -1,5 +1,3 @@
-"""Rows of tables by the kernel: what it is asked for, and the rows that it leaves to Python."""
-
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
@@ -13,14 +11,14 @@ from glasslog_lab.datasets.shapes import SeenShapes
 if TYPE_CHECKING:
     from glasslog_kernel.rows import KeyedRows, Wanted
 
-Source: TypeAlias = int | str | None  # the place of a column, or the value that all rows have
+Source: TypeAlias = int | str | None  # a column index, or a constant that all rows have
 Members: TypeAlias = Mapping[str, Source]  # in canonical order
 
 
 def want_rows(keying: Keying, members: Members, meant: Members, field: str | None) -> Wanted | None:
-    """Return what the kernel is to make of rows; None where there is none, or all rows would be left.
+    """Build the native extension's request for table rows; None if it is unavailable or would skip every row.
 
-    A record has ``members`` or is ``field`` alone, and means those that are ``meant``.
+    A record has the fields ``members``, or is ``field`` alone; its normal form has the fields ``meant``.
     """
     if not has_kernel():
         return None
@@ -35,10 +33,10 @@ def want_rows(keying: Keying, members: Members, meant: Members, field: str | Non
     return Wanted(secret, keying.normal, keying.sequences is not None, record, meaning, keying.unassigned)
 
 
-def complete_rows(name: str, made: KeyedRows, keying: Keying, read: Callable[[int], Record]) -> Keyed:
-    """Return the keys of all rows; ``read`` makes the record of one that the kernel names."""
+def complete_rows(name: str, native: KeyedRows, keying: Keying, read: Callable[[int], Record]) -> Keyed:
+    """Merge the native extension's keys with those of the rows that it skipped, which ``read`` returns by number."""
     shapes = SeenShapes()
-    shapes.add(map(read, made.examples))
-    sequences = None if keying.sequences is None else keying.sequences.key_packed(made.texts, made.without_text)
-    left = key_records(name, [*map(read, made.left)], keying)
-    return insert_keyed(Keyed(made.exact, made.normal, shapes, sequences), [*made.left.values()], left)
+    shapes.add(map(read, native.examples))
+    sequences = None if keying.sequences is None else keying.sequences.key_packed(native.texts, native.without_text)
+    left = key_records(name, [*map(read, native.left)], keying)
+    return insert_keyed(Keyed(native.exact, native.normal, shapes, sequences), [*native.left.values()], left)

@@ -1,7 +1,7 @@
-"""The normal form of a record: what stays when a file is saved again by another program (specs/datasets.md, D15).
+"""Compute a record's normal form, which survives re-saving by another program (specs/datasets.md, D15).
 
-Two records that differ only in how Unicode composes a letter, in white space, in how a number or a flag is written, in
-the order of columns, or in whether an empty field is there, have one normal form.
+Records have the same normal form if they differ only in Unicode composition, white space, the spelling of numbers or
+booleans, column order, or empty fields.
 """
 
 from __future__ import annotations
@@ -21,22 +21,22 @@ NORMAL_FORM = 1
 _NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?")
 _NUMBER_CHARACTERS_MAX = 40
 _FLAGS = {"true", "false"}
-_FIRST = frozenset("-0123456789tTfF")  # characters that a number or a flag begins with
+_FIRST = frozenset("-0123456789tTfF")  # the first characters of numbers and booleans
 
 _Compose: TypeAlias = Callable[[str], str]
 _compose_unpinned: _Compose = partial(normalize, "NFC")
 
 
 def digest_normal(meaning: Meaning, fields: tuple[str, ...] = (), reading: int = unicode.PINNED_READING) -> bytes:
-    """Return the digest of a record's normal form, of the fields alone that were chosen.
+    """Return the digest of a record's normal form, restricted to ``fields`` if any are given.
 
-    One chosen field is a record by itself, so that its text is found whatever stood beside it.
+    A single chosen field counts as a record by itself, so its text is found whatever the other columns hold.
 
     Raises:
-        JsonError: DATA-27 a record without any of the fields.
+        JsonError: DATA-27 the record has none of the fields.
     """
     if isinstance(meaning, bytes):
-        return record_digest("normal", b"\x00" + meaning)  # no JSON begins so
+        return record_digest("normal", b"\x00" + meaning)  # no JSON text begins with NUL
     if fields:
         meaning = _choose(meaning, fields)
     compose = unicode.compose if reading >= unicode.PINNED_READING else _compose_unpinned
@@ -44,11 +44,7 @@ def digest_normal(meaning: Meaning, fields: tuple[str, ...] = (), reading: int =
 
 
 def digest_asked(meaning: Meaning, fields: tuple[str, ...], reading: int) -> bytes:
-    """Return the digest of the normal form that is asked for: a row, or already what the one chosen field says.
-
-    Raises:
-        JsonError: DATA-27 a row without any of the fields.
-    """
+    """Return the normal-form digest of a query, a row or the value of the chosen field; raises as ``digest_normal``."""
     return digest_normal(meaning, fields if isinstance(meaning, dict) else (), reading)
 
 
@@ -63,11 +59,11 @@ def _normalise(value: Json, compose: _Compose) -> Json:
     if isinstance(value, str):
         return _normalise_text(value, compose)
     if isinstance(value, dict):
-        said: dict[str, Json] = {name: item for name, given in value.items() if (item := _normalise(given, compose))}
-        names = [_normalise_name(name, compose) for name in said]
-        if names == [*said] or len(set(names)) != len(names):
-            return said  # in order as the value was
-        return order_members(zip(names, said.values(), strict=True))
+        fields: dict[str, Json] = {name: item for name, given in value.items() if (item := _normalise(given, compose))}
+        names = [_normalise_name(name, compose) for name in fields]
+        if names == [*fields] or len(set(names)) != len(names):
+            return fields  # still in canonical order
+        return order_members(zip(names, fields.values(), strict=True))
     if isinstance(value, list):
         return [_normalise(item, compose) for item in value]
     if value is None:
@@ -80,7 +76,7 @@ def _normalise(value: Json, compose: _Compose) -> Json:
 def _normalise_text(text: str, compose: _Compose = unicode.compose) -> str:
     if not text.isascii():
         text = compose(text.replace("\ufeff", ""))
-    if not text.isprintable() or "  " in text:  # no other white space than U+0020 is printable
+    if not text.isprintable() or "  " in text:  # U+0020 is the only printable white space
         text = " ".join(text.split())
     text = text.strip(" ")
     if text[:1] in _FIRST and len(text) <= _NUMBER_CHARACTERS_MAX:
@@ -91,11 +87,11 @@ def _normalise_text(text: str, compose: _Compose = unicode.compose) -> str:
     return text
 
 
-_normalise_name = lru_cache(4096)(_normalise_text)  # few names stand in many rows
+_normalise_name = lru_cache(4096)(_normalise_text)  # the same few names recur in every row
 
 
 def _read_number(text: str) -> str:
-    """Return a number as the shortest text of the double that it is; a whole one that 64 bits hold keeps its digits."""
+    """Return the shortest text of a number as a double; an integer of up to 20 characters keeps its digits."""
     if text.lstrip("-").isdigit() and len(text) <= 20:
         return "0" if text == "-0" else text
     number = float(text)

@@ -1,4 +1,4 @@
-"""One record, from what a person has in hand: a file, a value, the parts of a sample, or its digest."""
+"""Build the single record that a user wants to prove or verify, from a file, a value, sample parts or a digest."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ KINDS_BY_HAND: tuple[As, ...] = ("bytes", "json", "typed", "sample")
 
 
 def read_text(text: str, kind: As) -> Record:
-    """Return the record given as text: its UTF-8 bytes, or the JSON it holds.
+    """Return the record given as text: its UTF-8 bytes, or the JSON that it holds.
 
     Raises:
-        OperatingError: DATA-14 to DATA-17 it is not the JSON it should be; DATA-31 a sample is no text.
+        OperatingError: DATA-14 to DATA-17 invalid JSON; DATA-31 a sample cannot be given as text.
     """
     if kind == "sample":
         refuse("DATA-31", "a sample is made of files")
@@ -35,11 +35,11 @@ def read_text(text: str, kind: As) -> Record:
 
 
 def read_files(files: Sequence[Where], kind: As) -> Record:
-    """Return the record in a file, or the sample whose parts are in several.
+    """Return the record in a file, or the sample whose parts are in several files.
 
     Raises:
-        OperatingError: FILE-01 and DATA-12 a file cannot be read, DATA-31 several files that are no sample's, DATA-14
-            to DATA-17 not the JSON it should be, DATA-19 a part twice.
+        OperatingError: FILE-01 or DATA-12 a file cannot be read, DATA-31 several files for another kind than a sample,
+            DATA-14 to DATA-17 invalid JSON, DATA-19 a duplicate part.
     """
     paths = [as_location(file, "dataset") for file in files]
     if kind == "sample":
@@ -64,7 +64,7 @@ def read_files(files: Sequence[Where], kind: As) -> Record:
 
 
 def classify_record_file(file: Where) -> set[ContentKind]:
-    """Return what a file that is asked for contains (D29); raises as ``read_files``."""
+    """Return the content kind of a file that is being looked up (D29); raises as ``read_files``."""
     with open_source(source := _find_file(as_location(file, "dataset"))) as reading:
         return classify_file(source.name, reading.head, reading.state[0])
 
@@ -83,11 +83,7 @@ def _read_json(data: bytes, kind: str, what: str) -> Record:
 
 
 def parse_digest(text: str) -> bytes:
-    """Return a record's digest from hexadecimal.
-
-    Raises:
-        OperatingError: DATA-31 it is not 64 digits.
-    """
+    """Parse a record digest; raises OperatingError DATA-31 unless it is 64 hexadecimal digits."""
     try:
         digest = bytes.fromhex(text)
     except ValueError:

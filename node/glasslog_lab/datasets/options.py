@@ -1,4 +1,4 @@
-"""What somebody says about how a data set is to be read, and what its readers have to tell about that."""
+"""Options that say how a dataset's files are split into records, and the notes that readers report back."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
 from glasslog_lab.datasets.sources import EXPANSION_MAX, FoundFile
 
-READING = 3  # of the rules that files are read by (D16): 1 is that of release 0.1.0, 2 that of 0.2.0
+READING = 3  # the current reading version (D16); release 0.1.0 had 1, and 0.2.0 had 2
 
 RecordFormat: TypeAlias = Literal[
     "auto", "files", "json", "lines", "csv", "tsv", "samples", "members", "parquet", "arrow", "warc", "unzipped"
-]  # the last: a ZIP archive's files, each as a file beside it would be; nobody has to say so
+]  # "unzipped" is internal: each member of a ZIP archive is one record
 FORMATS: tuple[RecordFormat, ...] = (
     "auto", "files", "json", "lines", "csv", "tsv", "samples", "members", "parquet", "arrow", "warc"
 )  # fmt: skip
@@ -30,8 +30,8 @@ BY_SUFFIX: Mapping[str, RecordFormat] = {
     ".arrow": "arrow", ".arrows": "arrow", ".feather": "arrow",
 }  # fmt: skip
 
-Planned: TypeAlias = list[tuple[FoundFile, RecordFormat | None]]  # what each file is read as; None: it has no records
-Above: TypeAlias = tuple[tuple[str, str | None], ...]  # columns by name, each with the value that all rows have
+Planned: TypeAlias = list[tuple[FoundFile, RecordFormat | None]]  # each file's format; None if it has no records
+Above: TypeAlias = tuple[tuple[str, str | None], ...]  # partition columns, as (name, value)
 _LINES_MAX = 30  # of notes
 SEPARATORS = {
     "\\t": "\t", "comma": ",", "semicolon": ";", "tab": "\t", "pipe": "|", "colon": ":", "space": " ", "tilde": "~",
@@ -42,13 +42,18 @@ QUOTES = ('"', "'", '\\"', "none")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Table:
-    """How a table of text is written. None: to be told from the file, or asked for.
+    """The dialect of a CSV or TSV file. An option left at None is detected; an ambiguous file is refused.
 
-    ``separator`` is a character or its name in ``SEPARATORS``; ``quote`` one of ``QUOTES``: the mark around fields,
-    with a backslash where one stands before marks in the text. ``skip`` counts lines above the first row.
+    Args:
+        separator: The character between fields, or its name, such as ``comma``, ``semicolon``, ``tab`` or ``pipe``.
+        quote: The quote character: a double quote, an apostrophe, a backslash followed by a double quote if quotes
+            inside fields are escaped that way, or ``none``.
+        header: Whether the first row names the columns.
+        skip: The number of lines before the first row.
+        decimal: The decimal separator, ``.`` or ``,``.
 
     Raises:
-        OperatingError: DATA-18 there is no such separator, mark or decimal point.
+        OperatingError: DATA-18 the separator, quote or decimal separator is invalid.
     """
 
     separator: str | None = None
@@ -59,29 +64,44 @@ class Table:
 
     @property
     def between(self) -> str | None:
-        """The character between fields, where somebody said it."""
+        """The separator character, if one was given."""
         return None if self.separator is None else SEPARATORS.get(self.separator, self.separator)
 
     def __post_init__(self) -> None:
-        mark = self.between
-        if mark is not None and (len(mark) != 1 or mark in "\"'\r\n\0\\" or mark.isalnum()):
+        character = self.between
+        if character is not None and (len(character) != 1 or character in "\"'\r\n\0\\" or character.isalnum()):
             step = f"name one character, or one of {', '.join(name for name in SEPARATORS if name.isalpha())}"
-            raise OperatingError("DATA-18", f"{quote(self.separator)} separates no fields", step)
+            raise OperatingError("DATA-18", f"{quote(self.separator)} is not a valid separator", step)
         if self.quote not in {None, *QUOTES}:
             step = f"name one of {' '.join(QUOTES)}"
-            raise OperatingError("DATA-18", f"{quote(self.quote)} marks no fields", step)
+            raise OperatingError("DATA-18", f"{quote(self.quote)} is not a valid quote character", step)
         if self.decimal not in {None, ".", ","}:
             raise OperatingError(
-                "DATA-18", f"{quote(self.decimal)} separates no decimals", "say --decimal . or --decimal ,"
+                "DATA-18", f"{quote(self.decimal)} is not a valid decimal separator", "use --decimal . or --decimal ,"
             )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReadOptions:
-    """How records are told apart. ``field``: each record is one field of a row alone. ``tmp``: for temporary files.
+    """Options that say how a dataset's files are split into records.
 
-    ``normal``: their normal forms get a root of their own, made from ``normal_fields`` alone where some are named.
-    ``above``: columns that the folders of the file at hand give its rows (D18), which nobody has to say.
+    Args:
+        format: The record format, such as ``json``, ``csv``, ``parquet``, ``lines`` or ``files``; ``auto`` detects it.
+        reading: The reading version. An earlier version reproduces the roots of an earlier release.
+        field: The field of each row to use as the record, instead of the whole row.
+        table: The dialect of CSV and TSV files.
+        encoding: The encoding of text files without a byte order mark.
+        order: Whether to commit to the order of the records too.
+        normal: Whether to commit to the records' normal forms too, which survive re-saving by another program.
+        normal_fields: The fields that make up a normal form; by default all.
+        empty: Whether to accept a dataset without records.
+        texts: Internal: whether to keep the content of every text, for the n-gram index.
+        tmp: The folder for temporary files.
+        expansion_max: The largest allowed ratio of decompressed to compressed size.
+        above: Internal: the partition columns of the file being read (D18).
+
+    Raises:
+        OperatingError: DATA-17 the encoding is unknown.
     """
 
     format: RecordFormat = "auto"
@@ -92,8 +112,8 @@ class ReadOptions:
     order: bool = True
     normal: bool = True
     normal_fields: tuple[str, ...] = ()
-    empty: bool = False  # a data set without a record is meant
-    texts: bool = False  # the content of every text is wanted, also of those that nothing else needs
+    empty: bool = False
+    texts: bool = False
     tmp: Path | None = None
     expansion_max: int = EXPANSION_MAX
     above: Above = ()
@@ -113,56 +133,56 @@ def _is_encoding(name: str) -> bool:
 
 
 class Notes:
-    """Collects facts about how files were taken. ``read_otherwise`` is true once rules 1 would give another root (D16).
+    """Notes for the user on how files were read.
 
-    ``new``: they refused these files together, whatever they made of each. ``contents``: the kinds of content
-    that readers found in records (D29).
+    ``read_otherwise`` is true if reading version 1 would give a different root (D16), and ``new`` if it would refuse
+    the dataset. ``contents`` are the content kinds found in the records (D29).
     """
 
     def __init__(self) -> None:
-        self._files = dict[str, dict[str, None]]()  # by fact, the names of the files in their order
+        self._files = dict[str, dict[str, None]]()  # file names in order, by note
         self.read_otherwise = False
         self.new = False
         self.contents = set[str]()
 
     def add(self, fact: str, name: str, *, read_otherwise: bool = False) -> None:
-        """Take note of ``fact`` about a file, once; ``read_otherwise``: rules 1 took this file too, but otherwise."""
+        """Add a note about a file, once; ``read_otherwise`` if reading version 1 read this file differently."""
         self._files.setdefault(fact, {})[name] = None
         self.read_otherwise |= read_otherwise
 
     def merge(self, later: Notes) -> None:
-        """Take note of what a reader told another afterwards."""
+        """Append the notes of a later part of the dataset."""
         for fact, names in later._files.items():
             self._files.setdefault(fact, {}).update(names)
         self.read_otherwise |= later.read_otherwise
         self.contents |= later.contents
 
     def take(self) -> Notes:
-        """Return the facts so far, and forget them."""
+        """Return the notes so far, and clear them."""
         taken = Notes()
         taken._files, taken.read_otherwise, self._files = self._files, self.read_otherwise, {}
         taken.contents = set(self.contents)
         return taken
 
     def as_plain(self) -> tuple[dict[str, dict[str, None]], bool, list[str]]:
-        """Return what readers told, as JSON can hold it."""
+        """Return the notes in a form that JSON can store."""
         return self._files, self.read_otherwise, sorted(self.contents)
 
     @classmethod
     def from_plain(cls, plain: tuple[dict[str, dict[str, None]], bool, list[str]]) -> Notes:
-        """Return the notes that ``as_plain`` told of."""
+        """Restore notes from the result of ``as_plain``."""
         notes = cls()
         notes._files, notes.read_otherwise, notes.contents = plain[0], plain[1], set(plain[2])
         return notes
 
     def lines(self) -> list[str]:
-        """Return a line for each fact, with the first file that it is about and how many more."""
+        """Return a line for each note, with the first file that it concerns and the number of others."""
         found = [
             f"{quote(next(iter(names)))}{f' and {len(names) - 1} more' if len(names) > 1 else ''}: {fact}"
             for fact, names in self._files.items()
         ]
         if len(found) > _LINES_MAX:
-            found[_LINES_MAX:] = [f"and {len(found) - _LINES_MAX} more facts about other files"]
+            found[_LINES_MAX:] = [f"and {len(found) - _LINES_MAX} more notes about other files"]
         if self.read_otherwise and not self.new:
-            found.append("the first release read this otherwise, so its root was another: --reading 1 makes that again")
+            found.append("release 0.1.0 read this differently and gave another root: --reading 1 reproduces it")
         return found

@@ -1,4 +1,4 @@
-"""Pieces of a data set: some records that follow one another, which any processor can turn into their keys."""
+"""Chunks of consecutive records, the unit of parallel work, and the functions that digest them into keys."""
 
 from __future__ import annotations
 
@@ -22,30 +22,30 @@ from glasslog_lab.datasets.shapes import SeenShapes
 from glasslog_lab.datasets.software import describe_software
 
 if TYPE_CHECKING:
-    from glasslog_lab.overlap.texts import SequenceKeying, SequenceKeys
+    from glasslog_lab.detection.overlap.record_texts import SequenceKeying, SequenceKeys
 
 _SECRET = b"glasslog/partial-index/v1\0"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Keying:
-    """Which keys are wanted of records: blinded or not, and whether those of normal forms too."""
+    """The keys to compute for each record: blinded or plain, and with or without normal forms."""
 
     blinding: Blinding | None
     normal: bool
     normal_fields: tuple[str, ...]
-    sequences: SequenceKeying | None = None  # where those of their word sequences are wanted too
+    sequences: SequenceKeying | None = None  # set if n-gram keys are needed too
     reading: int = PINNED_READING
 
     @property
     def unassigned(self) -> Callable[[int], bool] | None:
-        """Which code points the kernel has to treat as unassigned, whatever this Python knows of them."""
+        """The test for code points that the native extension must treat as unassigned, whatever this Python knows."""
         return is_newer if self.reading >= PINNED_READING else None
 
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """What all tasks of one pass have in common."""
+    """The options that all tasks of one dataset run share."""
 
     options: ReadOptions
     keying: Keying
@@ -53,58 +53,58 @@ class Job:
 
 
 def identify(job: Job) -> bytes:
-    """Return a digest of all that keys depend on, but for the files."""
+    """Return a digest of everything that keys depend on except the files: options, secret and software (D25)."""
     keying = job.keying
     secret = None if keying.blinding is None else hmac.digest(keying.blinding.secret, _SECRET, "sha256")
     sequences = None if keying.sequences is None else (keying.sequences.epoch, keying.sequences.one_in)
     software = describe_software(with_arrow=True)
-    told = replace(job.options, tmp=None), sorted(job.wants_md5), sequences, secret, software
-    return sha256(ascii(told).encode()).digest()
+    inputs = replace(job.options, tmp=None), sorted(job.wants_md5), sequences, secret, software
+    return sha256(ascii(inputs).encode()).digest()
 
 
 @dataclass(frozen=True, slots=True)
 class Keyed:
-    """What an index needs of a piece. Keys are 32 bytes each, one after another in the records' order."""
+    """The digests of a chunk's records. Keys are 32 bytes each, concatenated in record order."""
 
     exact: bytes
-    normal: bytes  # empty where they are not wanted
+    normal: bytes  # empty if normal forms are off
     shapes: SeenShapes
-    sequences: SequenceKeys | None = None  # there just where ``Keying.sequences`` is
+    sequences: SequenceKeys | None = None  # set exactly if ``Keying.sequences`` is
 
 
 class Piece(Protocol):
-    """Records that can be read apart from all others. A piece can be pickled, and holds no open file."""
+    """Consecutive records that can be parsed independently. A chunk can be pickled and holds no open file."""
 
     def records(self, limit: int | None = None) -> list[Record]:
-        """Return its records; raises OperatingError DATA-nn."""
+        """Return the records, or only the first ``limit``; raises OperatingError DATA-nn."""
         ...
 
     def keys(self, keying: Keying) -> Keyed:
-        """Return what ``key_records`` makes of its records, and raise what that raises."""
+        """Return the same keys, and raise the same errors, as ``key_records`` on the records."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class ReadPiece:
-    """Records of the file ``name`` that are read already."""
+    """A chunk of already parsed records from the file ``name``."""
 
     name: str
     read: list[Record]
 
     def records(self, limit: int | None = None) -> list[Record]:
-        """Return its records."""
+        """Return the records."""
         return self.read[:limit]
 
     def keys(self, keying: Keying) -> Keyed:
-        """Return their keys."""
+        """Return the records' keys."""
         return key_records(self.name, self.read, keying)
 
 
 def key_records(name: str, records: Sequence[Record], keying: Keying) -> Keyed:
-    """Return the keys of records of the file ``name``.
+    """Compute the keys of records from the file ``name``, in Python.
 
     Raises:
-        OperatingError: DATA-27 one has none of the fields that normal forms are made from.
+        OperatingError: DATA-27 a record has none of the fields chosen for normal forms.
     """
     exact, normal, shapes = [record.digest for record in records], list[bytes](), SeenShapes()
     shapes.add(records)
@@ -126,17 +126,19 @@ def _blind(digests: Sequence[bytes], blinding: Blinding | None) -> bytes:
 
 
 def join_keyed(parts: Sequence[Keyed]) -> Keyed:
-    """Return the keys of pieces that follow one another as those of one."""
+    """Concatenate the digests of consecutive chunks."""
     exact, normal = b"".join(part.exact for part in parts), b"".join(part.normal for part in parts)
     return Keyed(exact, normal, _join_shapes(parts), _join_sequences(parts))
 
 
 def insert_keyed(keyed: Keyed, places: Sequence[int], more: Keyed) -> Keyed:
-    """Return keys with each of ``more`` behind as many of them as its place says. Its sequences come last."""
+    """Insert each key of ``more`` after as many keys of ``keyed`` as ``places`` says. Its n-grams go last."""
 
     def insert(keys: bytes, others: bytes) -> bytes:
         between = (keys[32 * start : 32 * end] for start, end in pairwise([0, *places, len(keys) // 32]))
-        return b"".join(some + others[32 * at : 32 * at + 32] for at, some in enumerate(between)) if others else keys
+        return (
+            b"".join(segment + others[32 * at : 32 * at + 32] for at, segment in enumerate(between)) if others else keys
+        )
 
     exact, normal = insert(keyed.exact, more.exact), insert(keyed.normal, more.normal)
     return Keyed(exact, normal, _join_shapes([keyed, more]), _join_sequences([keyed, more]))
@@ -152,7 +154,7 @@ def _join_shapes(parts: Sequence[Keyed]) -> SeenShapes:
 def _join_sequences(parts: Sequence[Keyed]) -> SequenceKeys | None:
     if not (found := [part.sequences for part in parts if part.sequences is not None]):
         return None
-    from glasslog_lab.overlap.texts import SequenceKeys  # not above: slow, and most passes do without
+    from glasslog_lab.detection.overlap.record_texts import SequenceKeys  # imported late: slow, and rarely needed
 
-    keys = b"".join(one.keys for one in found)
-    return SequenceKeys(keys, sum(one.seen for one in found), sum(one.without_text for one in found))
+    keys = b"".join(part.keys for part in found)
+    return SequenceKeys(keys, sum(part.seen for part in found), sum(part.without_text for part in found))

@@ -1,4 +1,4 @@
-"""Which files of a folder hold records, and what each is read as (specs/datasets.md, D3 and D18)."""
+"""Decide which files of a dataset hold records, and in which format (specs/datasets.md, D3 and D18)."""
 
 from __future__ import annotations
 
@@ -50,12 +50,11 @@ _SAVED = {"dataset_dict.json", "dataset_info.json", _STATE}  # beside the Arrow 
 
 
 def plan(sources: Sequence[FoundFile], options: ReadOptions, described: Croissant | None, notes: Notes) -> Planned:
-    """Return the data set's files and what each is read as; None for one that holds no records.
+    """Return the dataset's files, each with its format, or None if it holds no records.
 
     Raises:
-        OperatingError: DATA-10 a file that is not whole, DATA-13 nothing says what the records are, or an option says
-            something about files of a kind that is not there; DATA-19 a ZIP archive as ``open_archive``, DATA-27 a
-            field of records that have none.
+        OperatingError: DATA-10 an incomplete file; DATA-13 an ambiguous format, or an option for a format that no file
+            has; DATA-19 as ``open_archive``; DATA-27 a field of records that have no fields.
     """
     is_described = described is not None
     if options.reading == 2 and options.format == "warc":
@@ -67,16 +66,16 @@ def plan(sources: Sequence[FoundFile], options: ReadOptions, described: Croissan
         planned = planner.plan(sources)
         if options.format not in {"auto", "files"} and planned and not any(form for _, form in planned):
             packed = " nor of those in archives" if any(_is_zip(source.name) for source in sources) else ""
-            wanted = " or ".join(SUFFIXES[options.format])
-            refuse("DATA-13", f"none of the {len(planned)} files{packed} ends in {wanted}")
+            suffixes = " or ".join(SUFFIXES[options.format])
+            refuse("DATA-13", f"none of the {len(planned)} files{packed} ends in {suffixes}")
         _compare(sources, options, planned, notes, is_described=is_described)
     _check_options(planned, options)
     return planned
 
 
 def plan_members(archive: ZipArchive, options: ReadOptions, notes: Notes) -> Planned:
-    """Return what each file of a ZIP archive is read as; raises as ``plan``."""
-    nested = next((one.name for one in archive.files if _is_zip(one.name)), None)
+    """Return the format of each member of a ZIP archive; raises as ``plan``."""
+    nested = next((file.name for file in archive.files if _is_zip(file.name)), None)
     if nested is not None and options.format != "members":
         step = "unpack the outer archive and attest the folder"
         raise OperatingError("DATA-19", f"{quote(nested)} is an archive in an archive", step)
@@ -85,14 +84,14 @@ def plan_members(archive: ZipArchive, options: ReadOptions, notes: Notes) -> Pla
 
 
 def name_forms(planned: Planned) -> str:
-    """Return what the records of a data set are and how they become bytes (D3)."""
+    """Return a dataset's record form, such as ``jsonl:json``: what a record is and how it is serialised (D3)."""
     return "+".join(sorted({_RECORD_FORMS[form] for _, form in planned if form is not None})) or _RECORD_FORMS["files"]
 
 
 class _Planner:
-    """Tells what the files of a folder or an archive are read as.
+    """The format detection for a folder or an archive.
 
-    ``is_sole``: somebody named one file, and no folder. ``is_described``: a description says which files belong to it.
+    ``is_sole`` is true if the user named a single file, ``is_described`` if a Croissant description selects the files.
     """
 
     def __init__(
@@ -102,12 +101,12 @@ class _Planner:
         self._is_described, self._is_sole = is_described, is_sole
 
     def plan(self, sources: Sequence[FoundFile]) -> Planned:
-        """Return the files that belong to the data set, each with what it is read as."""
+        """Return the files that belong to the dataset, each with its format."""
         parts = tell_parts([source.name for source in sources])
         kept, documents = list[FoundFile](), set[str]()
         for source, part in zip(sources, parts, strict=True):
             if part is FileRole.LEFT:
-                self._notes.add("left there by some program, and no part of the data set", source.name)
+                self._notes.add("left there by a tool; not part of the dataset", source.name)
                 continue
             if part is FileRole.PARTIAL:
                 self._refuse_partial(source.name)
@@ -120,22 +119,22 @@ class _Planner:
             documents |= {source.name for source in kept if source.name.rpartition("/")[2] in _SAVED}
             kept = self._drop_stale(kept)
         data = [source for source in kept if source.name not in documents]
-        forms = self._tell(data) if self._options.format == "auto" else self._match(data)
+        forms = self._detect_formats(data) if self._options.format == "auto" else self._match(data)
         for name in sorted(documents):
-            self._notes.add("about the data set, and no record of it", name)
+            self._notes.add("documentation of the dataset; not a record", name)
         return [(source, forms.get(source.name)) for source in kept]
 
     def _refuse_partial(self, name: str) -> None:
         if self._options.format == "files" or (self._is_sole and self._options.format != "auto"):
             return
-        step = "bring it to its end, or delete it; --format files takes it as it is"
-        raise OperatingError("DATA-10", f"{quote(name)} is, by its name, of a download or a job that did not end", step)
+        step = "finish it or delete it; --format files takes it as it is"
+        raise OperatingError("DATA-10", f"{quote(name)} is named like an unfinished download or job", step)
 
     def _drop_stale(self, sources: Sequence[FoundFile]) -> list[FoundFile]:
-        """Leave out the Arrow files that a ``state.json`` beside them does not name: they are of an earlier save.
+        """Drop Arrow files that the ``state.json`` next to them does not list: they are from an earlier save.
 
         Raises:
-            OperatingError: DATA-10 a file that it names is not there, DATA-13 it names rows of files instead of files.
+            OperatingError: DATA-10 a listed file is missing, DATA-13 the state selects rows instead of files.
         """
         there, stale = {source.name for source in sources}, set[str]()
         for source in sources:
@@ -145,80 +144,80 @@ class _Planner:
             listed = {f"{folder}{slash}{name}" for name in named}
             if absent := sorted(listed - there):
                 refuse("DATA-10", f"{quote(absent[0])} is not there, and {quote(source.name)} names it")
-            stale |= {one for one in there if one.endswith(".arrow") and one.rpartition("/")[0] == folder} - listed
+            stale |= {path for path in there if path.endswith(".arrow") and path.rpartition("/")[0] == folder} - listed
         for name in sorted(stale):
-            self._notes.add("not named in the state.json beside it, and no part of the data set", name)
+            self._notes.add("not listed in the state.json beside it; not part of the dataset", name)
         return [source for source in sources if source.name not in stale]
 
     def _match(self, data: Sequence[FoundFile]) -> Forms:
-        """Return what each file is under a format that was asked for."""
-        wanted = SUFFIXES[self._options.format]
-        others = [] if self._is_sole else [source for source in data if self._find_suffix(source) not in wanted]
+        """Return each file's format when the user chose a format."""
+        suffixes = SUFFIXES[self._options.format]
+        others = [] if self._is_sole else [source for source in data if self._find_suffix(source) not in suffixes]
         forms, detected = Forms(), self._detect_all(others)
         for source in data:
             if _is_zip(source.name):
                 forms[source.name] = self._look_into(source)
             elif (
                 self._is_sole
-                or self._find_suffix(source) in wanted
+                or self._find_suffix(source) in suffixes
                 or detected.get(source.name) == self._options.format
             ):
                 forms[source.name] = self._options.format
             if forms.get(source.name) is None:
-                self._notes.add(f"no records, for its name does not end in {' or '.join(wanted)}", source.name)
+                self._notes.add(f"no records, because its name does not end in {' or '.join(suffixes)}", source.name)
         return forms
 
-    def _tell(self, data: Sequence[FoundFile]) -> Forms:
-        """Return what each file is by its name and those beside it.
-
-        Raises:
-            OperatingError: DATA-13 some hold rows, and others could be records too.
-        """
+    def _detect_formats(self, data: Sequence[FoundFile]) -> Forms:
+        """Detect each file's format; raises OperatingError DATA-13 if files of rows are mixed with other data."""
         if not self._is_described and (kept := find_versioned(source.name for source in data)) is not None:
             fact = f"the folder is {kept[0]}, whose history says which of its files count"
             raise OperatingError("DATA-13", fact, kept[1])
-        forms = self._tell_by_names(data)
+        forms = self._detect_by_names(data)
         self._add_detected(data, forms)
         if not any(self._has_content(source) for source in data):
             return {name: None if form in _WHOLE else form for name, form in forms.items()}
         rows = [name for name, form in forms.items() if form not in _WHOLE]
-        beside = [one for one in data if rows and forms[one.name] in _WHOLE and not is_beside_rows(one.name)]
+        beside = [file for file in data if rows and forms[file.name] in _WHOLE and not is_beside_rows(file.name)]
         if rows and self._is_described:
             return forms
         if not rows or (beside and all(map(describes_files, rows))):
             for name in rows:
-                fact = "describes the files beside it, and is no record; --format csv or json takes its rows"
+                fact = "describes the files beside it and is not a record; --format csv or json takes its rows"
                 self._notes.add(fact, name)
             return {name: None if name in rows else "unzipped" if form else "files" for name, form in forms.items()}
         if beside:
             self._ask(beside[0], rows[0], forms[rows[0]])
         return forms
 
-    def _tell_by_names(self, data: Sequence[FoundFile]) -> Forms:
-        """Return what files are that hold rows by their names; of JSON, by what is in them."""
+    def _detect_by_names(self, data: Sequence[FoundFile]) -> Forms:
+        """Return the formats that file names indicate; JSON files are judged by their content."""
         forms: Forms = dict.fromkeys([source.name for source in data])
         if first_release.may_hold_rows(data):
-            for one in data:
-                forms[one.name] = self._look_into(one) if _is_zip(one.name) else BY_SUFFIX.get(find_suffix(one.name))
+            for file in data:
+                forms[file.name] = (
+                    self._look_into(file) if _is_zip(file.name) else BY_SUFFIX.get(find_suffix(file.name))
+                )
         elif len(data) > 1 and self._find_suffix(data[0]) != ".json":
             return forms
         if self._is_described and any(forms.values()):
             return forms
         has_rows = not _WHOLE.issuperset(forms.values())
-        closer = [one for one in data if forms[one.name] or not (has_rows and is_beside_rows(one.name))]
-        unknown = [one for one in closer if forms[one.name] is None]
+        closer = [file for file in data if forms[file.name] or not (has_rows and is_beside_rows(file.name))]
+        unknown = [file for file in closer if forms[file.name] is None]
         if hold_json(unknown, self._open, alone=len(closer) == 1, reading=self._options.reading):
-            forms.update((one.name, "json") for one in unknown)
+            forms.update((file.name, "json") for file in unknown)
         return forms
 
     def _find_suffix(self, source: FoundFile) -> str:
         return find_suffix(source.name, self._options.reading)
 
     def _add_detected(self, data: Sequence[FoundFile], forms: Forms) -> None:
-        """Add the files that hold records by their content, unless they are a few among files taken whole."""
+        """Add formats detected by content, unless they apply to only some of the files of a whole-file dataset."""
         if self._options.reading < 3:
             return
-        unknown = [one for one in data if forms[one.name] is None and (self._is_sole or not is_beside_rows(one.name))]
+        unknown = [
+            file for file in data if forms[file.name] is None and (self._is_sole or not is_beside_rows(file.name))
+        ]
         detected = self._detect_all(unknown)
         stays_whole = 0 < len(detected) < len(unknown) and _WHOLE.issuperset(forms.values())
         for name, form in detected.items():
@@ -229,7 +228,7 @@ class _Planner:
                 self._notes.add(f"read as {form}, by its content; --reading 2 makes the root of release 0.2.0", name)
 
     def _detect_all(self, sources: Sequence[FoundFile]) -> Forms:
-        """Return the files that hold records by content. The first without any stands for its suffix."""
+        """Detect formats by content. After one file without records, other files with its suffix are skipped."""
         found, plain = Forms(), set[str]()
         for source in sources if self._options.reading > 2 else ():
             suffixes = source.name.rpartition("/")[2].partition(".")[2]
@@ -255,7 +254,7 @@ class _Planner:
                     return None
                 head = head if head.count(b"\n") > 1 else stream.peek(RECORD_BYTES_MAX)
         except (OSError, OperatingError):
-            return named  # whoever reads it says what is wrong
+            return named  # the reader will report the error
         return "json" if holds_values(head.decode("utf-8-sig", "replace"), objects=True) else None
 
     def _has_content(self, source: FoundFile) -> bool:
@@ -265,13 +264,13 @@ class _Planner:
     def _ask(self, other: FoundFile, rows: str, form: RecordFormat | None) -> None:
         with self._open(other) as stream:
             found = tell_content(other.name, stream.head)
-        what = "is no container of records" if found is None else f"is {found.what}"
+        what = "is not in a record format" if found is None else f"is {found.what}"
         step = f"add --format {form} to take the rows alone, or --format files to take each file as one record"
         fact = f"{quote(other.name)} {what}, and other files hold rows, such as {quote(rows)}"
         raise OperatingError("DATA-13", fact, step)
 
     def _look_into(self, source: FoundFile) -> RecordFormat | None:
-        """Return what the files of a ZIP archive are read as: all as one thing."""
+        """Return the single format of a ZIP archive's members."""
         from glasslog_lab.datasets.zips import open_archive
 
         with (
@@ -292,10 +291,10 @@ class _Planner:
 def _compare(
     sources: Sequence[FoundFile], options: ReadOptions, planned: Planned, notes: Notes, *, is_described: bool
 ) -> None:
-    """Take note of what the first release made of these files: nothing, the same, or something else (D16)."""
+    """Note whether reading version 1 would refuse these files or read them differently (D16)."""
     are_files = len(planned) == len(sources) and {form for _, form in planned} == {"files"}
     if are_files and options.format in {"auto", "files"} and not first_release.may_hold_rows(sources):
-        return  # the same
+        return  # no difference
     try:
         before = first_release.plan(sources, options.format, described=is_described)
     except OperatingError:
@@ -310,7 +309,7 @@ def _compare(
 
 
 def _check_options(planned: Planned, options: ReadOptions) -> None:
-    """Refuse what was said about records of a kind that is not there, before anything is read."""
+    """Refuse options that apply to none of the formats found, before anything is read."""
     forms = {form for _, form in planned if form is not None}
     chosen = options.field if options.field is not None else next(iter(options.normal_fields), None)
     if chosen is not None:
@@ -318,14 +317,14 @@ def _check_options(planned: Planned, options: ReadOptions) -> None:
         for source, form in planned:
             if form not in allowed:
                 fact = f"{quote(source.name)} is read as {form}, which have no field {quote(chosen)}"
-                step = "leave the field out, or say with --format that its records are rows"
+                step = "leave the field out, or choose a row format with --format"
                 raise OperatingError("DATA-27", fact, step)
     if options.table != Table() and forms.isdisjoint({"csv", "tsv"}):
-        step = "leave out what is said about tables, or add --format csv"
-        raise OperatingError("DATA-13", "nothing in it is read as a table of text", step)
+        step = "leave the CSV options out, or add --format csv"
+        raise OperatingError("DATA-13", "no file is read as CSV or TSV", step)
     if options.encoding is not None and forms.isdisjoint(_TEXT):
         step = "leave --encoding out, or add --format csv, json or lines"
-        raise OperatingError("DATA-13", "nothing in it is read as text", step)
+        raise OperatingError("DATA-13", "no file is read as text", step)
 
 
 def _is_zip(name: str) -> bool:
@@ -333,7 +332,7 @@ def _is_zip(name: str) -> bool:
 
 
 def _read_state(source: FoundFile, opener: Opener) -> list[str] | None:
-    """Return the files that a state names; None where it is another program's."""
+    """Return the files that a Hugging Face ``state.json`` lists; None if another program wrote it."""
     try:
         with opener(source) as stream:
             read: object = json.loads(Expanded(iter(stream.read, b"")).read(_STATE_BYTES_MAX))
@@ -344,7 +343,7 @@ def _read_state(source: FoundFile, opener: Opener) -> list[str] | None:
     if not isinstance(files, list):
         return None
     if state.get("_indices_data_files") or state.get("_indices_files"):
-        step = "load it, call flatten_indices(), save it anew and attest that"
+        step = "load it, call flatten_indices(), save it again and attest that"
         raise OperatingError("DATA-13", f"{quote(source.name)} chooses some rows of its files", step)
-    entries = [cast("dict[str, object]", one) for one in cast("list[object]", files) if isinstance(one, dict)]
-    return [name for one in entries if isinstance(name := one.get("filename"), str)]
+    entries = [cast("dict[str, object]", entry) for entry in cast("list[object]", files) if isinstance(entry, dict)]
+    return [name for entry in entries if isinstance(name := entry.get("filename"), str)]

@@ -1,4 +1,4 @@
-"""From a file to its records, by what it is read as."""
+"""Pass each file to the reader for its format, and sample the kind of its content."""
 
 from __future__ import annotations
 
@@ -41,18 +41,14 @@ _IN_COLUMNS = {"json", "csv", "tsv", "parquet", "arrow"}
 def read_records(
     source: FoundFile, form: RecordFormat, reading: Reading, options: ReadOptions, notes: Notes
 ) -> Iterator[list[Record]]:
-    """Yield a file's records, as many at a time as is handy; raises as ``read_pieces``."""
+    """Yield a file's records in batches; raises as ``read_pieces``."""
     return (piece.records() for piece in read_pieces(source, form, reading, options, notes))
 
 
 def read_pieces(
     source: FoundFile, form: RecordFormat, reading: Reading, options: ReadOptions, notes: Notes
 ) -> Iterator[Piece]:
-    """Yield the pieces of a file, in order.
-
-    Raises:
-        OperatingError: DATA-nn, EXTRA-01.
-    """
+    """Yield a file's chunks in order; raises OperatingError DATA-nn or EXTRA-01."""
     if options.reading != 1 and form != "files" and source.name.lower().endswith(".zip"):
         return _read_archive(source.name, reading, options, notes)
     return _read(source.name, form, reading, options, notes)
@@ -62,7 +58,7 @@ def _read_archive(name: str, reading: Reading, options: ReadOptions, notes: Note
     from glasslog_lab.datasets.zips import open_archive
 
     with reading.borrow() as stream, open_archive(name, stream, options) as archive:
-        for source, form in plan_members(archive, options, Notes()):  # what there is to note was, when planned
+        for source, form in plan_members(archive, options, Notes()):  # the notes were taken during format detection
             if form is not None:
                 with archive.open(source) as member:
                     refuse_pointer(source.name, member.head)
@@ -86,12 +82,12 @@ def _read(name: str, form: RecordFormat, reading: Input, options: ReadOptions, n
 def _classify_first(
     name: str, form: RecordFormat, pieces: Iterator[Piece], options: ReadOptions, notes: Notes
 ) -> Iterator[Piece]:
-    """Pass pieces on, and note what their first lines, or the first values of the chosen field, contain (D29)."""
+    """Yield the chunks, and classify the first lines or the first values of the chosen field (D29)."""
     values = list[Meaning]()
     for piece in pieces:
-        if (wanted := SAMPLE_RECORDS - len(values)) > 0:
-            with suppress(OperatingError):  # whoever keys the piece reports it
-                values += [choose_field(record.meaning, options.normal_fields) for record in piece.records(wanted)]
+        if (missing := SAMPLE_RECORDS - len(values)) > 0:
+            with suppress(OperatingError):  # reported when the chunk is digested
+                values += [choose_field(record.meaning, options.normal_fields) for record in piece.records(missing)]
             if len(values) == SAMPLE_RECORDS:
                 notes.contents |= classify_lines(name, values) if form == "lines" else classify_values(values)
         if form == "lines" and isinstance(piece, Lines):
@@ -137,11 +133,7 @@ def _read_container(
 
 
 def _check_content(name: str, form: RecordFormat, head: bytes) -> None:
-    """Refuse a file whose name lies about what is in it, before its bytes are taken for text.
-
-    Raises:
-        OperatingError: DATA-13.
-    """
+    """Raise OperatingError DATA-13 if a file's magic bytes contradict its format, before it is read as text."""
     found = tell_content(name, head) or (None if form == "lines" else tell_page(name, head))
     if found is not None and not (form in {"samples", "members"} and found.what == "a tar archive"):
         raise OperatingError("DATA-13", f"{quote(name)} is read as {form}, and is {found.what}", found.step)

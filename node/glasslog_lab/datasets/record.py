@@ -1,4 +1,4 @@
-"""One record as a reader finds it: its exact digest, and what it says, from which its normal form is made (D2, D15)."""
+"""Build records from JSON values, bytes and samples: an exact digest, plus the value for the normal form (D2, D15)."""
 
 from __future__ import annotations
 
@@ -12,19 +12,19 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
 from glasslog_lab.datasets.canonical_json import Json, JsonError, order_members, write
 
-RECORD_BYTES_MAX = 16 << 20  # of a record that has to be parsed whole
-TEXT_BYTES_MAX = 1 << 20  # of a file, member or line that is looked at as text
+RECORD_BYTES_MAX = 16 << 20  # of a record that must be parsed whole
+TEXT_BYTES_MAX = 1 << 20  # of a file, archive member or line that is treated as text
 _HEAD_BYTES = 4_096
-_LISTED = 512  # records at a time, each of which may be large
+_LISTED = 512  # records per batch; each may be large
 
-Meaning: TypeAlias = "Json | bytes"  # bytes: the digest of content that is no text, and says nothing but itself
+Meaning: TypeAlias = "Json | bytes"  # the input of a normal form; for content that is not text, its digest
 
 
 class Record(NamedTuple):
-    """``kind`` is that of its exact digest (D2); ``row`` its value as it stands, where that is not what it means.
+    """A dataset record: its exact digest, the digest's ``kind`` (D2), and ``meaning``, the input of its normal form.
 
-    ``content``: the parts of a sample; of bytes that are a text which does not stand in ``meaning``, these bytes, where
-    somebody asked for texts.
+    ``row`` is the stored value, if that differs from ``meaning``. ``content`` holds a sample's parts, or, if texts were
+    requested, the bytes of a text that ``meaning`` does not contain.
     """
 
     digest: bytes
@@ -35,25 +35,25 @@ class Record(NamedTuple):
 
 
 def in_lists(records: Iterator[Record]) -> Iterator[list[Record]]:
-    """Yield records some at a time, which costs less than one by one."""
+    """Group records into batches, which are cheaper to process."""
     return iter(lambda: list(islice(records, _LISTED)), [])
 
 
 def read_value(value: Json, kind: str = "json", *, meaning: Meaning | None = None) -> Record:
-    """Return the record that a JSON value is; ``meaning`` where the value does not say by itself what it means.
+    """Convert a JSON value to a record; ``meaning`` overrides the input of its normal form.
 
     Raises:
         JsonError: as ``write``; DATA-16 it is longer than 16 MiB.
     """
     data = write(value)
     if len(data) > RECORD_BYTES_MAX:
-        raise JsonError("DATA-16", f"is of {len(data)} bytes, at most {RECORD_BYTES_MAX} allowed")
+        raise JsonError("DATA-16", f"has {len(data)} bytes, at most {RECORD_BYTES_MAX} allowed")
     digest = record_digest(kind, data)
     return Record(digest, kind, value) if meaning is None else Record(digest, kind, meaning, value)
 
 
 def read_field(value: Json, *, meaning: Meaning | None = None) -> Record:
-    """Return the record that one field of a row is: text as its UTF-8, else its canonical JSON; raises as ``write``."""
+    """Convert one field to a record: a string as UTF-8, anything else as canonical JSON; raises as ``write``."""
     if not isinstance(value, str):
         return read_value(value, meaning=meaning)
     try:
@@ -63,12 +63,12 @@ def read_field(value: Json, *, meaning: Meaning | None = None) -> Record:
 
 
 def read_bytes(chunks: Iterable[bytes], *, texts: bool = False) -> Record:
-    """Return the record that bytes are: what it says is its text where it is text of at most 1 MiB, else its digest.
+    """Convert bytes to a record, whose ``meaning`` is the text if they are text of at most 1 MiB, else the digest.
 
-    With ``texts`` also the content of longer ones, and of those in another encoding, is kept.
+    With ``texts``, the content of longer texts and of texts in other encodings is kept too.
 
     Raises:
-        JsonError: OVERLAP-06, a text that is asked for is longer than 16 MiB.
+        JsonError: OVERLAP-06 a requested text is longer than 16 MiB.
     """
     state, size, kept = start_record("bytes"), 0, list[bytes]()
     most, begins_as_text = RECORD_BYTES_MAX if texts else TEXT_BYTES_MAX, False
@@ -81,7 +81,7 @@ def read_bytes(chunks: Iterable[bytes], *, texts: bool = False) -> Record:
             begins_as_text = texts and read_text(kept[0][:_HEAD_BYTES]) is not None
             kept.clear()
     if begins_as_text:
-        raise JsonError("OVERLAP-06", f"is one text of {size} bytes, and {RECORD_BYTES_MAX} are the most")
+        raise JsonError("OVERLAP-06", f"is one text of {size} bytes, at most {RECORD_BYTES_MAX} allowed")
     digest, content = state.digest(), b"".join(kept)
     try:
         text = "\0" if size > TEXT_BYTES_MAX else content.decode()
@@ -93,7 +93,7 @@ def read_bytes(chunks: Iterable[bytes], *, texts: bool = False) -> Record:
 
 
 def read_file(name: str, chunks: Iterable[bytes], *, texts: bool) -> Record:
-    """Return the record that a file is; raises as ``read_bytes``, as an OperatingError with its name."""
+    """Convert a whole file to a record; raises as ``read_bytes``, but as an OperatingError that names the file."""
     try:
         return read_bytes(chunks, texts=texts)
     except JsonError as error:
@@ -101,10 +101,10 @@ def read_file(name: str, chunks: Iterable[bytes], *, texts: bool) -> Record:
 
 
 def read_sample(parts: Mapping[str, Record]) -> Record:
-    """Return the record that files of one sample are, each by the name of its part: an object of what they say."""
+    """Convert the parts of a WebDataset sample, by part name, to one record."""
     digest = record_digest("sample", sample_content({name: part.digest for name, part in parts.items()}))
-    said = order_members((name, _in_object(part)) for name, part in parts.items())
-    return Record(digest, "sample", said, None, parts)
+    meaning = order_members((name, _in_object(part)) for name, part in parts.items())
+    return Record(digest, "sample", meaning, None, parts)
 
 
 def _in_object(part: Record) -> Json:

@@ -1,7 +1,7 @@
-"""Rows of a table of text that are regular: nothing in them has to be refused, mended, left out or noted.
+"""Split CSV text into chunks without parsing it, so that the chunks can be parsed in parallel.
 
-They are found without being read, so a table can be cut where a row surely ends, and its pieces be read anywhere.
-Any other row is for ``tables``, which reads it line by line.
+Only *regular* rows are split this way: rows that need no error, repair, omission or note. The CSV reader parses all
+other rows line by line.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from typing import NamedTuple
 from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.layouts import spell_spaced_mark
 
-_AT_ONCE = 64  # rows in one match, whose memory grows with them
+_AT_ONCE = 64  # rows per regex match, whose memory grows with their number
 
 
 class RowRun(NamedTuple):
-    """Regular rows and empty lines: where they end, how many lines they are, and where the last row begins, if any."""
+    """A run of regular rows and empty lines: its end offset, its line count, and the offset of its last row."""
 
     end: int
     lines: int
@@ -28,11 +28,11 @@ class RowRun(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Regular:
-    """What a regular row is: UTF-8 without a NUL, a field for each column, more than separators and marks, a line end.
+    """The syntax of a regular row: UTF-8 without NUL, one field per column, not blank, and ended by a line end.
 
-    ``separator``, ``mark`` and ``line_end`` are ASCII, and ``mark`` may be empty. ``filled`` has a byte for each
-    column, which is 0 where its fields are empty. ``flat``: no separator or line end stands between marks.
-    ``unspaced``: no quotation mark seems to open a field after spaces.
+    ``separator``, the quote character ``mark`` (possibly empty) and ``line_end`` are ASCII. ``filled`` has a byte per
+    column, 0 if the column must be empty. ``flat`` forbids separators and line ends inside quotes, and ``unspaced``
+    forbids spaces before an opening quote.
     """
 
     separator: str
@@ -43,7 +43,7 @@ class Regular:
     unspaced: bool = False
 
     def find_run(self, data: bytes, start: int, limit: int) -> RowRun:
-        """Return the run that begins at ``start``, where a row does, and ends at ``limit`` at the latest."""
+        """Return the run of regular rows from ``start``, a row boundary, up to at most ``limit``."""
         if has_kernel():
             from glasslog_kernel.tables import find_run
 
@@ -55,7 +55,7 @@ class Regular:
         return RowRun(end, data.count(self.line_end.encode(), start, end), last)
 
     def as_bytes(self) -> tuple[bytes, bytes, bytes, bytes, bool, bool]:
-        """Return it as the kernel takes it."""
+        """Return the syntax as arguments for the native extension."""
         marks = self.separator.encode(), self.mark.encode(), self.line_end.encode()
         return *marks, self.filled, self.flat, self.unspaced
 
@@ -66,7 +66,7 @@ class Regular:
         return at, last
 
     def _find_odd(self, data: bytes, start: int, end: int) -> int:
-        """Return the first place at which bytes stand that no regular row has, else ``end``."""
+        """Return the offset of the first bytes that no regular row can have, or ``end``."""
         if (nul := data.find(b"\0", start, end)) >= 0:
             end = nul
         if self.unspaced and (
@@ -82,7 +82,7 @@ class Regular:
 
 @lru_cache(8)
 def _compile_rows(regular: Regular) -> re.Pattern[bytes]:
-    """Return a pattern for some rows and empty lines, whose group is the last row. No text fits it in two ways."""
+    """Compile an unambiguous pattern for several rows and empty lines; its group is the last row."""
     between, mark = re.escape(regular.separator), regular.mark
     end = r"\r*+\n" if regular.line_end == "\n" else r"\r"
     field, empty = rf"[^{between}\r\n]*+", ""

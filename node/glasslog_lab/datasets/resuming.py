@@ -1,9 +1,9 @@
-"""What a pass over a data set has found so far, kept so that the same command goes on from there (D25).
+"""Save the progress of a dataset run, so that the same command resumes after an interruption (D25).
 
-It lies in the folder INDEX.partial: a file of keys for each level, which only grows, and a journal. Each line of that
-is a checksum and a JSON object. It says how far the files of keys are good, and what else was found since the line
-before. Each checksum covers all lines up to it, and the options, the secret and the software too. So nothing has to be
-forced to the disk: what is torn does not fit, and work goes on from the last line that does.
+The folder INDEX.partial holds an append-only file for each kind of key, and a journal. Each journal line is a checksum
+and a JSON object with the valid length of the key files and what was found since the previous line. Each checksum
+covers all earlier lines, the options, the secret and the software. So no fsync is needed: a torn write fails its
+checksum, and work resumes from the last valid line.
 """
 
 from __future__ import annotations
@@ -31,29 +31,29 @@ from glasslog_lab.datasets.shapes import SeenShapes
 from glasslog_lab.datasets.sources import OnRead
 from glasslog_lab.datasets.stretches import Mark, Stretch, digest_file
 
-SAVE_SECONDS = 1.0  # between two lines of the journal
+SAVE_SECONDS = 1.0  # between two journal lines
 _CHUNK_BYTES = 1 << 20
 
 _Line: TypeAlias = dict[str, Any]
 
 
 class Digests(Protocol):
-    """What hashes files of a pass again."""
+    """A source of file digests, to check that saved work is still valid."""
 
     def digest(self, count: int, on_read: OnRead) -> Iterator[bytes | None]:
-        """Yield the SHA-256 of the first ``count`` files, None for one that cannot be read."""
+        """Yield the SHA-256 of the first ``count`` files; None for an unreadable file."""
         ...
 
 
 @dataclass(slots=True)
 class Found:
-    """All but the keys of what was found: in ``files``, and up to ``mark`` in the next."""
+    """The results so far, except the keys: for the finished ``files``, and up to ``mark`` in the next file."""
 
     files: list[DatasetFile] = field(default_factory=list[DatasetFile])
     md5: dict[str, bytes] = field(default_factory=dict[str, bytes])
     mark: Mark | None = None
     records: int = 0
-    in_files: int = 0  # of the records
+    in_files: int = 0  # records in the finished files
     sequences: int = 0
     without_text: int = 0
     shapes: SeenShapes = field(default_factory=SeenShapes)
@@ -61,46 +61,46 @@ class Found:
 
 
 class Work:
-    """The open folder of a pass. ``keys`` has the file of each level."""
+    """The open work folder of a dataset run. ``keys`` has the file for each kind of key."""
 
     def __init__(self, index: Path, job: Job, planned: Planned, stack: ExitStack) -> None:
         self._index, self._job, self._planned, self._stack = index, job, planned, stack
         self.keys = [self._open(name) for name in LEVELS]
         self._journal = self._open("journal")
         self._sums = [0] * len(LEVELS)
-        self._check = b""  # of the last line
+        self._check = b""  # the last line's checksum
         self.found = Found()
-        self._saved = Found()  # of it: the shapes as they were saved, and the notes that are not yet
+        self._saved = Found()  # the shapes already saved, and the notes not yet saved
         self._saved_files, self._saved_at = 0, time.monotonic()
-        self._whole: tuple[int, Mark | None] = (-1, None)  # the digest of a file that a library seeks in, by its place
+        self._whole: tuple[int, Mark | None] = (-1, None)  # index and digest of a file that is read by seeking
 
     def resume(self, digests: Digests | None, on_read: OnRead) -> str | None:
-        """Take up what an earlier pass left, as far as it is good; nothing without ``digests``. Return what to say."""
+        """Restore the valid part of an earlier run's work, or nothing without ``digests``; return a status line."""
         with self.writing():
             has_left = digests is not None and self._journal.seek(0, os.SEEK_END) > 0
             lines = self._read_journal() if has_left else []
-            why = "it is of other options, another secret or other software, or is damaged" if not lines else None
+            why = "its options, secret or software differ, or its journal is damaged" if not lines else None
             if (whole := self._count_whole(lines)) < len(lines):
-                lines, why = lines[:whole], "the keys that it kept are damaged"
+                lines, why = lines[:whole], "its saved keys are damaged"
             if digests is not None and (same := self._count_same(lines, digests, on_read)) is not None:
-                lines, why = lines[: same[0]], f"{quote(same[1])} is not as it was"
+                lines, why = lines[: same[0]], f"{quote(same[1])} has changed"
             for line in lines:
                 self._take_line(line)
             last: _Line = lines[-1] if lines else {"end": 0, "keys": [(0, 0)] * len(LEVELS), "check": b""}
             for file, size in zip(
-                (self._journal, *self.keys), (last["end"], *(one[0] for one in last["keys"])), strict=True
+                (self._journal, *self.keys), (last["end"], *(state[0] for state in last["keys"])), strict=True
             ):
-                if file.seek(0, os.SEEK_END) != size:  # ext4 takes any truncation as a reason to write to the disk
+                if file.seek(0, os.SEEK_END) != size:  # ext4 flushes to disk on any truncation
                     file.truncate(file.seek(size))
-        self._check, self._sums = last["check"], [one[1] for one in last["keys"]]
+        self._check, self._sums = last["check"], [state[1] for state in last["keys"]]
         self._saved_files, self._saved_at = len(self.found.files), time.monotonic()
         if not lines:
-            return f"beginning anew, not from an earlier run: {why}" if has_left else None
-        said = f"going on from an earlier run, which keyed {self.found.records} records"
-        return said if why is None else f"{said}; its later work is done again: {why}"
+            return f"starting over instead of resuming an earlier run: {why}" if has_left else None
+        message = f"resuming an earlier run, which digested {self.found.records} records"
+        return message if why is None else f"{message}; its later work is done again: {why}"
 
     def take(self, stretch: Stretch) -> None:
-        """Take what comes next; raises OperatingError FILE-08."""
+        """Append the next task's result; raises OperatingError FILE-08."""
         found = self.found
         with self.writing():
             for level, parts in enumerate(stretch.keys):
@@ -127,7 +127,7 @@ class Work:
 
     @contextmanager
     def write_index(self) -> Generator[BinaryIO]:
-        """Give the file of the index, which has its name only once it is complete; raises OperatingError FILE-08."""
+        """Open the index for writing; it gets its name only when complete. Raises OperatingError FILE-08."""
         partial = find_folder(self._index) / "index"
         with self.writing():
             with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | NOFOLLOW | PLAIN, 0o666), "wb") as file:  # noqa: PTH123  opens a descriptor
@@ -138,7 +138,7 @@ class Work:
 
     @contextmanager
     def writing(self) -> Generator[None]:
-        """Refuse as FILE-08 what the system says no to."""
+        """Convert OSError to OperatingError FILE-08."""
         try:
             yield
         except OSError as error:
@@ -156,13 +156,13 @@ class Work:
             if self._whole[0] != at:
                 self._whole = at, digest_file(self._planned[at][0])
             if (whole := self._whole[1]) is None or whole.state != mark.state:
-                return  # it has changed, and will be refused
+                return  # the file changed, and will be refused
             mark = whole._replace(pieces=mark.pieces)
         new = zip(found.files[self._saved_files :], self._planned[self._saved_files : at], strict=True)
         line: _Line = {
             "files": [
-                (one.name, form, one.size, one.sha256.hex(), one.records, found.md5.get(one.name, b"").hex())
-                for one, (_, form) in new
+                (entry.name, form, entry.size, entry.sha256.hex(), entry.records, found.md5.get(entry.name, b"").hex())
+                for entry, (_, form) in new
             ],
             "mark": mark and (*self._name(at), mark.pieces, mark.size, mark.sha256.hex(), mark.state),
             "counts": (found.records, found.in_files, found.sequences, found.without_text),
@@ -182,22 +182,22 @@ class Work:
         self._saved_files, self._saved_at = at, time.monotonic()
 
     def _name(self, at: int) -> list[object]:
-        """Return the name of a file of this pass and what it is read as; nothing behind the last."""
+        """Return the name and format of the file at an index; nothing past the last file."""
         return [part for source, form in self._planned[at : at + 1] for part in (source.name, form)]
 
     def _read_journal(self) -> list[_Line]:
-        """Return the lines up to the first that is not as this pass would have written it."""
+        """Return the journal's lines up to the first whose checksum fails."""
         lines, check, end = list[_Line](), identify(self._job), self._journal.seek(0)
         for written in self._journal:
-            said, _, text = written.partition(b" ")
-            if said != (check := _chain(check, text)):
+            checksum, _, text = written.partition(b" ")
+            if checksum != (check := _chain(check, text)):
                 break
             end += len(written)
             lines.append(json.loads(text) | {"check": check, "end": end})
         return lines
 
     def _count_whole(self, lines: list[_Line]) -> int:
-        """Return up to which line the files of keys are as they were written."""
+        """Return the number of journal lines for which the key files are intact."""
         sums = [0] * len(LEVELS)
         for count, line in enumerate(lines):
             for level, (file, (size, checksum)) in enumerate(zip(self.keys, line["keys"], strict=True)):
@@ -208,7 +208,7 @@ class Work:
         return len(lines)
 
     def _count_same(self, lines: list[_Line], digests: Digests, on_read: OnRead) -> tuple[int, str] | None:
-        """Read the files again. Where one is not as it was, return how many lines know nothing of it, and its name."""
+        """Hash the files again. If one changed, return the number of journal lines before it, and its name."""
         files = [file for line in lines for file in line["files"]]
         named = next((at for at, file in enumerate(files) if file[:2] != self._name(at)), len(files))
         now = zip(digests.digest(named, on_read), files, strict=False)
@@ -256,23 +256,23 @@ def _chain(before: bytes, text: bytes) -> bytes:
 
 
 def _close(file: BinaryIO) -> None:
-    with suppress(OSError):  # a full disk says so here again
+    with suppress(OSError):  # a full disk fails here again
         file.close()
 
 
 @contextmanager
-def open_work(index: Path, job: Job, planned: Planned, tell: Callable[[str], object]) -> Generator[Work]:
-    """Give the folder of a pass. It stays only where work was saved, and something else than the data failed.
+def open_work(index: Path, job: Job, planned: Planned, report: Callable[[str], object]) -> Generator[Work]:
+    """Open and lock the work folder. It is kept only if work was saved and the failure was not in the data.
 
     Raises:
-        OperatingError: FILE-08 it cannot be written, or another pass has it.
+        OperatingError: FILE-08 it cannot be written, or another run has locked it.
     """
     folder = find_folder(index)
     if index.exists() and not index.is_file():
-        refuse("FILE-08", f"cannot write {index}: it is no file, and an index would take its place")
+        refuse("FILE-08", f"cannot write {index}: it is not a regular file, and the index would replace it")
     with ExitStack() as stack:
         try:
-            _hold(folder, stack)
+            _lock_folder(folder, stack)
         except OSError as error:
             raise cannot_write(folder, error) from error
         is_kept = False
@@ -288,26 +288,26 @@ def open_work(index: Path, job: Job, planned: Planned, tell: Callable[[str], obj
             with suppress(OSError):
                 is_kept = not is_refused and (folder / "journal").stat().st_size > 0
             if is_kept:
-                tell(f"what is done is kept in {folder}: the same command goes on from there")
+                report(f"progress is saved in {folder}: run the same command to resume")
             raise
         finally:
             _remove(folder, ("index",) if is_kept else KEPT_NAMES[:-1])
             if not is_kept:
-                stack.close()  # Windows removes no open file
+                stack.close()  # Windows cannot remove an open file
                 _remove(folder, KEPT_NAMES[-1:])
                 with suppress(OSError):
                     folder.rmdir()
 
 
-def _hold(folder: Path, stack: ExitStack) -> None:
-    """Make the folder, or take one that is there. What others could have written is thrown away."""
+def _lock_folder(folder: Path, stack: ExitStack) -> None:
+    """Create or reuse the folder and lock it. Discard its contents if other users could have written them."""
     if folder.is_symlink() or folder.is_file():  # an earlier release left a file of this name
         folder.unlink()
     folder.mkdir(mode=0o700, exist_ok=True)
     try:
         stack.enter_context(hold_lock(folder / "lock", wait=False))
     except BlockingIOError:
-        refuse("FILE-08", f"cannot write {folder}: another command works there", "wait for it, or name another --index")
+        refuse("FILE-08", f"cannot write {folder}: another command is using it", "wait for it, or name another --index")
     except OSError as error:
         if error.errno not in {errno.ENOLCK, errno.ENOSYS, errno.EOPNOTSUPP}:  # as on Lustre and NFS without locks
             raise

@@ -1,4 +1,4 @@
-"""Records that are lines of text, as they are or as JSON (specs/datasets.md, D3)."""
+"""Split text files into chunks of whole lines, and read each line as a text or JSON record (specs/datasets.md, D3)."""
 
 from __future__ import annotations
 
@@ -28,29 +28,29 @@ _LAST_COMMA = re.compile(rb",[ \t\r\v\f]*\n")
 
 
 class LineReader(Protocol):
-    """What makes a record of a line."""
+    """A converter from lines to records."""
 
     @property
     def end(self) -> bytes:
-        """The byte that a line ends with."""
+        """The byte that ends a line."""
         ...
 
     def read(self, line: bytes) -> Record:
-        """Return the record that a line is, without its end; raises JsonError."""
+        """Convert a line without its line end to a record; raises JsonError."""
         ...
 
     def read_usual(self, lines: Sequence[bytes]) -> list[Record] | None:
-        """Return what ``read`` makes of each line, at less cost; None where one is not as lines usually are."""
+        """Convert many lines faster than ``read``; return None if any line needs special handling."""
         ...
 
-    def key_natively(self, data: bytes, wanted: Wanted) -> KeyedLines | None:
-        """Return what the kernel makes of lines; None where they are not for it."""
+    def key_natively(self, data: bytes, request: Wanted) -> KeyedLines | None:
+        """Digest lines with the native extension; return None if it cannot handle them."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Lines:
-    """A piece that is whole lines of the file ``name``, each with its end. The first has the number ``first``."""
+    """A chunk of whole lines of the file ``name``, with their line ends; ``first`` is the first line's number."""
 
     name: str
     first: int
@@ -58,11 +58,7 @@ class Lines:
     reader: LineReader
 
     def records(self, limit: int | None = None) -> list[Record]:
-        """Return the records that its lines are, without those that are blank.
-
-        Raises:
-            OperatingError: DATA-13 to DATA-17 and DATA-27, with the line.
-        """
+        """Return the records of the non-blank lines; raises OperatingError DATA-13 to DATA-17 or DATA-27."""
         lines = self.data.split(self.reader.end)
         if limit is not None:
             lines = [*islice((line for line in lines if line.strip(_BLANK)), limit)]
@@ -71,16 +67,18 @@ class Lines:
         return [self._read(number, line) for number, line in enumerate(lines, self.first) if line.strip(_BLANK)]
 
     def keys(self, keying: Keying) -> Keyed:
-        """Return their keys: by the kernel where it is, but for the lines that it leaves."""
-        made = self.reader.key_natively(self.data, _want(keying)) if has_kernel() else None
-        if made is None:
+        """Return the records' keys, from the native extension if available; Python handles the lines that it skips."""
+        native = self.reader.key_natively(self.data, _want(keying)) if has_kernel() else None
+        if native is None:
             return key_records(self.name, self.records(), keying)
-        left = [self._read(self.first + one.lines, self.data[one.start : one.end]) for one in made.left]
-        keyed, places = key_records(self.name, left, keying), [one.keys for one in made.left]
+        left = [
+            self._read(self.first + skipped.lines, self.data[skipped.start : skipped.end]) for skipped in native.left
+        ]
+        keyed, places = key_records(self.name, left, keying), [skipped.keys for skipped in native.left]
         shapes = SeenShapes()
-        shapes.add(map(_read_outline, made.outlines))
-        sequences = None if keying.sequences is None else keying.sequences.key_packed(made.texts, made.without_text)
-        return insert_keyed(Keyed(made.exact, made.normal, shapes, sequences), places, keyed)
+        shapes.add(map(_read_outline, native.outlines))
+        sequences = None if keying.sequences is None else keying.sequences.key_packed(native.texts, native.without_text)
+        return insert_keyed(Keyed(native.exact, native.normal, shapes, sequences), places, keyed)
 
     def _read(self, number: int, line: bytes) -> Record:
         data = line.removesuffix(b"\r")
@@ -103,7 +101,7 @@ def _want(keying: Keying) -> Wanted:
 
 
 def _read_outline(outline: bytes) -> Record:
-    """Return a record of the shape that the kernel has outlined."""
+    """Return a dummy record with the shape that the native extension reported."""
     return Record(b"", "json", parse(outline)) if outline else Record(b"", "bytes", "")
 
 
@@ -114,7 +112,7 @@ class _TextReader:
 
     def read(self, line: bytes) -> Record:
         if b"\n" in line:
-            fact = "ends otherwise than those before it; --reading 1 takes the line ends of Unix alone"
+            fact = "has a different line end than the lines before it; --reading 1 splits at LF only"
             raise JsonError("DATA-13", fact)
         return read_bytes([line], texts=self.texts)
 
@@ -126,37 +124,35 @@ class _TextReader:
         except UnicodeDecodeError:
             return None
 
-    def key_natively(self, data: bytes, wanted: Wanted) -> KeyedLines | None:
+    def key_natively(self, data: bytes, request: Wanted) -> KeyedLines | None:
         from glasslog_kernel.lines import key_text_lines
 
-        return key_text_lines(data, wanted) if self.end == b"\n" else None
+        return key_text_lines(data, request) if self.end == b"\n" else None
 
 
 def read_text_lines(name: str, stream: Expanded, options: ReadOptions, notes: Notes) -> Iterator[Lines]:
-    """Yield the pieces of a text whose lines are records; lines of no known encoding are bytes as they stand.
+    """Yield the chunks of a text whose lines are records. Lines in an unknown encoding are taken as raw bytes.
 
     Raises:
-        OperatingError: DATA-16 a line longer than 16 MiB; DATA-17 not encoded as its mark or ``options`` say.
+        OperatingError: DATA-16 a line longer than 16 MiB; DATA-17 the text does not decode in its declared encoding.
     """
     stream, _ = read_utf8(name, stream, options, notes, raw=True)
     head = stream.peek(TEXT_HEAD_BYTES)
     if options.reading > 1 and b"\n" not in head and b"\r" in head:
-        notes.add("its lines end as on old Macs", name, read_otherwise=True)
+        notes.add("its lines end with CR, as on old Macs", name, read_otherwise=True)
         return cut_lines(name, stream, _TextReader(options.texts, b"\r"))
     return cut_lines(name, stream, _TextReader(options.texts))
 
 
 def cut_lines(name: str, stream: Expanded, reader: LineReader, commas: Notes | None = None) -> Iterator[Lines]:
-    """Yield for each chunk of a file the lines that end in it; ``commas`` is told where one ends with a comma.
-
-    Such a line is no JSON, so either its comma is left out, or the file is refused.
+    """Split a stream into chunks of whole lines. ``commas`` gets a note if a line has a trailing comma.
 
     Raises:
-        OperatingError: DATA-16 a line does not end within 16 MiB.
+        OperatingError: DATA-16 a line longer than 16 MiB.
     """
     number, rest = 1, b""
     for chunk in chain(stream.chunks(), [b""]):
-        data = chunk or (reader.end if rest else b"")  # the last line may lack its own
+        data = chunk or (reader.end if rest else b"")  # the last line may lack a line end
         if size := data.rfind(reader.end) + 1:
             piece = Lines(name, number, b"".join((rest, memoryview(data)[:size])), reader)
             count, has_comma = _count_lines(piece.data, reader.end)
@@ -170,7 +166,7 @@ def cut_lines(name: str, stream: Expanded, reader: LineReader, commas: Notes | N
 
 
 def _count_lines(data: bytes, end: bytes) -> tuple[int, bool]:
-    """Return how many lines there are, and whether one ends with a comma."""
+    """Return the number of lines, and whether any ends with a comma."""
     if end == b"\n" and has_kernel():
         from glasslog_kernel.lines import count_lines
 

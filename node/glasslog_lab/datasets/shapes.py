@@ -1,8 +1,7 @@
-"""What the records of a data set look like, so that nobody proves a record absent that could never have been in it.
+"""Track the field names and types of a dataset's records, to reject exclusion proofs for impossible records.
 
-A row of a CSV file is an object of text: ``{"id":1}`` is in none, and an exclusion of it would say nothing about the
-row that was meant. So an index keeps the shapes that were seen, and ``prove-record`` holds what it is asked for against
-them.
+Every CSV value is a string, so ``{"id":1}`` is in no CSV dataset, and excluding it says nothing about the row that was
+meant. The index stores the shapes seen, and ``dataset prove`` checks a query against them.
 """
 
 from __future__ import annotations
@@ -21,8 +20,8 @@ _WORDS: Mapping[type, str] = {
 }  # fmt: skip
 _NORMAL = "normal"
 
-Members: TypeAlias = tuple[tuple[str, str], ...] | None  # of an object each member, and what its value is
-RecordShape: TypeAlias = tuple[str, Members]  # the kind of a record, and its members
+Members: TypeAlias = tuple[tuple[str, str], ...] | None  # an object's field names and value types
+RecordShape: TypeAlias = tuple[str, Members]  # a record's kind and fields
 
 
 def _members(value: Meaning) -> Members:
@@ -36,28 +35,28 @@ def _shape(record: Record) -> RecordShape:
 
 
 def _normal(members: Members) -> RecordShape:
-    """Return the shape of a normal form, in which all values are text."""
+    """Return the shape of a normal form, in which all values are strings."""
     return _NORMAL, members and tuple((name, "") for name, _ in members)
 
 
 def _outline(value: Meaning) -> tuple[object, ...] | None:
-    """Return what ``_members`` depends on, at less cost."""
+    """Return a cheap cache key for ``_members``."""
     return (*value, *map(type, value.values())) if isinstance(value, dict) else None
 
 
 class SeenShapes:
-    """Collects the shapes of records; with too many different ones it knows none."""
+    """A collector of distinct record shapes. It gives up and keeps none beyond ``SHAPES_MAX``."""
 
     def __init__(self) -> None:
         self._known: set[tuple[object, ...]] = set()
         self._shapes: set[RecordShape] | None = set()
 
     def add(self, records: Iterable[Record]) -> None:
-        """Take note of records."""
+        """Add the shapes of records."""
         if self._shapes is None:
             return
         for record in records:
-            # All that both shapes depend on, so that the order of records makes no difference.
+            # The key covers everything both shapes depend on, so the order of records does not matter.
             key = record.kind, _outline(record.meaning), record.row is None or _outline(record.row)
             if key in self._known:
                 continue
@@ -68,24 +67,24 @@ class SeenShapes:
                 return
 
     def merge(self, other: SeenShapes) -> None:
-        """Take note of what another has seen."""
+        """Add the shapes of another collector."""
         both = None if self._shapes is None or other._shapes is None else self._shapes | other._shapes
         self._shapes = both if both is None or len(both) <= SHAPES_MAX else None
 
     def as_plain(self) -> list[RecordShape] | None:
-        """Return what was seen, as JSON can hold it."""
+        """Return the shapes in a form that JSON can store."""
         return None if self._shapes is None else sorted(self._shapes, key=repr)
 
     @classmethod
     def from_plain(cls, plain: list[RecordShape] | None) -> SeenShapes:
-        """Return what ``as_plain`` told of, also where JSON has made lists of its tuples."""
+        """Restore a collector from the result of ``as_plain``, also after a JSON round trip."""
         seen = cls()
         listed = ((kind, None if some is None else tuple((a, b) for a, b in some)) for kind, some in plain or ())
         seen._shapes = None if plain is None else set(listed)
         return seen
 
     def result(self, *, one_line: bool = False) -> RecordShapes:
-        """Return what was seen."""
+        """Return the collected shapes, for the index."""
         found = tuple(sorted(self._shapes or (), key=repr))
         size = sum(len(name) for _, members in found for name, _ in members or ())
         return RecordShapes(found if size <= _NAMES_CHARACTERS_MAX else (), one_line)
@@ -93,25 +92,25 @@ class SeenShapes:
 
 @dataclass(frozen=True, slots=True)
 class RecordShapes:
-    """The shapes of a data set's records; none where they are too many, or were not kept."""
+    """The shapes of a dataset's records; empty if there were too many, or the index has none."""
 
     seen: Sequence[RecordShape] = ()
-    one_line: bool = False  # a record is a line of a file, without its end
+    one_line: bool = False  # each record is one line, without its line end
 
     def why_never(self, record: Record, *, normal: bool = False) -> str | None:
-        """Return why no record of the data set can be this one, or have its normal form; None where one could."""
+        """Return why the dataset cannot contain this record, or its normal form; None if it could."""
         if self.one_line and isinstance(record.meaning, str) and "\n" in record.meaning and not normal:
             return "a record there is one line without its end, and this has a line end"
         kind, members = _normal(_members(record.meaning)) if normal else _shape(record)
         if not self.seen or (kind, members) in self.seen:
             return None
-        if not (alike := [seen for one, seen in self.seen if one == kind]):
-            kinds = sorted({one for one, _ in self.seen} - {_NORMAL})
+        if not (alike := [seen for seen_kind, seen in self.seen if seen_kind == kind]):
+            kinds = sorted({seen_kind for seen_kind, _ in self.seen} - {_NORMAL})
             return f"records there are {' or '.join(kinds)}, and this is {kind}"
         return _compare(alike, members)
 
     def list_contents(self, fields: Sequence[str], *, is_field: bool) -> set[str]:
-        """Return what the types of all records show of their contents (D29): a field that is text in only some."""
+        """Return the content kinds that the field types imply (D29), for a field that is not always a string."""
         words = {
             dict(members or ()).get(fields[0]) for kind, members in self.seen if kind == "json" and len(fields) == 1
         }
@@ -119,7 +118,7 @@ class RecordShapes:
         return {"structured"} if is_object or words & {_WORDS[list], _WORDS[dict]} else set()
 
     def lack_text(self, fields: Sequence[str]) -> bool:
-        """Whether it is known that no record is a text; of one chosen field, that this is a text in none."""
+        """Return whether no record is known to be text; with one chosen field, whether that field never is."""
         if len(fields) != 1:
             return bool(self.seen) and all(kind != "bytes" for kind, _ in self.seen)
         text = (fields[0], _WORDS[str])
@@ -134,12 +133,12 @@ def _compare(alike: Sequence[Members], members: Members) -> str:
     if own not in names:
         return f"records there {'have ' + _show(names) if names else 'are no objects'}, and this has {_show({own})}"
     for at, (name, word) in enumerate(members):
-        words = sorted({seen[at][1] for seen in alike if seen is not None and tuple(one for one, _ in seen) == own})
+        words = sorted({seen[at][1] for seen in alike if seen is not None and tuple(field for field, _ in seen) == own})
         if word not in words:
             return f"{name!r} is {' or '.join(words)} there, and {word} here"
     return "no record there has values of these kinds together"
 
 
 def _show(names: Iterable[tuple[str, ...]]) -> str:
-    listed = [", ".join(one) or "no member" for one in sorted(names)]
+    listed = [", ".join(fields) or "no field" for fields in sorted(names)]
     return " or ".join(listed[:3])[:300] + (" …" if len(listed) > 3 else "")

@@ -1,7 +1,7 @@
-"""What a file is by its first bytes, where a data set's reader could take it for something else (D18).
+"""Identify file formats by their magic bytes, so that a reader does not misread a file (D18).
 
-A spreadsheet called ``.csv``, a page that a sign-in left, a database: read as text they give records that nobody
-means, and taken whole they hide the rows in them.
+A spreadsheet named ``.csv``, a sign-in page or a database gives meaningless records if read as text, and hides its rows
+if taken as one record.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ HEAD_BYTES = 4_096
 
 
 class Content(NamedTuple):
-    """``what`` a file is, to stand behind "is"; ``step``: how its records come to be read, where it holds any."""
+    """A detected format: ``what`` completes "the file is ...", and ``step`` says how to get its records read."""
 
     what: str
     step: str
@@ -32,17 +32,17 @@ _KNOWN: tuple[tuple[int, bytes, Content], ...] = (
     (0, b"\x28\xb5\x2f\xfd", Content("compressed with zstd", "give it a name that ends in .zst")),
     (4, b"1AY&SY", Content("compressed with bzip2", "give it a name that ends in .bz2")),
     (0, b"\xfd7zXZ\x00", Content("compressed with xz", "give it a name that ends in .xz")),
-    (0, b"\x04\x22\x4d\x18", Content("compressed with LZ4", "unpack it with `lz4 -d` and attest what comes out")),
-    (0, b"\xff\x06\x00\x00sNaPpY", Content("compressed with Snappy", "unpack it and attest what comes out")),
-    (0, b"\x1f\x9d", Content("compressed with compress", "unpack it with `gzip -d` and attest what comes out")),
+    (0, b"\x04\x22\x4d\x18", Content("compressed with LZ4", "unpack it with `lz4 -d` and attest the result")),
+    (0, b"\xff\x06\x00\x00sNaPpY", Content("compressed with Snappy", "unpack it and attest the result")),
+    (0, b"\x1f\x9d", Content("compressed with compress", "unpack it with `gzip -d` and attest the result")),
     (0, b"7z\xbc\xaf\x27\x1c", Content("a 7z archive", "unpack it with `7z x` and attest the folder")),
     (0, b"Rar!\x1a\x07", Content("a RAR archive", "unpack it with `unrar x` and attest the folder")),
     (257, b"ustar", Content("a tar archive", "give it a name that ends in .tar")),
     (0, b"PAR1", Content("a Parquet file", "add --format parquet, or give it a name that ends in .parquet")),
     (0, b"PARE", Content("a Parquet file whose footer is encrypted", "decrypt it with its key and attest that")),
     (0, b"ARROW1\x00\x00", Content("an Arrow file", "add --format arrow, or give it a name that ends in .arrow")),
-    (0, b"FEA1", Content("a Feather file of version 1", "write it anew as Feather version 2 or Parquet")),
-    (0, b"ORC", Content("an ORC file", "write it anew as Parquet, as pyarrow.orc reads it, and attest that")),
+    (0, b"FEA1", Content("a Feather file of version 1", "convert it to Feather version 2 or Parquet")),
+    (0, b"ORC", Content("an ORC file", "convert it to Parquet, for example with pyarrow.orc, and attest that")),
     (0, b"Obj\x01", Content("an Avro file", "write its records as JSONL, as `fastavro` does, and attest that")),
     (0, b"SQLite format 3\x00", Content("an SQLite database", "export each table as CSV, as `sqlite3 -csv` does")),
     (8, b"DUCK", Content("a DuckDB database", "export each table with COPY ... TO 'rows.parquet' and attest that")),
@@ -60,11 +60,11 @@ _KNOWN: tuple[tuple[int, bytes, Content], ...] = (
 _ANY_KNOWN = re.compile(
     b"|".join((b".{%d}" % at if at else b"") + re.escape(magic) for at, magic, _ in _KNOWN), re.DOTALL
 )
-_CONTROL = bytes([*range(0x09), *range(0x0E, 0x1B)])  # in no text: a column may well be called ORCID
+_CONTROL = bytes([*range(0x09), *range(0x0E, 0x1B)])  # never in text, which tells magic bytes from a column named ORCID
 _PICKLES = tuple(bytes((0x80, version)) for version in (2, 3, 4, 5))
 _BY_NAME = {
-    ".br": Content("compressed with Brotli, by its name", "unpack it with `brotli -d` and attest what comes out"),
-    ".lz4": Content("compressed with LZ4, by its name", "unpack it with `lz4 -d` and attest what comes out"),
+    ".br": Content("compressed with Brotli, by its name", "unpack it with `brotli -d` and attest the result"),
+    ".lz4": Content("compressed with LZ4, by its name", "unpack it with `lz4 -d` and attest the result"),
     ".tfrecord": Content("a TFRecord file, by its name", _LOAD),
     ".tfrecords": Content("a TFRecord file, by its name", _LOAD),
 }
@@ -77,10 +77,10 @@ _ZIPPED = {
 
 
 def tell_content(name: str, head: bytes) -> Content | None:
-    """Return what a file holds by its first bytes, or by a name that says it; None for what may be anything else."""
+    """Identify a file by its first bytes, or by a telling suffix; None if it could be anything else."""
     suffix = split_suffix(name)[1]
     if head.startswith(b"PK\x03\x04"):
-        return _ZIPPED.get(suffix) or _tell_zipped(head)
+        return _ZIPPED.get(suffix) or _identify_zip(head)
     for at, magic, content in _KNOWN if _ANY_KNOWN.match(head) else ():
         if head.startswith(magic, at) and (not magic.isascii() or _has_control(head)):
             return content
@@ -90,7 +90,7 @@ def tell_content(name: str, head: bytes) -> Content | None:
 
 
 def detect_container(head: bytes) -> Literal["warc", "parquet", "arrow", "samples"] | None:
-    """Return the format that reads a file with these first bytes, after any decompression."""
+    """Return the record format that these first bytes, after any decompression, indicate."""
     if re.match(rb"WARC/[01]\.[0-9]+\r?\n", head):
         return "warc"
     if head.startswith(b"PAR1\x15"):
@@ -101,7 +101,7 @@ def detect_container(head: bytes) -> Literal["warc", "parquet", "arrow", "sample
 
 
 def is_text(head: bytes) -> bool:
-    """Whether a file begins as UTF-8 text, be its last letter cut."""
+    """Return whether bytes are the start of UTF-8 text; the last character may be cut off."""
     try:
         return codecs.utf_8_decode(head)[0] != "" and not _has_control(head)
     except UnicodeDecodeError:
@@ -112,8 +112,8 @@ def _has_control(head: bytes) -> bool:
     return len(head.translate(None, _CONTROL)) < len(head)
 
 
-def _tell_zipped(head: bytes) -> Content:
-    """Tell an Office file, which is a ZIP archive, by the name of its first member."""
+def _identify_zip(head: bytes) -> Content:
+    """Distinguish Office files from other ZIP archives by the name of the first member."""
     if b"opendocument.spreadsheet" in head[:120]:
         return _ZIPPED[".ods"]
     if head.startswith((b"[Content_Types].xml", b"_rels/", b"docProps/", b"xl/"), 30):
@@ -122,19 +122,19 @@ def _tell_zipped(head: bytes) -> Content:
 
 
 class _Head:
-    """The beginning of a file, as ``recognise`` reads one; of a file that is too long to be a message."""
+    """A file's first bytes for ``recognise``, presented as a file too long to be a server's error message."""
 
-    size = HEAD_BYTES + 1  # a short row with a member `message` is a row
+    size = HEAD_BYTES + 1  # a short row with a `message` field is still a row
 
     def __init__(self, head: bytes) -> None:
         self._head = head
 
     def read_at(self, offset: int, count: int) -> bytes:
-        """Return at most ``count`` bytes."""
+        """Read at most ``count`` bytes."""
         return self._head[offset : offset + count]
 
 
 def tell_page(name: str, head: bytes) -> Content | None:
-    """Return what a server sent instead of a file, such as a page for signing in; None where nothing says so."""
+    """Identify a web page or error that a server sent instead of the file; None if there is no sign of one."""
     found = recognise(name, _Head(head))
     return None if found is None else Content(found.what, found.next_step)

@@ -1,4 +1,8 @@
-"""What tells two installations apart that could make other keys of one file (D25, D26)."""
+"""Identify the software that computes record keys: package versions, a source digest, and the native extension.
+
+The description is compared only with that of a saved run (D25), a cache record (D27) or a cluster worker (D26). It
+never enters a root or an attestation.
+"""
 
 from __future__ import annotations
 
@@ -13,13 +17,18 @@ from pathlib import Path
 
 from glasslog_lab.datasets.kernel import has_kernel
 
-# Where records, their keys and their trees are made.
-_PACKAGES = ("glasslog.records", "glasslog.detection.overlap", "glasslog_lab.datasets", "glasslog_lab.overlap")
-KERNEL = "the kernel"
+# The packages that compute records, keys and trees.
+_PACKAGES = (
+    "glasslog.records",
+    "glasslog.detection.overlap",
+    "glasslog_lab.datasets",
+    "glasslog_lab.detection.overlap",
+)
+KERNEL = "the native extension"
 
 
 def describe_software(*, with_arrow: bool) -> dict[str, str]:
-    """Return the version of each part by its name; the kernel's only where it is used."""
+    """Return the version of each component by name; the native extension is listed only if it is in use."""
     found = {
         "glasslog": f"{_find_version('glasslog')} with the sources {_digest_files(*_PACKAGES)}",
         "Python": f"{sys.version_info.major}.{sys.version_info.minor} with Unicode {unicodedata.unidata_version}",
@@ -33,7 +42,7 @@ def describe_software(*, with_arrow: bool) -> dict[str, str]:
 
 @cache
 def _find_version(name: str) -> str:
-    """Return a package's version: by the name of its folder of metadata, which costs far less than reading that."""
+    """Return a package's version from the name of its metadata folder, which is far cheaper than reading it."""
     begins, ends = name.replace("-", "_") + "-", ".dist-info"
     for folder in sys.path:
         with suppress(OSError):
@@ -50,7 +59,7 @@ def _find_version(name: str) -> str:
 
 @cache
 def _digest_files(*packages: str) -> str:
-    """Return a digest of the modules in these packages: between releases, a version says little."""
+    """Digest all modules of the packages, subfolders included; between releases, a version says little."""
     state = sha256()
     for package in packages:
         for path in sorted(Path(import_module(package).__path__[0]).rglob("*.py")):

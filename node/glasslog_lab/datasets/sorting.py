@@ -1,9 +1,9 @@
-"""Sorting more keys than fit in memory, in tasks that any processor can do (D12).
+"""Sort more keys than fit in memory: a parallel external merge sort (D12).
 
-An entry is a key of 32 bytes and how often it came, 8 bytes. Keys are sorted in runs, which lie in a file that has no
-name. What all runs hold of some first bytes is a shard, and is merged by itself. Too large a shard is cut by the next
-byte in the same way. So nothing is assumed about how keys are distributed: whoever contributes records to a data set
-can choose digests that begin alike.
+An entry is a 32-byte key and its 8-byte count. Keys are sorted in runs, which are stored in an anonymous temporary
+file. The entries of all runs that share a key prefix form a shard, which is merged independently. An oversized shard is
+split by the next byte. Keys are not assumed to be uniform: anyone who contributes records can choose digests with a
+common prefix.
 """
 
 from __future__ import annotations
@@ -27,23 +27,23 @@ from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.sources import MAKE_ROOM
 
 ENTRY_BYTES = 40
-RUN_KEYS = 1 << 17  # whole tiles of the order tree; also the most entries of a shard
-_SHARDS_A_RUN = 4  # small shards are put together up to this part of a run: all processors then end at about one time
+RUN_KEYS = 1 << 17  # whole tiles of the order tree; also the most entries in a shard
+_SHARDS_A_RUN = 4  # small shards are combined up to this fraction of a run, so that all workers finish together
 _ONCE = (1).to_bytes(8, "big")
 
 
 def cut(packed: bytes, size: int) -> list[bytes]:
-    """Return the keys, entries or hashes of ``size`` bytes that stand one after another."""
+    """Split concatenated keys, entries or hashes into items of ``size`` bytes."""
     return [*map(itemgetter(0), iter_unpack(f"{size}s", packed))]
 
 
 def sort_keys(keys: bytes) -> bytes:
-    """Return the entries of keys: each key once, in ascending order, with its count."""
+    """Return sorted entries for keys: each distinct key with its count."""
     if has_kernel():
         from glasslog_kernel import sorting
 
         return sorting.sort_keys(keys)
-    by_first = [list[bytes]() for _ in range(256)]  # each is then sorted within the processor's cache
+    by_first = [list[bytes]() for _ in range(256)]  # each bucket is then sorted within the CPU cache
     for (key,) in iter_unpack("32s", keys):
         by_first[key[0]].append(key)
     found = [*chain.from_iterable(map(sorted, by_first))]
@@ -53,12 +53,12 @@ def sort_keys(keys: bytes) -> bytes:
 
 
 def merge_entries(entries: bytes) -> bytes:
-    """Return entries in ascending order, those of one key as one."""
+    """Sort entries, and merge those with the same key."""
     if has_kernel():
         from glasslog_kernel import sorting
 
         return sorting.merge_entries(entries)
-    found = sorted(cut(entries, ENTRY_BYTES))  # which finds the runs and merges them
+    found = sorted(cut(entries, ENTRY_BYTES))  # Timsort finds the runs and merges them
     merged = b"".join(found)
     beginnings = memoryview(merged).cast("Q")[:: ENTRY_BYTES // 8]
     if not any(map(eq, beginnings, beginnings[1:])):
@@ -74,25 +74,25 @@ def _pack(counts: Counter[bytes]) -> bytes:
 
 
 class Shard(NamedTuple):
-    """All entries whose keys begin with some values of ``bits`` bits, yet to be merged."""
+    """The unmerged entries for a range of ``bits``-bit key prefixes."""
 
     entries: bytes
     bits: int
 
 
 class Runs:
-    """Sorted runs whose keys agree in their first ``depth`` bytes. One alone stays in memory."""
+    """Sorted runs whose keys share their first ``depth`` bytes. A single run stays in memory."""
 
     def __init__(self, tmp: Path | None, depth: int = 0) -> None:
         self._tmp, self._depth = tmp, depth
         self._first = b""
         self._file: BinaryIO | None = None
-        self._runs = list[tuple[int, "array[int]"]]()  # where each begins, and its entries before each next byte
+        self._runs = list[tuple[int, "array[int]"]]()  # each run's offset, and its entry count below each byte value
         self._sizes = [0] * 256
         self._end = 0
 
     def add(self, entries: bytes) -> None:
-        """Take a run; raises OperatingError FILE-08 where there is no room for it."""
+        """Add a run; raises OperatingError FILE-08 if there is no room for it."""
         column = entries[self._depth :: ENTRY_BYTES]
         fences = array("I", [bisect_left(column, byte) for byte in range(257)])
         self._sizes = [*map(sum, zip(self._sizes, map(sub, fences[1:], fences), strict=True))]
@@ -124,16 +124,16 @@ class Runs:
             low = high
 
     def close(self) -> None:
-        """Give the file back."""
+        """Delete the temporary file."""
         if self._file is not None:
-            with suppress(OSError):  # a full disk says so here again
+            with suppress(OSError):  # a full disk fails here again
                 self._file.close()
 
     def _cut_further(self, parts: Iterable[bytes], workers: Executor) -> Iterator[Shard]:
         deeper = Runs(self._tmp, self._depth + 1)
         try:
             for run in in_order(
-                (workers.start(merge_entries, some) for some in _gather(parts)), lambda: workers.prefetch
+                (workers.start(merge_entries, batch) for batch in _gather(parts)), lambda: workers.prefetch
             ):
                 deeper.add(run)
             yield from deeper.shards(workers)
@@ -150,16 +150,16 @@ class Runs:
 
 
 def _gather(parts: Iterable[bytes]) -> Iterator[bytes]:
-    """Yield entries about a run at a time."""
-    held, size = list[bytes](), 0
+    """Concatenate parts into batches of about one run."""
+    pending, size = list[bytes](), 0
     for part in parts:
-        held.append(part)
+        pending.append(part)
         size += len(part)
         if size >= RUN_KEYS * ENTRY_BYTES:
-            yield b"".join(held)
-            held, size = [], 0
+            yield b"".join(pending)
+            pending, size = [], 0
     if size:
-        yield b"".join(held)
+        yield b"".join(pending)
 
 
 @contextmanager

@@ -1,6 +1,6 @@
-"""The files of a data set, and one pass over the bytes of each, expanded where they are compressed.
+"""List a dataset's files, and read each as a hashed and decompressed byte stream.
 
-Nothing outside the path is read, nothing is written, and a file that changes meanwhile is refused (D11).
+Nothing outside the given path is read, nothing is written, and a file that changes while it is read is refused (D11).
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from glasslog_lab.datasets.croissant import Croissant
     from glasslog_lab.object_stores import ObjectReader, ObjectTree, StoredObject
 
-EXPANSION_MAX = 200  # times what was read; text of real corpora stays below 20
+EXPANSION_MAX = 200  # the ratio of decompressed to compressed size; real text corpora stay below 20
 EXPANSION_FREE_BYTES = 64 << 20
 MAKE_ROOM = "make room, or name another folder with --tmp"
 _PACKED = {*SHORT_TARS, *UNPACKERS}
@@ -41,14 +41,14 @@ OnRead: TypeAlias = Callable[[int], None]
 
 
 class FoundFile(NamedTuple):
-    """A file: its POSIX path below what is measured, and where it really is."""
+    """A dataset file: its POSIX path relative to the dataset, and its actual location."""
 
     name: str
     place: Place
 
 
 class Input(ByteSource, Protocol):
-    """A file, or one in an archive: its first bytes, then all of them in one pass or as a library reads it."""
+    """A file or archive member, which is read once in sequence or handed to a library that seeks."""
 
     @property
     def head(self) -> bytes:
@@ -56,15 +56,15 @@ class Input(ByteSource, Protocol):
         ...
 
     def borrow(self) -> AbstractContextManager[BinaryIO]:
-        """Give it to a library that seeks, before anything is read."""
+        """Open a seekable file object for a library. Call this before anything is read."""
         ...
 
 
-Opener: TypeAlias = Callable[[FoundFile], AbstractContextManager[Input]]  # for a look at a file before it is read
+Opener: TypeAlias = Callable[[FoundFile], AbstractContextManager[Input]]  # to inspect a file before it is read
 
 
 class Reading:
-    """One pass over a file: its chunks as they lie, hashed on the way."""
+    """A sequential reader of a file's raw bytes, which hashes them as they are read."""
 
     def __init__(self, stream: io.RawIOBase, on_read: OnRead, *, with_md5: bool) -> None:
         self._stream = stream
@@ -74,7 +74,7 @@ class Reading:
         self.size = 0
 
     def read(self, size: int = CHUNK_BYTES) -> bytes:
-        """Return at most ``size`` bytes more, none at the end."""
+        """Read at most ``size`` bytes; return none at the end."""
         data = self._stream.read(size) or b""
         self._sha256.update(data)
         if self._md5 is not None:
@@ -85,7 +85,7 @@ class Reading:
 
     @property
     def head(self) -> bytes:
-        """The first bytes, wherever reading stands."""
+        """The file's first bytes, regardless of the read position."""
         at = self._stream.tell()
         self._stream.seek(0)
         head = self._stream.read(HEAD_BYTES) or b""
@@ -94,25 +94,25 @@ class Reading:
 
     @property
     def state(self) -> tuple[int, int]:
-        """The size of the file and when it was written last, by which a change shows."""
+        """The file's size and modification time, to detect a change."""
         found = os.fstat(self._stream.fileno())
         return found.st_size, found.st_mtime_ns
 
     @contextmanager
     def borrow(self) -> Generator[BinaryIO]:
-        """Give the open file to a library that seeks, before anything is read; reading then starts at its beginning."""
+        """Lend the file to a library that seeks, before anything is read; afterwards reading starts at offset 0."""
         with open(os.dup(self._stream.fileno()), "rb") as file:  # noqa: PTH123  a descriptor, not a path
             yield file
         self._stream.seek(0)
 
     def digests(self) -> dict[str, bytes]:
-        """Return the digests of what was read, by algorithm."""
+        """Return the digests of the bytes read so far, by algorithm."""
         found = {"sha256": self._sha256.digest()}
         return found if self._md5 is None else {**found, "md5": self._md5.digest()}
 
 
 class _ObjectReading(Reading):
-    """One pass over an object in a store."""
+    """A hashing reader for an object in an object store."""
 
     def __init__(self, reader: ObjectReader, on_read: OnRead, *, with_md5: bool) -> None:
         super().__init__(reader, on_read, with_md5=with_md5)
@@ -138,10 +138,10 @@ def list_sources(where: Where) -> list[FoundFile]:
 
 
 def find_objects(tree: ObjectTree, described: Croissant | None = None) -> list[FoundFile]:
-    """Return a dataset's objects, sorted by name as bytes; with a description, only those it names.
+    """Return a dataset's objects, sorted by name as bytes; with a description, only those that it names.
 
     Raises:
-        OperatingError: FILE-03, FILE-04 an object that could not be a file in a folder; LOCATION-nn.
+        OperatingError: FILE-03 or FILE-04 an object could not be a file in a folder; LOCATION-nn.
     """
     objects = tree.list_objects()
     names = objects if described is None else described.select(objects)
@@ -149,7 +149,7 @@ def find_objects(tree: ObjectTree, described: Croissant | None = None) -> list[F
 
 
 def preload_objects(sources: Sequence[FoundFile]) -> Sequence[FoundFile]:
-    """Return a batch of small objects, fetched in parallel; raises as ``read_source``."""
+    """Fetch a batch of small objects in parallel; raises as ``read_source``."""
     from glasslog_lab.object_stores import preload
 
     with _as_dataset_errors():
@@ -159,7 +159,7 @@ def preload_objects(sources: Sequence[FoundFile]) -> Sequence[FoundFile]:
 
 @contextmanager
 def _as_dataset_errors() -> Generator[None]:
-    """Report an object that changed with the code of a dataset file that changed."""
+    """Report a changed object as DATA-12, like a changed file."""
     try:
         yield
     except OperatingError as error:
@@ -174,11 +174,11 @@ def name_sources(files: Listing) -> list[FoundFile]:
 
 
 def find_files(path: Path, apart: Sequence[Path] = (), described: Croissant | None = None) -> Listing:
-    """Return a data set's files: not what we keep beside them, and with a description only those it names.
+    """List a dataset's files except those in ``apart``; with a description, only those that it names.
 
     Raises:
-        OperatingError: FILE-01 nothing there or not readable, DATA-10 a name that is not UTF-8, DATA-11 a link out of
-            the folder or to a folder, or neither file nor folder.
+        OperatingError: FILE-01 missing or unreadable; DATA-10 a name that is not UTF-8; DATA-11 a link out of the
+            folder or to a folder, or a special file.
     """
     try:
         root = Path(os.path.realpath(path, strict=True))
@@ -202,22 +202,18 @@ def _resolve(roots: Sequence[Path], name: str, place: Path) -> Path | None:
     try:
         return _follow(place, *roots)
     except (OperatingError, OSError):
-        if is_left(name):  # the lock of an editor is a link to nothing, and Git keeps a socket
+        if is_left(name):  # editor locks are dangling links, and Git keeps a socket
             return None
         raise
 
 
-def _tell_nobody(_count: int) -> None:
+def _ignore_progress(_count: int) -> None:
     pass
 
 
 @contextmanager
-def open_source(source: FoundFile, on_read: OnRead = _tell_nobody, *, with_md5: bool = False) -> Generator[Reading]:
-    """Open a file.
-
-    Raises:
-        OperatingError: FILE-01 not readable, DATA-12 something else stands in its place.
-    """
+def open_source(source: FoundFile, on_read: OnRead = _ignore_progress, *, with_md5: bool = False) -> Generator[Reading]:
+    """Open a file; raises OperatingError FILE-01 if it is unreadable, DATA-12 if it is no longer a regular file."""
     if not isinstance(source.place, str | Path):
         from glasslog_lab.object_stores import ObjectReader
 
@@ -235,11 +231,11 @@ def open_source(source: FoundFile, on_read: OnRead = _tell_nobody, *, with_md5: 
 
 
 @contextmanager
-def read_source(source: FoundFile, on_read: OnRead = _tell_nobody, *, with_md5: bool = False) -> Generator[Reading]:
-    """Open a file for one pass; what is not read within is read at the end, so that the digests are of all of it.
+def read_source(source: FoundFile, on_read: OnRead = _ignore_progress, *, with_md5: bool = False) -> Generator[Reading]:
+    """Open a file for one pass. Unread bytes are read on exit, so that the digests cover the whole file.
 
     Raises:
-        OperatingError: FILE-01 not readable, DATA-12 it changed meanwhile, DATA-22 it was not fetched.
+        OperatingError: FILE-01 unreadable, DATA-12 it changed while it was read, DATA-22 it is a placeholder.
     """
     with open_source(source, on_read, with_md5=with_md5) as reading:
         before = reading.state
@@ -252,17 +248,13 @@ def read_source(source: FoundFile, on_read: OnRead = _tell_nobody, *, with_md5: 
 
 
 def refuse_pointer(name: str, head: bytes) -> None:
-    """Refuse what only says where a file's content lies.
-
-    Raises:
-        OperatingError: DATA-22.
-    """
+    """Raise OperatingError DATA-22 for a placeholder file, such as a Git LFS pointer."""
     if (pointer := recognise_pointer(head)) is not None:
         raise OperatingError("DATA-22", f"{quote(name)} is {pointer.what}", pointer.next_step)
 
 
 def find_suffix(name: str, reading: int = 2) -> str:
-    """Return what a file's name ends in without a compression, in lower case: ``.csv``; nothing for ``.csv`` alone."""
+    """Return a file's lower-case suffix without any compression suffix; none for a bare name such as ``.csv``."""
     if reading > 2 and name.lower().endswith(_OTHER_PACKED):
         name = name.rpartition(".")[0]
     stem, dot, last = name.rpartition("/")[2].rpartition(".")
@@ -273,7 +265,7 @@ def find_suffix(name: str, reading: int = 2) -> str:
 
 
 def split_compression(name: str) -> tuple[str, str]:
-    """Return a file's name without the suffix of a compression that is read, and that suffix or none."""
+    """Split a file name into its stem and its supported compression suffix, which may be empty."""
     plain, dot, last = name.rpartition(".")
     suffix = dot + last.lower()
     if suffix in SHORT_TARS:
@@ -282,7 +274,7 @@ def split_compression(name: str) -> tuple[str, str]:
 
 
 def find_compression(name: str, head: bytes, reading: int) -> str:
-    """Return how a file is compressed: by its content since reading version 3, and by its name where that is silent."""
+    """Return a file's compression suffix: by content since reading version 3, and otherwise by name."""
     named = split_compression(name)[1]
     if reading < 3:
         return named
@@ -290,51 +282,51 @@ def find_compression(name: str, head: bytes, reading: int) -> str:
 
 
 class Expanded:
-    """The bytes of a file as its records stand in it, in any amounts. ``size`` counts those that were read."""
+    """A buffered stream of a file's decompressed bytes. ``size`` counts the bytes read so far."""
 
     def __init__(self, chunks: Iterator[bytes], tmp: Path | None = None) -> None:
         self._chunks = chunks
         self._tmp = tmp
-        self._held, self._at = b"", 0
+        self._buffer, self._at = b"", 0
         self.size = 0
 
     def chunks(self) -> Iterator[bytes]:
-        """Return what is left, in chunks that are not empty."""
-        if held := len(self._held) - self._at:
-            yield self.read(held)
+        """Yield the remaining bytes in non-empty chunks."""
+        if buffered := len(self._buffer) - self._at:
+            yield self.read(buffered)
         yield from self._chunks
 
     @property
     def head(self) -> bytes:
-        """The next bytes, by which a file is recognised."""
+        """The next bytes, enough to identify a format."""
         return self.peek(HEAD_BYTES)
 
     def peek(self, size: int) -> bytes:
-        """Return the next ``size`` bytes, fewer only at the end, and leave them there."""
+        """Return the next ``size`` bytes without consuming them; fewer only at the end."""
         data = self.read(size)
         self._at -= len(data)
         self.size -= len(data)
         return data
 
     def read(self, size: int = CHUNK_BYTES) -> bytes:
-        """Return ``size`` bytes; fewer only at the end."""
-        if (have := len(self._held) - self._at) < size:
-            parts = [self._held[self._at :]]
+        """Read ``size`` bytes; fewer only at the end."""
+        if (have := len(self._buffer) - self._at) < size:
+            parts = [self._buffer[self._at :]]
             while have < size and (chunk := next(self._chunks, b"")):
                 parts.append(chunk)
                 have += len(chunk)
-            self._held, self._at = b"".join(parts), 0
-        found = self._held[self._at : self._at + size]
+            self._buffer, self._at = b"".join(parts), 0
+        found = self._buffer[self._at : self._at + size]
         self._at += len(found)
         self.size += len(found)
         return found
 
     @contextmanager
     def borrow(self) -> Generator[BinaryIO]:
-        """Give what is left to a library that seeks: in a file without a name, which is gone afterwards.
+        """Copy the remaining bytes to a temporary file for a library that seeks.
 
         Raises:
-            OperatingError: FILE-08 no room for it; what reading raises.
+            OperatingError: FILE-08 no room for the copy; any error of reading.
         """
         with ExitStack() as stack:
             try:
@@ -350,11 +342,10 @@ class Expanded:
 def expand(
     name: str, compression: str, reading: ByteSource, expansion_max: int = EXPANSION_MAX, tmp: Path | None = None
 ) -> Expanded:
-    """Return a file's bytes, uncompressed; ``tmp`` is the folder for a copy where one is needed.
+    """Return a stream of a file's decompressed bytes; ``tmp`` is the folder for any temporary copy.
 
-    Raises while it is read:
-        OperatingError: DATA-20 truncated or garbage, DATA-21 it expands more than ``expansion_max`` times,
-            EXTRA-01 no library for it.
+    Reading the stream raises OperatingError DATA-20 for truncated or invalid data, DATA-21 if it expands more than
+    ``expansion_max`` times, and EXTRA-01 if a library is missing.
     """
     if not compression:
         return Expanded(iter(reading.read, b""), tmp)
@@ -362,10 +353,10 @@ def expand(
 
 
 def _bounded(name: str, chunks: Iterator[bytes], reading: ByteSource, most: int) -> Iterator[bytes]:
-    made = 0
+    total = 0
     for chunk in chunks:
-        made += len(chunk)
-        if made > EXPANSION_FREE_BYTES and made > most * reading.size:
+        total += len(chunk)
+        if total > EXPANSION_FREE_BYTES and total > most * reading.size:
             refuse("DATA-21", f"{quote(name)} expands to more than {most} times its size")
         yield chunk
 

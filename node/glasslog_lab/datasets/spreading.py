@@ -1,7 +1,7 @@
-"""One pass over the files of a data set on many processors, with the result and the first fault of one (D24).
+"""Schedule the digesting of a dataset on many processors, with the same result and first error as on one (D24).
 
-Small files go to a worker in batches, and it reads them. A large one is read here, since its digest takes one pass from
-the first byte on, and the workers key its pieces.
+Small files go to workers in batches. A large file is read here, because its SHA-256 is sequential, and the workers
+digest its chunks.
 """
 
 from __future__ import annotations
@@ -25,18 +25,18 @@ from glasslog_lab.walking import find_size
 
 OnRecords: TypeAlias = Callable[[Sequence[Record]], None]
 
-# Work is counted in bytes of plain text.
-WORTH_BYTES = 4 << 20  # less is done before others have begun
+# Work is measured in bytes of plain text.
+WORTH_BYTES = 4 << 20  # less than this is done before workers could start
 BATCH_BYTES = 2 << 20
-_FILE_BYTES = 4 << 10  # what it costs to open one
+_FILE_BYTES = 4 << 10  # the cost of opening a file
 _PACKED_TIMES = 4
-WHOLE_BYTES_MAX = 2 << 30  # of a file that one worker reads: a kill loses all work on it
-_FED = 4  # about so many processors can key what one unpacks
+WHOLE_BYTES_MAX = 2 << 30  # of a file that one worker reads whole: a kill loses all work on it
+_FED = 4  # roughly the number of workers that one decompressor can keep busy
 _TEXT = {"json", "lines", "csv", "tsv"}
 
 
 class Batch(NamedTuple):
-    """Files that follow one another: for one worker to read ``whole``, or else to be cut into pieces."""
+    """Consecutive files that one worker reads ``whole``, or else a file to split into chunks."""
 
     files: Planned
     whole: bool
@@ -44,12 +44,12 @@ class Batch(NamedTuple):
 
 
 def is_plain_text(source: FoundFile, form: RecordFormat | None) -> bool:
-    """Whether a file's records stand in it as text, so that it is cut at next to no cost."""
+    """Return whether a file is uncompressed text, which is nearly free to split."""
     return form in _TEXT and not split_compression(source.name)[1] and not source.name.lower().endswith(".zip")
 
 
 def find_sizes(planned: Planned) -> list[int]:
-    """Return about how large each file is; what cannot be read is told by whoever reads it."""
+    """Return each file's size; 0 for an unreadable file, which its reader will report."""
     sizes = list[int]()
     for source, _ in planned:
         try:
@@ -60,20 +60,20 @@ def find_sizes(planned: Planned) -> list[int]:
 
 
 def make_batches(planned: Planned, sizes: Sequence[int], batch_bytes: int, whole_bytes: int) -> list[Batch]:
-    """Return the files in batches. A larger one is cut, unless that costs much and it has at most ``whole_bytes``."""
-    batches, first, held = list[Batch](), 0, 0
+    """Group files into batches. A large file is split, unless splitting is costly and it fits ``whole_bytes``."""
+    batches, first, batch_work = list[Batch](), 0, 0
     for at, ((source, form), size) in enumerate(zip(planned, sizes, strict=True)):
         is_packed = form not in {None, "files"} and not is_plain_text(source, form)
         work = _FILE_BYTES + (size * _PACKED_TIMES if is_packed else size)
-        if held and held + work > batch_bytes:
-            batches.append(Batch(planned[first:at], whole=True, work=held))
-            first, held = at, 0
+        if batch_work and batch_work + work > batch_bytes:
+            batches.append(Batch(planned[first:at], whole=True, work=batch_work))
+            first, batch_work = at, 0
         if work > batch_bytes:
             batches.append(Batch([(source, form)], size <= whole_bytes and not is_plain_text(source, form), work))
             first = at + 1
         else:
-            held += work
-    return [*batches, Batch(planned[first:], whole=True, work=held)] if held else batches
+            batch_work += work
+    return [*batches, Batch(planned[first:], whole=True, work=batch_work)] if batch_work else batches
 
 
 class LocalExecutors(NamedTuple):
@@ -89,7 +89,7 @@ class LocalExecutors(NamedTuple):
 
 @dataclass
 class Pass:
-    """Reads files with the processors of this machine. Who wants ``on_records`` has them all made in this thread."""
+    """A scheduler of one dataset run on local processors. With ``on_records``, all parsing stays in this thread."""
 
     job: Job
     planned: Planned
@@ -100,16 +100,16 @@ class Pass:
 
     @property
     def prefetch(self) -> int:
-        """How many tasks are under way at most."""
+        """The number of tasks to keep in flight."""
         return self.machine.threads.prefetch
 
     @property
     def sorters(self) -> Executor:
-        """Who sorts and folds keys."""
+        """The executor that sorts keys and hashes trees."""
         return self.machine.keying
 
     def read(self, done: int, behind: Mark | None, on_read: OnRead) -> Generator[Stretch]:
-        """Yield the stretches of all files but the first ``done`` in their order, from ``behind`` on.
+        """Yield task results in order, skipping the first ``done`` files and resuming after position ``behind``.
 
         Raises:
             OperatingError: DATA-nn, FILE-01, EXTRA-01.
@@ -117,11 +117,11 @@ class Pass:
         return self._read(_slice(self.batches, done, len(self.planned)), behind, on_read)
 
     def digest(self, count: int, on_read: OnRead) -> Iterator[bytes | None]:
-        """Yield the SHA-256 of the first ``count`` files, None for one that cannot be read."""
+        """Yield the SHA-256 of the first ``count`` files; None for an unreadable file."""
         threads = self.machine.threads
 
         def start(batch: Batch, size: int) -> Task[tuple[list[bytes | None], int]]:
-            if not batch.whole:  # in this thread, which Ctrl-C reaches: it may take hours
+            if not batch.whole:  # in this thread, so that Ctrl-C can interrupt what may take hours
                 return lambda: (digest_files(batch.files, on_read), 0)
             task = threads.start(digest_files, batch.files)
             return lambda: (task(), size)
@@ -133,14 +133,14 @@ class Pass:
             yield from digests
 
     def start_batch(self, files: Planned) -> Task[Stretch]:
-        """Have whole files read."""
+        """Start a task that reads whole files."""
         listed: Listed = [(name, place, form) for (name, place), form in files]
         return self.machine.processes.start(read_listed, self.job, listed)
 
     def start_pieces(
         self, source: FoundFile, form: RecordFormat | None, pieces: Iterable[tuple[Piece | None, Stretch]]
     ) -> Iterator[Task[Stretch]]:
-        """Have the pieces of a file keyed."""
+        """Start tasks that digest a file's chunks."""
         del form
         return (self._start_piece(source, piece, stretch) for piece, stretch in pieces)
 
@@ -149,7 +149,7 @@ class Pass:
             return lambda: stretch
         if self.on_records is not None:
             return partial(_complete, stretch, partial(self._show, source.name, piece, self.on_records))
-        if isinstance(piece, ReadPiece):  # to send its records costs more than to key them, and they may be large
+        if isinstance(piece, ReadPiece):  # sending parsed records, which may be large, costs more than digesting them
             keyed = piece.keys(self.job.keying)
             return partial(_complete, stretch, lambda: keyed)
         return partial(_complete, stretch, self.machine.keying.start(key_piece, self.job, piece))
@@ -170,7 +170,7 @@ class Pass:
     def _start_all(
         self, batches: Iterable[Batch], behind: Mark | None, on_read: OnRead
     ) -> Generator[Task[tuple[Stretch, Planned]]]:
-        """Yield tasks that each return a stretch, and the files of its batch that are left to be cut."""
+        """Yield tasks that each return a result and the files of their batch that remain to be split."""
         for files, whole, _ in batches:
             if whole and behind is None and self.on_records is None:
                 yield partial(_take_batch, files, self.start_batch(files), on_read)
@@ -213,7 +213,7 @@ def open_pass(
     sizes: Sequence[int] | None,
     report: Callable[[str], object],
 ) -> Generator[Pass]:
-    """Give a pass with ``jobs`` processors. Files stay whole where there are enough for all to work."""
+    """Open a scheduler with ``jobs`` processors. Files stay whole if there are enough to keep all workers busy."""
     sizes, width = sizes or find_sizes(planned), 1 if on_records is not None else jobs or count_processors()
     share = min(WHOLE_BYTES_MAX, 3 * sum(sizes) // (2 * min(width, _FED))) if width > 1 else 0
     batches = make_batches(planned, sizes, BATCH_BYTES, share)
@@ -222,7 +222,7 @@ def open_pass(
 
 
 def _slice(batches: Iterable[Batch], first: int, end: int) -> Iterator[Batch]:
-    """Yield the batches of the files from ``first`` up to ``end``."""
+    """Yield the batches restricted to the files from index ``first`` up to ``end``."""
     at = 0
     for batch in batches:
         if files := batch.files[max(0, first - at) : max(0, end - at)]:

@@ -1,4 +1,4 @@
-"""A `dataset` statement from what was measured and what is declared (D8, D9)."""
+"""Build a `dataset` attestation from a measurement and the declared facts (D8, D9)."""
 
 from __future__ import annotations
 
@@ -18,19 +18,19 @@ from glasslog_lab.datasets.manifest import MANIFEST_TYPE
 from glasslog_lab.datasets.measure import DatasetMeasured
 from glasslog_lab.datasets.normal import NORMAL_FORM
 
-FILES_MAX = 200  # in the statement itself
+FILES_MAX = 200  # listed in the attestation itself
 _FILE_NAMES_BYTES_MAX = 20_000
 
 
 def check_facts(facts: Facts) -> None:
-    """Check what is declared about a data set, before anything of it is read.
+    """Validate a dataset's declared facts, before any data is read.
 
     Raises:
-        OperatingError: DATA-28 a fact that the predicate does not allow, or none about where the data comes from.
+        OperatingError: DATA-28 a fact that the predicate does not allow, or no source category.
     """
     if not facts.get("sourceCategory"):
         raise OperatingError(
-            "DATA-28", "nothing says where the data comes from",
+            "DATA-28", "the source of the data is not declared",
             "--source public-dataset, licensed-private, other-private, crawled, user-data, synthetic or other",
         )  # fmt: skip
     _state({"name": "unnamed", **facts}, [{"name": "unnamed", "digest": {RECORDS: bytes(32).hex()}}])
@@ -42,12 +42,9 @@ def build_statement(
     croissant: Facts | None = None,
     overlap: Facts | None = None,
 ) -> Statement:
-    """Return the statement about a measured data set; ``facts`` overrule what ``croissant`` says.
+    """Build the attestation for a measured dataset; raises as ``check_facts``.
 
-    ``overlap`` is what there is to say about an index of its sequences.
-
-    Raises:
-        OperatingError: DATA-28 as ``check_facts``.
+    ``facts`` override those from ``croissant``. ``overlap`` describes the dataset's n-gram index, if it has one.
     """
     check_facts(facts)
     declared = {name: value for name, value in (croissant or {}).items() if name not in facts}
@@ -75,12 +72,12 @@ def _state(predicate: Facts, subjects: Sequence[Facts]) -> Statement:
         statement = from_json(json.dumps(value, ensure_ascii=False))
         Dataset.read(statement)
     except DecodeError as error:
-        raise OperatingError("DATA-28", f"no statement can say this: {error.fact}") from error
+        raise OperatingError("DATA-28", f"these facts are not valid in an attestation: {error.fact}") from error
     return statement
 
 
 def needs_manifest(measured: DatasetMeasured) -> bool:
-    """Whether the files are listed outside the statement: they are too many, or their digests would tell too much."""
+    """Return whether the files go in a separate manifest, because they are too many or the dataset is blinded."""
     names = (len(file.name.encode()) for file in measured.files)
     return measured.blinded or len(measured.files) > FILES_MAX or sum(names) > _FILE_NAMES_BYTES_MAX
 
@@ -106,7 +103,7 @@ def _describe(measured: DatasetMeasured) -> Facts:
         found["files"] = [
             {"name": file.name, "bytes": file.size, "digest": {"sha256": file.sha256.hex()}} for file in measured.files
         ]
-    assert found.keys() <= MEASURED, "a measured member may be declared"
+    assert found.keys() <= MEASURED, "every measured field must be in MEASURED"
     return found
 
 

@@ -1,4 +1,4 @@
-"""What is found in a stretch of a data set, and the tasks that find it: whole files, or a piece of one (D24)."""
+"""The tasks that workers run on a dataset, digesting a batch of files or one chunk, and their results (D24)."""
 
 from __future__ import annotations
 
@@ -19,21 +19,23 @@ from glasslog_lab.datasets.sources import FoundFile, OnRead, open_source, preloa
 from glasslog_lab.datasets.whole_files import describe_small_files, read_small_files
 from glasslog_lab.walking import Place
 
-BATCH_KEYS_BYTES_MAX = 128 << 20  # that one task holds: a small file may expand to very many records
+BATCH_KEYS_BYTES_MAX = 128 << 20  # per task: a small file can expand to very many records
 
 
-Listed: TypeAlias = list[tuple[str, Place, RecordFormat | None]]  # name, place and form: cheap to send
+Listed: TypeAlias = list[
+    tuple[str, Place, RecordFormat | None]
+]  # name, location and format as plain tuples, which pickle fast
 FileEnd: TypeAlias = tuple[int, int, bytes, bytes | None]
-"""A file that was read to its end: behind how many records of a stretch, its size, its SHA-256, its MD5 if wanted.
+"""A finished file: the result's record count at the file's end, its size, its SHA-256, and its MD5 if needed.
 
-It is a plain tuple, since a named one takes six times as long from one process to another.
+A named tuple would take six times as long to send between processes.
 """
 
 
 class Mark(NamedTuple):
-    """A place in a file: behind ``pieces`` pieces, which were cut from its first ``size`` bytes.
+    """A position in a file: after ``pieces`` chunks, split from its first ``size`` bytes, which hash to ``sha256``.
 
-    That is none of them where a library seeks in the file. ``state`` is the file's, as ``Reading.state`` gives it.
+    ``size`` is 0 if a library seeks in the file. ``state`` is the file's ``Reading.state``.
     """
 
     pieces: int
@@ -44,9 +46,9 @@ class Mark(NamedTuple):
 
 @dataclass(slots=True)
 class Stretch:
-    """What was found in some records that follow one another. It ends at ``mark``, or else with a file.
+    """The result for a range of consecutive records, which ends at ``mark`` or else at the end of a file.
 
-    Its keys are those of records, of normal forms and of word sequences, each in their order.
+    ``keys`` holds the keys of the records, of their normal forms and of their n-grams, each in order.
     """
 
     keys: tuple[list[bytes], list[bytes], list[bytes]] = field(default_factory=lambda: ([], [], []))
@@ -57,10 +59,10 @@ class Stretch:
     notes: Notes = field(default_factory=Notes)
     ends: list[FileEnd] = field(default_factory=list[FileEnd])
     mark: Mark | None = None
-    fault: OperatingError | None = None  # in the file behind the last that ended
+    fault: OperatingError | None = None  # in the file after the last finished one
 
     def add(self, keyed: Keyed) -> int:
-        """Take the next piece, and return how many bytes its keys are."""
+        """Append a chunk's digests, and return the size of its keys in bytes."""
         self.keys[0].append(keyed.exact)
         self.keys[1].append(keyed.normal)
         self.records += len(keyed.exact) // 32
@@ -74,8 +76,8 @@ class Stretch:
 
 
 def read_batch(job: Job, files: Planned) -> Stretch:
-    """Read whole files. It stops early at a fault, and at a mark once it holds too many keys."""
-    found, held = Stretch(), 0
+    """Digest whole files. Stop early at an error, or in the middle of a file once the keys take too much memory."""
+    found, key_bytes = Stretch(), 0
     options, keying, notes = job.options, job.keying, found.notes
     try:
         if len(files) > 1 and not isinstance(files[0][0].place, str | Path):
@@ -88,8 +90,8 @@ def read_batch(job: Job, files: Planned) -> Stretch:
             with read_source(source, with_md5=source.name in job.wants_md5) as reading:
                 if form is not None:
                     for pieces, piece in enumerate(read_pieces(source, form, reading, options, notes), 1):
-                        held += found.add(piece.keys(keying))
-                        if held > BATCH_KEYS_BYTES_MAX:
+                        key_bytes += found.add(piece.keys(keying))
+                        if key_bytes > BATCH_KEYS_BYTES_MAX:
                             found.mark = Mark(pieces, 0, b"", reading.state)
                             break
             digests = reading.digests()
@@ -105,14 +107,14 @@ def read_batch(job: Job, files: Planned) -> Stretch:
 
 
 def read_listed(job: Job, files: Listed) -> Stretch:
-    """Do what ``read_batch`` does, for files as they are sent."""
+    """Run ``read_batch`` on files given as plain tuples."""
     return read_batch(job, [(FoundFile(name, place), form) for name, place, form in files])
 
 
 def _read_small(job: Job, files: Planned, found: Stretch) -> bool:
-    """Read the next files as one piece, as far as they are small and a record each; return whether any were."""
+    """Digest the next small whole-file records as one chunk; return whether there were any."""
     rest = (files[at] for at in range(len(found.ends), len(files)))
-    whole = takewhile(lambda one: one[1] == "files" and one[0].name not in job.wants_md5, rest)
+    whole = takewhile(lambda file: file[1] == "files" and file[0].name not in job.wants_md5, rest)
     if not (contents := read_small_files(source for source, _ in whole)):
         return False
     names = [source.name for source, _ in files[len(found.ends) : len(found.ends) + len(contents)]]
@@ -125,12 +127,12 @@ def _read_small(job: Job, files: Planned, found: Stretch) -> bool:
 def cut_file(
     job: Job, source: FoundFile, form: RecordFormat | None, behind: Mark | None, on_read: OnRead
 ) -> Generator[tuple[Piece | None, Stretch]]:
-    """Yield a file's pieces, each with a stretch that lacks only its keys, and at last the stretch that ends the file.
+    """Yield a file's chunks, each with a result that lacks only its keys, and then the result that ends the file.
 
-    Pieces up to ``behind`` are passed over. Their bytes are read all the same, for the digest of the file.
+    Chunks up to ``behind`` are skipped, but their bytes are still read for the file's digest.
 
     Raises:
-        OperatingError: as ``read_source`` and ``read_pieces``; DATA-12 it is not the file that was marked.
+        OperatingError: as ``read_source`` and ``read_pieces``; DATA-12 the file changed since ``behind`` was recorded.
     """
     notes, is_same = Notes(), behind is None
     with read_source(source, on_read, with_md5=source.name in job.wants_md5) as reading:
@@ -149,12 +151,12 @@ def cut_file(
 
 
 def key_piece(job: Job, piece: Piece) -> Keyed:
-    """Return the keys of a piece."""
+    """Return a chunk's keys."""
     return piece.keys(job.keying)
 
 
 def digest_file(source: FoundFile, most: int | None = None, on_read: OnRead = lambda _count: None) -> Mark | None:
-    """Return a mark before any piece that has the digest of a file, or of its first bytes; None: it cannot be read."""
+    """Hash a file, or its first ``most`` bytes, into a position before any chunk; None if it is unreadable."""
     try:
         with open_source(source, on_read) as reading:
             while reading.size != most and reading.read(1 << 20 if most is None else min(1 << 20, most - reading.size)):
@@ -165,5 +167,5 @@ def digest_file(source: FoundFile, most: int | None = None, on_read: OnRead = la
 
 
 def digest_files(files: Planned, on_read: OnRead = lambda _count: None) -> list[bytes | None]:
-    """Return the SHA-256 of each file, None for one that cannot be read."""
+    """Return the SHA-256 of each file; None for an unreadable file."""
     return [None if (found := digest_file(source, None, on_read)) is None else found.sha256 for source, _ in files]

@@ -1,5 +1,3 @@
-"""Pieces of a table of text, in which its reader has found nothing to refuse."""
-
 from __future__ import annotations
 
 import csv
@@ -17,30 +15,30 @@ from glasslog_lab.datasets.regular_rows import Regular
 
 
 def allow_long_fields() -> None:
-    """Lift the limit of the module ``csv`` in this process, which is 128 KiB."""
+    """Raise the ``csv`` module's field limit of 128 KiB for this process."""
     csv.field_size_limit(max(csv.field_size_limit(), RECORD_BYTES_MAX))
 
 
 @dataclass(frozen=True, slots=True)
 class ParsedRows:
-    """Rows of the file ``name`` that were read line by line."""
+    """A chunk of CSV rows of the file ``name`` that were parsed line by line."""
 
     name: str
     making: RowMaking
     rows: list[list[str]]
 
     def records(self, limit: int | None = None) -> list[Record]:
-        """Return its records."""
+        """Return the records."""
         return [*map(self.making.choose_maker(), self.rows[:limit])]
 
     def keys(self, keying: Keying) -> Keyed:
-        """Return their keys."""
+        """Return the records' keys."""
         return key_records(self.name, self.records(), keying)
 
 
 @dataclass(frozen=True, slots=True)
 class RegularRows:
-    """Regular rows of the file ``name`` as they stand there, and empty lines."""
+    """A chunk of unparsed regular rows, and empty lines, of the CSV file ``name``."""
 
     name: str
     making: RowMaking
@@ -48,23 +46,23 @@ class RegularRows:
     data: bytes
 
     def records(self, limit: int | None = None) -> list[Record]:
-        """Return its records."""
+        """Return the records."""
         return [*map(self.making.choose_maker(), islice(self.read_rows(), limit))]
 
     def keys(self, keying: Keying) -> Keyed:
-        """Return their keys."""
+        """Return the records' keys."""
         making = self.making
-        wanted = want_rows(keying, making.list_members(), making.list_members(meant=True), making.field)
-        if wanted is None:
+        request = want_rows(keying, making.list_members(), making.list_members(meant=True), making.field)
+        if request is None:
             return key_records(self.name, self.records(), keying)
         from glasslog_kernel.tables import key_table
 
-        made = key_table(self.data, self.regular.as_bytes(), wanted, decimal_comma=making.columns.decimal_comma)
+        native = key_table(self.data, self.regular.as_bytes(), request, decimal_comma=making.columns.decimal_comma)
         make = making.choose_maker()
-        return complete_rows(self.name, made, keying, lambda start: make(next(self.read_rows(start))))
+        return complete_rows(self.name, native, keying, lambda start: make(next(self.read_rows(start))))
 
     def read_rows(self, start: int = 0) -> Iterator[list[str]]:
-        """Yield the rows from the one that begins at ``start``."""
+        """Parse the rows from byte offset ``start``."""
         allow_long_fields()
         stream = io.BytesIO(self.data)
         stream.seek(start)

@@ -1,4 +1,4 @@
-"""Records that are rows of a table of text: CSV, TSV, and what programs save under these names (D3, D17)."""
+"""Read the rows of CSV and TSV files as records (D3, D17)."""
 
 from __future__ import annotations
 
@@ -21,16 +21,16 @@ from glasslog_lab.datasets.sources import Expanded
 from glasslog_lab.datasets.table_pieces import ParsedRows, RegularRows, allow_long_fields
 
 _RUN_BYTES_MAX = 2 << 20
-_RUN_BYTES_MIN = 1 << 12  # fewer regular rows are not worth a piece
-_PARSED_MAX = 512  # rows in a piece that was read line by line
+_RUN_BYTES_MIN = 1 << 12  # a shorter run of regular rows is not worth a chunk
+_PARSED_MAX = 512  # rows in a chunk that is parsed line by line
 
 
 def read_table(name: str, stream: Expanded, usual: str, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
-    """Yield the pieces of a table; ``usual`` separates fields where its kind of file is as everybody expects.
+    """Yield a table's chunks; ``usual`` is the format's default separator.
 
     Raises:
-        OperatingError: DATA-16 a row longer than 16 MiB, DATA-17 not encoded as it should be, DATA-18 not a table, a
-            NUL, a row of another width, or it can be read in several ways; DATA-27 no column ``options.field``.
+        OperatingError: DATA-16 a row longer than 16 MiB; DATA-17 wrong encoding; DATA-18 not a table, a NUL, a row of
+            the wrong width, or an ambiguous dialect; DATA-27 no column ``options.field``.
     """
     allow_long_fields()
     stream, converted = read_utf8(name, stream, options, notes)
@@ -39,40 +39,40 @@ def read_table(name: str, stream: Expanded, usual: str, options: ReadOptions, no
         return _Rows(name, _Lines(name, stream, layout, None), layout, None, new=False).read(options, notes)
     size = TEXT_HEAD_BYTES
     while len(head := stream.peek(size)) == size <= RECORD_BYTES_MAX and b"\n" not in head and b"\r" not in head:
-        size *= 16  # the names of many columns
+        size *= 16  # a very long header
     layout = tell_layout(name, head, options.table, usual, notes, whole=len(head) < size)
-    judge = _FirstRelease(usual) if layout.differs(usual) and not converted else None
-    return _Rows(name, _Lines(name, stream, layout, judge), layout, judge, new=converted).read(options, notes)
+    legacy = _LegacyParse(usual) if layout.differs(usual) and not converted else None
+    return _Rows(name, _Lines(name, stream, layout, legacy), layout, legacy, new=converted).read(options, notes)
 
 
 class _Rows:
-    """One pass over a table; ``new`` where rules 1 refused it.
+    """A reader of one table's rows; ``new`` is true if reading version 1 refused the table.
 
-    Runs of regular rows are passed on unread. All other rows are read here, so that here alone a table is refused.
+    Runs of regular rows are passed on unparsed. All other rows are parsed here, so only this class reports errors.
     """
 
-    def __init__(self, name: str, text: _Lines, layout: TableLayout, judge: _FirstRelease | None, *, new: bool) -> None:
-        self._name, self._text, self._layout, self._judge, self._new = name, text, layout, judge, new
+    def __init__(self, name: str, text: _Lines, layout: TableLayout, legacy: _LegacyParse | None, *, new: bool) -> None:
+        self._name, self._text, self._layout, self._legacy, self._new = name, text, layout, legacy, new
         self._rows = layout.quoting.read(text, layout.separator)
-        self._last = list[str]()  # the last row that is a record, or else the first
+        self._last = list[str]()  # the last record's row, or else the first row
 
     def read(self, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
         lenient = options.reading > 1
         making = RowMaking(self._read_columns(options.field, lenient=lenient), options.field, options.above)
         rows = self._parse(making, notes, lenient=lenient)
-        # Where rows lack the fields of their normal forms, a fault in the first of them is told before that.
-        wanted = _PARSED_MAX if options.normal_fields else int(not self._layout.header)
+        # With chosen normal fields, a syntax error in the first rows is reported before a missing field.
+        count_to_parse = _PARSED_MAX if options.normal_fields else int(not self._layout.header)
         while True:
-            parsed = list(islice(rows, wanted))
+            parsed = list(islice(rows, count_to_parse))
             if parsed:
                 yield ParsedRows(self._name, making, parsed)
-            if len(parsed) < wanted:
+            if len(parsed) < count_to_parse:
                 return
             while (run := self._text.take_run(making)) is not None:
                 piece, last = run
-                self._last, wanted = next(piece.read_rows(last)), 0
+                self._last, count_to_parse = next(piece.read_rows(last)), 0
                 yield piece
-            wanted = min(2 * wanted + 1, _PARSED_MAX)  # the fewer runs there are, the more seldom one is looked for
+            count_to_parse = min(2 * count_to_parse + 1, _PARSED_MAX)  # look for runs less often while none is found
 
     def _read_columns(self, field: str | None, *, lenient: bool) -> Columns:
         first = next((row for row in iter(self._next, None) if row and not (lenient and is_blank(row))), None)
@@ -85,17 +85,17 @@ class _Rows:
         if field is not None and field not in columns.names:
             refuse("DATA-27", f"{quote(self._name)} has no column {quote(field)}")
         self._text.begin_records(columns)
-        if self._judge is not None:
-            self._judge.add_row(columns.names)
+        if self._legacy is not None:
+            self._legacy.add_row(columns.names)
         self._new = self._new or (self._layout.header and list(columns.names) != first)
         self._last = first
         return columns
 
     def _parse(self, making: RowMaking, notes: Notes, *, lenient: bool) -> Iterator[list[str]]:
-        """Yield the next rows that are records, from wherever the text stands."""
+        """Yield the next rows that are records, from the current position."""
         columns, safe = making.columns, making.count_safe_bytes()
         width, void = len(columns.names), columns.void()
-        skips_blank = lenient and width > 1  # a row of one empty field is a record that says nothing
+        skips_blank = lenient and width > 1  # in a table of one column, an empty field is an empty record
         blank = 0
         for row in chain([] if self._layout.header else [self._last], iter(self._next, None)):
             if len(row) != width or (skips_blank and not any(row)):
@@ -103,14 +103,14 @@ class _Rows:
                     blank += len(row) == width
                     self._new = self._new or len(row) not in {0, width}
                     continue
-                row = self._mend(row, columns, lenient=lenient)  # noqa: PLW2901  the same, as it should be
+                row = self._fit_width(row, columns, lenient=lenient)  # noqa: PLW2901  the same row, corrected
             if void and any(row[place] for place in void):
                 self._refuse_unnamed(row, void)
             if self._text.taken > safe:
                 self._check_record(row, making)
             self._last = row
-            if self._judge is not None:
-                self._judge.add_row(row)
+            if self._legacy is not None:
+                self._legacy.add_row(row)
             yield row
         if lenient:
             self._finish(self._last, columns, notes, dropped=blank)
@@ -129,19 +129,19 @@ class _Rows:
         except csv.Error as error:
             first, last = self._text.row, self._text.number
             where = f"line {last}" if first == last else f"the row from line {first} to {last}"
-            # The module's own words tell a programmer how to open the file.
+            # The csv module's message is about how a programmer should open the file.
             loose = str(error).startswith("new-line character")
-            what = "a line end stands in a field without quotation marks" if loose else str(error)
+            what = "an unquoted field contains a line end" if loose else str(error)
             fact = f"{quote(self._name)} {where} cannot be read: {what}"
             if mark := self._layout.quoting.mark:
-                step = f"mend it; if quotation marks ({mark}) are a part of the text, say --quote none"
+                step = f"fix the row; if quotation marks ({mark}) are part of the text, use --quote none"
                 if f"\\{mark}" in self._text.last:
-                    step = f"say --quote '\\{mark}' if a backslash stands before marks in the text"
+                    step = f"use --quote '\\{mark}' if quotes in the text are escaped with a backslash"
                 raise OperatingError("DATA-18", fact, step) from error
             raise OperatingError("DATA-18", fact) from error
 
-    def _mend(self, row: list[str], columns: Columns, *, lenient: bool) -> list[str]:
-        """Return a row without empty fields that stand behind all columns, and with those that a program left out."""
+    def _fit_width(self, row: list[str], columns: Columns, *, lenient: bool) -> list[str]:
+        """Trim extra empty fields from a row, or pad it for empty unnamed columns; otherwise raise DATA-18."""
         width = len(columns.names)
         if lenient and is_blank(row[width:]) and not any(columns.names[len(row) :]):
             self._new = True
@@ -153,56 +153,56 @@ class _Rows:
             step = f"put text that holds {spell_separator(self._layout.separator)} between quotation marks"
             if width == 1:
                 fact += f", {quote(columns.names[0])}"
-                step = f"take out lines around the table that are no rows of it; or {step}"
+                step = f"remove the lines around the table that are not its rows; or {step}"
         elif self._text.ends_open:
             step = "fetch the file again: it seems to end within a row"
         else:
             fact += f": {quote(self._layout.separator.join(row))}"
-            step = "take the line out if it is no row, or write the file anew with a CSV library"
+            step = "remove the line if it is not a row, or rewrite the file with a CSV library"
         raise OperatingError("DATA-18", fact, step)
 
     def _refuse_unnamed(self, row: list[str], void: Sequence[int]) -> None:
         place = next(place for place in void if row[place])
-        fact = f"{quote(self._name)} line {self._text.number}: {quote(row[place])} stands in column {place + 1}"
+        fact = f"{quote(self._name)} line {self._text.number}: {quote(row[place])} is in column {place + 1}"
         raise OperatingError("DATA-18", f"{fact}, which has no name", "name the column, or take the text out")
 
     def _finish(self, last: list[str], columns: Columns, notes: Notes, *, dropped: int) -> None:
-        """Say what only the whole table shows.
-
-        Raises:
-            OperatingError: DATA-18 it is another table of as many columns where quotation marks are text.
-        """
+        """Add the notes that need the whole table; raises DATA-18 if it is also a valid table without quoting."""
         if (line := self._text.continued) and self._text.could_be_unquoted:
             if len(columns.names) > 1:
-                fact = f"{quote(self._name)} line {line} is a row by itself, or goes on with the text of the row above"
-                raise OperatingError("DATA-18", fact, "say --quote none if quotation marks are text, else --quote '\"'")
-            notes.add("fields between quotation marks hold line ends; --quote none if the marks are text", self._name)
+                fact = (
+                    f"{quote(self._name)} line {line} is a row by itself, or continues a quoted field of the row above"
+                )
+                raise OperatingError("DATA-18", fact, "use --quote none if quotation marks are text, else --quote '\"'")
+            notes.add("quoted fields hold line ends; use --quote none if the quotes are text", self._name)
         if is_total(last):
             notes.add(f"its last row is taken as a record: {quote(' '.join(filter(None, last)))}", self._name)
         if dropped:
-            otherwise = not self._new and self._judge is None
+            otherwise = not self._new and self._legacy is None
             notes.add("rows of separators alone are left out", self._name, read_otherwise=otherwise)
-        notes.read_otherwise |= self._judge is not None and self._judge.read_otherwise()
+        notes.read_otherwise |= self._legacy is not None and self._legacy.read_otherwise()
 
 
 class _Lines:
-    """The lines of a file as text, with their ends, and with a limit on how many bytes one row may take."""
+    """An iterator over a table's decoded lines, with their line ends, which limits the bytes of one row."""
 
-    def __init__(self, name: str, stream: Expanded, layout: TableLayout, judge: _FirstRelease | None) -> None:
-        self._name, self._layout, self._judge = name, layout, judge
+    def __init__(self, name: str, stream: Expanded, layout: TableLayout, legacy: _LegacyParse | None) -> None:
+        self._name, self._layout, self._legacy = name, layout, legacy
         self._chunks, self._end = stream.chunks(), layout.line_end.encode()
-        self._held, self._at = b"", 0
-        self._fault: Exception | None = None  # of the stream, behind what is held
+        self._buffer, self._at = b"", 0
+        self._fault: Exception | None = None  # a stream error that comes after the buffered bytes
         self.taken = 0  # bytes of the last row
         self._spaced = None if layout.quoting.spaced or layout.sure else f'{layout.separator} "'
         self.last = ""  # the last line
-        self.number = self.row = 0  # the last line that was taken, and the first of its row
+        self.number = self.row = 0  # the last line read, and the first line of its row
         self._width = 0  # of the table, once it is known
-        self._filled = b""  # for each column, whether it holds anything
-        self._first = list[str]()  # the lines of the row that names its columns
+        self._filled = b""  # for each column, whether it can hold a value
+        self._first = list[str]()  # the header's lines
         self.continued = 0  # the first line that does not begin a row
-        self.could_be_unquoted = layout.quoting.mark == '"' and not layout.sure  # each line is a row, marks or not
-        self.ends_open = False  # the last line lacks its end
+        self.could_be_unquoted = (
+            layout.quoting.mark == '"' and not layout.sure
+        )  # every line is a full row if quotes are text
+        self.ends_open = False  # the last line has no line end
         for _ in range(layout.skip):
             self.start_row()
             next(self, None)
@@ -214,14 +214,14 @@ class _Lines:
             self._first.clear()
 
     def begin_records(self, columns: Columns) -> None:
-        """Take note of the columns, once the first row was read."""
+        """Record the columns, after the first row is read."""
         self._width, self._filled = len(columns.names), bytes(name is not None for name in columns.names)
         if len(self._first) > 1:
             for line in self._first:
                 self._look_at_marks(line)
 
     def take_run(self, making: RowMaking) -> tuple[RegularRows, int] | None:
-        """Take the regular rows that come next, if they are worth a piece: that, and where its last row begins."""
+        """Return the next regular rows as a chunk, with the offset of its last row; None if they are too few."""
         layout = self._layout
         if layout.quoting != Quoting(layout.quoting.mark) or not layout.separator.isascii():
             return None
@@ -230,13 +230,13 @@ class _Lines:
             flat=self.could_be_unquoted, unspaced=self._spaced is not None,
         )  # fmt: skip
         most = max(0, min(_RUN_BYTES_MAX, making.count_safe_bytes()))
-        self._fetch(most // 2 - len(self._held) + self._at)
+        self._fetch(most // 2 - len(self._buffer) + self._at)
         start = self._at
-        end, lines, last = regular.find_run(self._held, start, min(start + most, len(self._held)))
-        if last is None or end < min(start + _RUN_BYTES_MIN, len(self._held)):
+        end, lines, last = regular.find_run(self._buffer, start, min(start + most, len(self._buffer)))
+        if last is None or end < min(start + _RUN_BYTES_MIN, len(self._buffer)):
             return None
-        data = self._held[start:end]
-        if self._judge is not None and not self._judge.pass_over(data, regular):
+        data = self._buffer[start:end]
+        if self._legacy is not None and not self._legacy.pass_over(data, regular):
             return None
         self._at, self.number = end, self.number + lines
         return RegularRows(self._name, making, regular, data), last - start
@@ -259,8 +259,8 @@ class _Lines:
         except UnicodeDecodeError:
             raise refuse_encoding(self._name, self.number, line) from None
         self.last = text
-        if self._judge is not None:
-            self._judge.add(text)
+        if self._legacy is not None:
+            self._legacy.add(text)
         if not self._width:
             self._first.append(text)
         elif '"' in text or (goes_on and text.strip()):
@@ -272,29 +272,32 @@ class _Lines:
         if self.could_be_unquoted and text.count(separator) != self._width - 1:
             self.could_be_unquoted = False
         if self._spaced is not None and self._spaced in text and has_spaced_mark(text, separator):
-            fact = f"{quote(self._name)} line {self.number} has a space before a quotation mark, as no line before it"
-            raise OperatingError("DATA-18", fact, "take the space out, or write the file anew with a CSV library")
+            fact = f"{quote(self._name)} line {self.number} has a space before a quotation mark, unlike earlier lines"
+            raise OperatingError("DATA-18", fact, "remove the space, or rewrite the file with a CSV library")
 
     def _check(self, size: int) -> None:
         if size > RECORD_BYTES_MAX:
             fact = f"{quote(self._name)} line {self.number} is in a row longer than {RECORD_BYTES_MAX} bytes"
-            raise OperatingError("DATA-16", fact, "split the record; if quotation marks are text, say --quote none")
+            raise OperatingError("DATA-16", fact, "split the record; if quotation marks are text, use --quote none")
 
     def _cut_line(self) -> bytes:
-        while not (end := self._held.find(self._end, self._at) + 1):
-            self._check(len(self._held) - self._at)
+        while not (end := self._buffer.find(self._end, self._at) + 1):
+            self._check(len(self._buffer) - self._at)
             if not self._fetch(1):
                 if self._fault is not None:
                     raise self._fault
-                if (end := len(self._held)) == self._at:
+                if (end := len(self._buffer)) == self._at:
                     raise StopIteration
                 self.ends_open = True
                 break
-        line, self._at = self._held[self._at : end], end
+        line, self._at = self._buffer[self._at : end], end
         return line
 
     def _fetch(self, size: int) -> bool:
-        """Hold so many bytes more; false where none came. A fault waits until the lines before it are judged."""
+        """Buffer ``size`` more bytes; return False if none came.
+
+        An error is deferred until earlier lines are checked.
+        """
         chunks = list[bytes]()
         try:
             while size > 0 and (chunk := next(self._chunks, b"")):
@@ -303,35 +306,35 @@ class _Lines:
         except (OperatingError, OSError) as error:
             self._chunks, self._fault = iter(()), error
         if chunks:
-            self._held, self._at = b"".join([memoryview(self._held)[self._at :], *chunks]), 0
+            self._buffer, self._at = b"".join([memoryview(self._buffer)[self._at :], *chunks]), 0
         return bool(chunks)
 
 
-class _FirstRelease:
-    """What rules 1 make of a table that rules 2 read in another way, line by line (D16)."""
+class _LegacyParse:
+    """A parallel parse under reading version 1, to detect whether it finds different rows (D16)."""
 
     def __init__(self, separator: str) -> None:
         self._separator = separator
-        self._open = False  # the next line goes on within quotation marks
+        self._open = False  # the next line continues a quoted field
         self._row = list[str]()
         self._width = 0
         self._refused = False
-        self._rows, self._rows_now = deque[int](), deque[int]()  # hashes of rows that only one of the rules has yet
-        self._apart = False  # they have found different rows
+        self._rows, self._rows_now = deque[int](), deque[int]()  # hashes of rows that only one version has yet
+        self._apart = False  # the versions found different rows
         self._has_names = self._has_records = False
 
     def add_row(self, row: Sequence[str | None]) -> None:
-        """Take the next row as rules 2 have it, the names first."""
+        """Add the next row as the current version reads it, beginning with the header."""
         self._has_records, self._has_names = self._has_records or self._has_names, True
         self._compare(self._rows_now, row)
 
     def read_otherwise(self) -> bool:
-        """Whether they take the whole table, and find other rows in it."""
+        """Return whether version 1 accepts the whole table and finds different rows."""
         taken = self._width > 0 and not self._refused and not self._open
         return taken and self._has_records and (self._apart or self._rows != self._rows_now)
 
     def pass_over(self, data: bytes, now: Regular) -> bool:
-        """Take rows that are regular by rules 2, if that can be done without reading them."""
+        """Skip a run of regular rows; return False if they have to be parsed for the comparison."""
         if self._refused:
             return True
         if self._open or not self._width:
@@ -343,7 +346,7 @@ class _FirstRelease:
         return True
 
     def _reads_alike(self, data: bytes, now: Regular) -> bool:
-        """Whether both rules have found the same rows so far, and will in these."""
+        """Return whether both versions found the same rows so far, and will in ``data``."""
         if self._rows or self._rows_now or now.separator != self._separator:
             return False
         fields = (now.line_end.encode() + data).replace(now.separator.encode(), now.line_end.encode())
@@ -357,7 +360,7 @@ class _FirstRelease:
             self._apart = self._rows.popleft() != self._rows_now.popleft()
 
     def add(self, line: str) -> None:
-        """Take the table's next line."""
+        """Parse the table's next line under version 1."""
         if self._refused:
             return
         text = f'"{line}' if self._open else line

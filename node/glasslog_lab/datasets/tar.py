@@ -1,7 +1,7 @@
-"""Archives of files, and of samples as WebDataset packs them: read front to back, nothing unpacked (D3, D11).
+"""Stream tar archives of files or WebDataset samples as records, without extracting them (D3, D11).
 
-The standard library's reader takes headers of any size into memory and follows what it finds; here a member is a plain
-file with a relative name, or the archive is refused.
+The standard library's reader loads headers of any size and follows links. Here every member must be a regular file with
+a relative name, or the archive is refused.
 """
 
 from __future__ import annotations
@@ -33,9 +33,11 @@ _PIECE_BYTES = 1 << 20  # of the archive
 _END = bytes(_BLOCK)
 _LINKS = {b"1": "a hard link", b"2": "a symbolic link", b"3": "a device", b"4": "a device", b"6": "a pipe",
           b"S": "a sparse file"}  # fmt: skip
-_USUAL = re.compile(rb".{124}([0-7]{11})[\0 ].{12}([0-7]{6}[\0 ]{2}).{356}", re.DOTALL)  # its size, and its sum
+_USUAL = re.compile(
+    rb".{124}([0-7]{11})[\0 ].{12}([0-7]{6}[\0 ]{2}).{356}", re.DOTALL
+)  # captures the size and the checksum
 _PAX = re.compile(rb"(\d{1,7}) ([^=\n]+)=")
-_LEFT = "holds files that a program left there, or that WebDataset passes over: they are no records"
+_LEFT = "holds files that a tool left there, or that WebDataset skips: they are not records"
 _HAS_ROWS = "holds files of rows, each one part of a sample; unpack it to have the rows as records"
 _META = re.compile(r"__[^/]*__(?:$|/)")
 _ROWS = re.compile(r"\.(?:arrow|csv|feather|jsonl|ndjson|parquet|tsv)(?:\.[a-z0-9]{2,4})?$", re.IGNORECASE)
@@ -44,7 +46,7 @@ T = TypeVar("T")
 
 
 class TarReader:
-    """The plain files of an archive, one after another; each must be read before the next is asked for."""
+    """A streaming reader of a tar archive's regular files; read each before asking for the next."""
 
     def __init__(self, name: str, stream: Expanded) -> None:
         self._archive = name
@@ -53,10 +55,10 @@ class TarReader:
         self._padding = 0
 
     def members(self) -> Iterator[tuple[str, int]]:
-        """Yield the name of each plain file of the archive, and how many bytes it has.
+        """Yield the name and size of each regular file.
 
         Raises:
-            OperatingError: DATA-19 truncated, not a tar archive, a link, device or sparse file, a name that leads out.
+            OperatingError: DATA-19 truncated, not a tar archive, a link, device or sparse file, or a path traversal.
         """
         long_name: bytes | None = None
         pax = dict[bytes, bytes]()
@@ -68,7 +70,7 @@ class TarReader:
                 if kind == b"x":
                     pax = found
                 elif found.keys() & {b"path", b"size"}:
-                    self._refuse("names or sizes all its files at once")
+                    self._refuse("has a global header that sets the name or size of all files")
                 continue
             if kind in (b"L", b"K"):  # GNU's long name, and long target of the link that follows
                 found_name = self._read_small(size).rstrip(b"\x00")
@@ -93,22 +95,22 @@ class TarReader:
                 self.read()
 
     def read(self, size: int = CHUNK_BYTES) -> bytes:
-        """Return at most so many bytes more of the member, none at its end."""
+        """Read at most ``size`` bytes of the current member; return none at its end."""
         if not self._left:
             return b""
-        wanted = min(size, self._left)
-        data = self._stream.read(wanted)
-        if len(data) < wanted:
+        count = min(size, self._left)
+        data = self._stream.read(count)
+        if len(data) < count:
             self._refuse("ends inside a file")
-        self._left -= wanted
+        self._left -= count
         if not self._left and len(self._stream.read(self._padding)) < self._padding:
             self._refuse("ends inside a file")
         return data
 
     def _next_header(self) -> tuple[bytes, int] | None:
-        """Return a header, and the size that it states."""
+        """Return the next header and the size that it declares; None at the archive's end."""
         header = self._stream.read(_BLOCK)
-        # Adler's lower half is one more than the sum of the bytes, which in ASCII stays below its modulus.
+        # A fast byte sum: Adler-32's lower half is the sum plus 1, which for ASCII stays below its modulus.
         if (usual := _USUAL.fullmatch(header)) is not None and header.isascii():
             size, check = usual.groups()
             if int(check[:6], 8) == (adler32(header) & 0xFFFF) - (adler32(check) & 0xFFFF) + 8 * 32:
@@ -116,10 +118,10 @@ class TarReader:
         if header == _END:
             for chunk in self._stream.chunks():
                 if chunk.strip(b"\x00"):
-                    self._refuse("goes on after its end")
+                    self._refuse("has data after its end marker")
             return None
         if len(header) < _BLOCK:
-            self._refuse("ends without the mark of its end")
+            self._refuse("ends without an end marker")
         plain = sum(header) - sum(header[148:156]) + 8 * 32
         if self._number(header[148:156]) != plain:
             self._refuse("is not a tar archive, or is damaged: a header's sum is wrong")
@@ -142,7 +144,7 @@ class TarReader:
             if head[2].startswith(b"GNU.sparse"):
                 self._refuse("holds a sparse file")
             if head[2] in found:
-                self._refuse("says one thing twice in an extended header")
+                self._refuse("has a duplicate key in an extended header")
             found[head[2]] = data[head.end() : end - 1]
             at = end
         return found
@@ -170,14 +172,14 @@ class TarReader:
         return name
 
     def _number(self, field: bytes) -> int:
-        if field[0] & 0x80:  # GNU's, for what octal digits do not hold
+        if field[0] & 0x80:  # GNU's base-256 form, for numbers too large for octal
             number = int.from_bytes(bytes((field[0] & 0x7F,)) + field[1:], "big")
             if number >= 1 << 63:
                 self._refuse("holds a file of an impossible size")
             return number
         digits = field.strip(b" \x00")
         if not re.fullmatch(rb"[0-7]*", digits):
-            self._refuse("is not a tar archive, or is damaged: a header's number is none")
+            self._refuse("is not a tar archive, or is damaged: a header has an invalid number")
         return int(digits or b"0", 8)
 
     def _decimal(self, digits: bytes) -> int:
@@ -193,48 +195,48 @@ class TarReader:
 
 
 def read_members(name: str, stream: Expanded, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
-    """Yield the files in an archive, as of files in a folder; raises as ``TarReader.members``."""
+    """Yield chunks with one record per file in the archive; raises as ``TarReader.members``."""
     members = _list_members(name, stream, options, notes)
-    return in_pieces(name, stream, members, lambda some: Files(name, some, options.texts))
+    return in_pieces(name, stream, members, lambda items: Files(name, items, options.texts))
 
 
 def read_samples(name: str, stream: Expanded, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
-    """Yield the samples: neighbouring files whose names agree up to the first dot of the last part.
+    """Yield chunks of samples: adjacent files whose names agree up to the first dot of the base name.
 
     Raises:
-        OperatingError: DATA-19 as ``TarReader.members``, or a part twice in a sample, or more than 4,096 of them.
+        OperatingError: DATA-19 as ``TarReader.members``, or a sample has a duplicate part or more than 4,096 parts.
     """
     samples = _list_samples(name, stream, options, notes)
-    return in_pieces(name, stream, samples, lambda some: Samples(name, some, options.texts))
+    return in_pieces(name, stream, samples, lambda items: Samples(name, items, options.texts))
 
 
 def in_pieces(
     name: str, stream: Expanded, found: Iterator[T | Record], make: Callable[[list[T]], Piece]
 ) -> Iterator[Piece]:
-    """Yield small records some at a time, and those that are read already by themselves."""
-    held, start = list[T](), stream.size
+    """Group small items into chunks with ``make``; an already parsed record becomes a chunk of its own."""
+    pending, start = list[T](), stream.size
     try:
-        for one in found:
-            if isinstance(one, Record):
-                yield from [make(held), ReadPiece(name, [one])] if held else [ReadPiece(name, [one])]
+        for item in found:
+            if isinstance(item, Record):
+                yield from [make(pending), ReadPiece(name, [item])] if pending else [ReadPiece(name, [item])]
             else:
-                held.append(one)
+                pending.append(item)
                 if stream.size - start < _PIECE_BYTES:
                     continue
-                yield make(held)
-            held, start = [], stream.size
+                yield make(pending)
+            pending, start = [], stream.size
     except (OperatingError, OSError):
-        if held:
-            yield make(held)  # a fault in one of these comes first
+        if pending:
+            yield make(pending)  # an error in these must be reported first
         raise
-    if held:
-        yield make(held)
+    if pending:
+        yield make(pending)
 
 
 def _list_members(name: str, stream: Expanded, options: ReadOptions, notes: Notes) -> Iterator[bytes | Record]:
     reader = TarReader(name, stream)
     for member, size in reader.members():
-        # By the rules of the first release, what programs left there is a record too (D16).
+        # Reading version 1 takes tool leftovers as records too (D16).
         if options.reading > 1 and is_left(member):
             notes.add(_LEFT, name, read_otherwise=True)
         else:
@@ -247,7 +249,7 @@ def _list_samples(
 ) -> Iterator[dict[str, bytes] | Record]:
     reader = TarReader(name, stream)
     current: str | None = None
-    parts, held = dict[str, bytes | Record](), 0
+    parts, sample_bytes = dict[str, bytes | Record](), 0
     for member, size in reader.members():
         if options.reading > 1 and (is_left(member) or _is_passed_over(member)):
             notes.add(_LEFT, name, read_otherwise=True)
@@ -256,27 +258,27 @@ def _list_samples(
             notes.add(_HAS_ROWS, name)
         key, part = split_sample_name(member)
         if key != current and parts:
-            yield _end_sample(parts, held, options)
-            parts, held = {}, 0
-        current, held = key, held + size
+            yield _end_sample(parts, sample_bytes, options)
+            parts, sample_bytes = {}, 0
+        current, sample_bytes = key, sample_bytes + size
         if part in parts:
             refuse("DATA-19", f"{quote(name)} holds {quote(member)} twice in one sample")
         if len(parts) >= _PARTS_MAX:
             refuse("DATA-19", f"{quote(name)} has more than {_PARTS_MAX} parts in the sample {quote(key)}")
-        parts[part] = _read_member(reader, member, held, options)
+        parts[part] = _read_member(reader, member, sample_bytes, options)
     if parts:
-        yield _end_sample(parts, held, options)
+        yield _end_sample(parts, sample_bytes, options)
 
 
 def _end_sample(parts: dict[str, bytes | Record], size: int, options: ReadOptions) -> dict[str, bytes] | Record:
     if size <= CONTENT_BYTES_MAX:
         return cast("dict[str, bytes]", parts)
     read = partial(read_bytes, texts=options.texts)
-    return read_sample({part: one if isinstance(one, Record) else read([one]) for part, one in parts.items()})
+    return read_sample({part: item if isinstance(item, Record) else read([item]) for part, item in parts.items()})
 
 
 def _is_passed_over(name: str) -> bool:
-    """Whether WebDataset's own loader gives no sample for a file: `__x__`, what is below it, what has no part."""
+    """Return whether WebDataset's own loader skips a file: `__x__`, files below it, and names without a part."""
     folder, _, last = name.rpartition("/")
     if _META.match(name) or "." not in last:
         return True
@@ -284,7 +286,7 @@ def _is_passed_over(name: str) -> bool:
 
 
 def _read_member(reader: TarReader, name: str, size: int, options: ReadOptions) -> bytes | Record:
-    """Return a member's bytes while its record has no more than a small ``size``; else its own record, read here."""
+    """Return a member's bytes if its record's ``size`` is small; otherwise digest it here and return its record."""
     first = reader.read(CONTENT_BYTES_MAX)
     if options.reading > 1:
         refuse_pointer(name, first)
@@ -294,7 +296,7 @@ def _read_member(reader: TarReader, name: str, size: int, options: ReadOptions) 
 
 
 def split_sample_name(name: str) -> tuple[str, str]:
-    """Return the key of a sample and the name of its part: ``a/b.c/7.cls.txt`` is ``cls.txt`` of ``a/b.c/7``."""
+    """Split a member name into sample key and part: ``a/b.c/7.cls.txt`` is part ``cls.txt`` of ``a/b.c/7``."""
     folder, slash, last = name.rpartition("/")
     stem, _, part = last.partition(".")
     return folder + slash + stem, part

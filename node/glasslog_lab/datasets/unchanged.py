@@ -1,7 +1,7 @@
-"""A data set that has not changed since its index was written is not read again (D27), by the cache's rules (K9).
+"""Skip reading a dataset that has not changed since its index was written (D27), under the cache's rules (K9).
 
-The record holds no digest of a file or of a record, and no secret: the index has what was found. It holds one digest of
-all that the index depends on, one of the index itself, and what a statement says of all files together.
+The cache record holds no secret and no digest of a file or record. It holds a digest of everything the index depends
+on, a digest of the index, and the file totals.
 """
 
 from __future__ import annotations
@@ -26,14 +26,14 @@ from glasslog_lab.datasets.options import Planned
 from glasslog_lab.datasets.pieces import Job, identify
 from glasslog_lab.walking import Listing, PlainKey, glance_at_all, list_trusted_devices, look_at, look_at_all
 
-KEPT_BYTES_MIN = 4 << 20  # less is read anew in less time than it takes to tell the software apart
-_FILE_BYTES = 4 << 10  # what it costs to open one
+KEPT_BYTES_MIN = 4 << 20  # a smaller dataset is read faster than the software can be identified
+_FILE_BYTES = 4 << 10  # the cost of opening a file
 _CHUNK_BYTES = 1 << 20
-_BY_VALUE = 2  # the version of `marshal` that writes equal values alike, whichever objects they are
+_BY_VALUE = 2  # the `marshal` version that writes equal values identically, regardless of object identity
 
 
 class Indexed(NamedTuple):
-    """What a pass found: all that its index says, and what it said beside that."""
+    """The result of a dataset run: the contents of its index, its file totals and its notes."""
 
     about: MeasuredAs
     files: Sequence[DatasetFile]
@@ -44,12 +44,12 @@ class Indexed(NamedTuple):
 
 
 class LastPass:
-    """The cache's record of an index. It has to be made before any file is read.
+    """The cache record for one index. Create it before any file is read.
 
-    ``told`` is all else that a pass depends on, and has a ``repr`` that says all of it.
+    ``inputs`` is everything else that the run depends on; its ``repr`` must show all of it.
     """
 
-    def __init__(self, cache: Cache, index: Path, files: Listing, job: Job, told: object) -> None:
+    def __init__(self, cache: Cache, index: Path, files: Listing, job: Job, inputs: object) -> None:
         self._cache, self._index, self._files = cache, index, files
         self._name = blake3(os.fsencode(index.resolve())).hexdigest(16) + ".index"
         self._started_ns, self._record = time.time_ns(), cache.load(self._name)
@@ -60,21 +60,23 @@ class LastPass:
         for names, places in files.in_batches():
             self._keys += (keys := look(places))
             state.update(marshal.dumps((keys, "\0".join(names)), _BY_VALUE))
-        is_wanted, self._is_flushed = self._is_worth_keeping, False
-        self._about = blake3(identify(job) + f"{told!a}\n".encode() + state.digest()).digest() if is_wanted else b""
+        is_worth_keeping, self._is_flushed = self._is_worth_keeping, False
+        self._about = (
+            blake3(identify(job) + f"{inputs!a}\n".encode() + state.digest()).digest() if is_worth_keeping else b""
+        )
 
     def list_sizes(self, planned: Planned) -> list[int]:
-        """Return about how large these of the files are, so that nobody has to look again."""
+        """Return the sizes of the planned files, without another ``stat``."""
         keys = dict(zip((name for names, _ in self._files.in_batches() for name in names), self._keys, strict=True))
         return [0 if (key := keys[source.name]) is None else key[2] for source, _ in planned]
 
     def prepare(self) -> None:
         """Make any later write to a file change its key. Call this before the files are read."""
-        places = (place for _, some in self._files.in_batches() for place in some)
+        places = (place for _, batch in self._files.in_batches() for place in batch)
         self._is_flushed = self._is_worth_keeping and flush_writes(places)
 
     def find(self) -> Indexed | None:
-        """Return what was found, if the files, the options and the index are as they were; else None."""
+        """Return the cached result if the files, the options and the index are unchanged; otherwise None."""
         with suppress(OperatingError, OSError, KeyError, TypeError):
             if self._record is None or self._record["about"] != self._about:
                 return None
@@ -90,7 +92,7 @@ class LastPass:
         return None
 
     def keep(self, found: Indexed) -> None:
-        """Record the index that was just written, while no other pass can write it."""
+        """Record the index that was just written. Call this while the work folder is still locked."""
         if self._is_flushed:
             record = {"about": self._about, "totals": found.totals, "notes": found.notes}
             with suppress(OSError, UnicodeEncodeError):
@@ -98,7 +100,7 @@ class LastPass:
 
     @cached_property
     def _is_worth_keeping(self) -> bool:
-        """Whether the key of every file can be trusted, and they are enough. Only then is a record made or used."""
+        """Whether every file's ``stat`` key can be trusted, and the dataset is large enough to be worth caching."""
         keys = [key for key in self._keys if key and is_reusable(key, self._started_ns, self._trusted)]
         work = sum([size for _, _, size, _, _ in keys]) + _FILE_BYTES * len(keys)
         return len(keys) == len(self._keys) and work >= KEPT_BYTES_MIN

@@ -1,4 +1,7 @@
-"""What an answer shows of a text in a data set (specs/datasets.md, D22). The explorer says the same."""
+"""Look up a text in a dataset: compute the digests to ask for, and interpret the answer's proofs (D19, D22).
+
+The explorer computes the same digests and verdicts in TypeScript.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ _Proofs: TypeAlias = Mapping[Asked, Inclusion | Exclusion]
 _FILES = {"file:bytes", "tar:bytes", "zip:bytes", "warc:bytes"}
 _ROWS = {"jsonl:json", "csv:json", "tsv:json", "parquet:json", "arrow:json", "tar:sample"}
 _OPAQUE = ("binary", "tokens", "structured", "document", "collection")  # in the order in which they are reported
-# An attestation without `recordContents` tells only by its names what its records are.
+# For an attestation without `recordContents`, the content is inferred from names.
 _TEXT_FIELD = re.compile(r"text|txt|content|caption|body|sentence|paragraph|article|document", re.IGNORECASE | re.ASCII)
 _TEXT_FILE = re.compile(r"\.(?:txt|text|md)\Z", re.IGNORECASE | re.ASCII)
 _TEXT_LINES = re.compile(r"\.(?:txt|text|md)(?:\.gz|\.zst)?\Z", re.IGNORECASE | re.ASCII)
@@ -32,9 +35,9 @@ _MEDIA_FILE = re.compile(r"\.(?:png|jpe?g|gif|webp|bmp|tiff?|wav|flac|mp3|ogg|mp
 
 @dataclass(frozen=True, slots=True)
 class Reach:
-    """What a text is compared with, and at which levels a text could be one of these.
+    """The limits of a text lookup: the ``unit`` that a text is compared with, and the levels at which it can match.
 
-    ``contents`` is what these contain (D29); ``is_inferred``: that was not measured, and follows from names.
+    ``contents`` are the content kinds of those units (D29); ``is_inferred`` if they come from names, not measurement.
     """
 
     unit: Unit
@@ -46,13 +49,13 @@ class Reach:
 
     @property
     def hindrance(self) -> str | None:
-        """Why no answer shows that a text is missing."""
+        """The reason why no answer can prove that a text is absent, if there is one."""
         return say(f"site.text.cannot.{self.unit}") if self.unit in {"rows", "partly"} else self.explain(is_text=True)
 
     def explain(self, *, is_text: bool) -> str | None:
-        """Return why a text, or a file that is none, could be in the dataset without being a record of it."""
+        """Return why a text, or a non-text file, could be in the dataset without being one of its records."""
         others = self.contents - {"text", "media", "float32"}
-        if not is_text:  # a picture or a document is not hidden in others, nor in the labels beside them
+        if not is_text:  # an image or a document cannot be hidden in others of its kind, or in their labels
             has_files = not self.contents.isdisjoint({"media", "document"})
             others -= {"document", "collection", "structured"} if has_files else {"collection"}
         if others:
@@ -61,7 +64,7 @@ class Reach:
 
 
 class TextVerdict(NamedTuple):
-    """``says`` has the level at which the outcome holds."""
+    """The outcome of a text lookup; ``says`` is the main sentence, which names the level of the match."""
 
     outcome: Literal["in", "not-in", "undecided"]
     says: str
@@ -69,14 +72,14 @@ class TextVerdict(NamedTuple):
 
 
 def find_stated_reach(dataset: Dataset, normal_fields: tuple[str, ...] | None) -> Reach:
-    """Return how far a dataset can answer, by its attestation; ``normal_fields`` as in ``_find_reach``."""
+    """Return the limits of a lookup from a dataset's attestation; ``normal_fields`` as in ``_find_reach``."""
     files = [(file.name, file.bytes) for file in dataset.files]
     reach = _find_reach(dataset.record_form or "", normal_fields)
     return _add_contents(reach, dataset.record_contents, files, dataset.records)
 
 
 def find_indexed_reach(about: MeasuredAs, files: Sequence[DatasetFile], records: int, *, normal: bool) -> Reach:
-    """Return how far a dataset can answer, by its index; ``files`` are needed only where that has no contents."""
+    """Return the limits of a lookup from a dataset's index; ``files`` are needed only if it lists no content kinds."""
     reach = _find_reach(about.record_form, about.normal_fields if normal else None)
     return _add_contents(reach, about.contents, [(file.name, file.size) for file in files], records)
 
@@ -102,7 +105,7 @@ def _add_contents(
 
 
 def _find_reach(record_form: str, normal_fields: tuple[str, ...] | None) -> Reach:
-    """Return how far a data set can answer; ``normal_fields`` is None where it has no normal forms of our version."""
+    """Return the limits of a lookup; ``normal_fields`` is None if the dataset has no normal forms of our version."""
     if normal_fields is not None and len(normal_fields) == 1:
         return Reach("field", normal_fields[0], normal=True)
     listed, has_field, field = record_form.partition(" field ")
@@ -114,7 +117,7 @@ def _find_reach(record_form: str, normal_fields: tuple[str, ...] | None) -> Reac
 
 
 def judge_answer(answer: TextAnswer, text: AskedText, dataset: Dataset) -> TextVerdict:
-    """Return what an answer shows by this statement, whose records root is the answer's."""
+    """Interpret an answer's proofs, given the attestation that has the answer's records root."""
     forms = dataset.normal_forms
     if forms is not None and (forms.version != NORMAL_FORM or RECORDS not in forms.root.digest):
         forms = None
@@ -122,15 +125,15 @@ def judge_answer(answer: TextAnswer, text: AskedText, dataset: Dataset) -> TextV
     proofs = {asked: proof for asked, proof in answer.proofs.items() if asked[0] == "exact" or has_forms}
     for proof in proofs.values():
         if dataset.records not in {None, proof.total}:
-            said = say("site.text.open.count", stated=f"{dataset.records:,}", proved=f"{proof.total:,}")
-            return TextVerdict("undecided", said)
+            sentence = say("site.text.open.count", stated=f"{dataset.records:,}", proved=f"{proof.total:,}")
+            return TextVerdict("undecided", sentence)
     reach = find_stated_reach(dataset, None if forms is None else forms.fields)
-    return _judge_presence(text, proofs) or _judge_absence(text, proofs, reach, textless=answer.textless)
+    return _check_presence(text, proofs) or _check_absence(text, proofs, reach, textless=answer.textless)
 
 
-def _judge_presence(text: AskedText, proofs: _Proofs) -> TextVerdict | None:
+def _check_presence(text: AskedText, proofs: _Proofs) -> TextVerdict | None:
     def find_levels(digests: Iterable[Asked]) -> set[str]:
-        return {one[0] for one in digests if isinstance(proofs.get(one), Inclusion)}
+        return {digest[0] for digest in digests if isinstance(proofs.get(digest), Inclusion)}
 
     means = (say("site.text.in.means"),)
     if levels := find_levels(text.whole):
@@ -141,31 +144,31 @@ def _judge_presence(text: AskedText, proofs: _Proofs) -> TextVerdict | None:
         return None
     if len(found) == len(text.lines) and not text.is_cut:
         return TextVerdict("in", say("site.text.in.lines", count=len(found)), means)
-    said = say("site.text.open.lines", found=len(found), lines=", ".join(f"{number:,}" for number in found))
-    return TextVerdict("undecided", said, _tell_cut(text))
+    sentence = say("site.text.open.lines", found=len(found), lines=", ".join(f"{number:,}" for number in found))
+    return TextVerdict("undecided", sentence, _describe_cut(text))
 
 
-def _judge_absence(text: AskedText, proofs: _Proofs, reach: Reach, *, textless: bool) -> TextVerdict:
+def _check_absence(text: AskedText, proofs: _Proofs, reach: Reach, *, textless: bool) -> TextVerdict:
     doubts = () if text.doubt is None or not reach.normal else (say(f"site.text.exact.{text.doubt}"),)
     is_normal = reach.normal and text.doubt is None
     if (why := _find_hindrance(text, reach, textless=textless)) is not None:
         return TextVerdict("undecided", why)
     if not (is_normal or reach.exact):
         return TextVerdict("undecided", say("site.text.open.field", field=reach.field), doubts)
-    needed = [one for one in text.digests if (reach.exact if one[0] == "exact" else reach.normal)]
-    if missing := sum(one not in proofs for one in needed):
+    needed = [digest for digest in text.digests if (reach.exact if digest[0] == "exact" else reach.normal)]
+    if missing := sum(digest not in proofs for digest in needed):
         return TextVerdict("undecided", say("site.text.open.unanswered", missing=missing, count=len(needed)))
     means = (*([say("site.text.out.inferred")] if reach.is_inferred else []), say("site.text.out.means"))
     if not text.is_text:
         return TextVerdict("not-in", say("site.text.out.file"), (say("site.text.binary"), *means))
     unit = say(f"site.text.unit.{reach.unit}", field=reach.field)
     lines = (say("site.text.out.lines", count=len(text.lines)),) if text.lines else ()
-    said = say("site.text.out.normal" if is_normal else "site.text.out.exact", unit=unit)
-    return TextVerdict("not-in", said, (*lines, *_tell_cut(text), *doubts, *means))
+    sentence = say("site.text.out.normal" if is_normal else "site.text.out.exact", unit=unit)
+    return TextVerdict("not-in", sentence, (*lines, *_describe_cut(text), *doubts, *means))
 
 
 def _find_hindrance(text: AskedText, reach: Reach, *, textless: bool) -> str | None:
-    """Return why the text could be in the data set, whatever exclusions there are (D1)."""
+    """Return why the text could be in the dataset despite exclusion proofs (D1)."""
     if reach.unit in {"rows", "partly"}:
         return reach.hindrance
     if not text.is_text and reach.unit != "file":
@@ -179,5 +182,5 @@ def _find_hindrance(text: AskedText, reach: Reach, *, textless: bool) -> str | N
     return say("site.text.cut", count=LINES_MAX) if text.is_cut and reach.unit == "line" else None
 
 
-def _tell_cut(text: AskedText) -> tuple[str, ...]:
+def _describe_cut(text: AskedText) -> tuple[str, ...]:
     return (say("site.text.cut", count=LINES_MAX),) if text.is_cut else ()

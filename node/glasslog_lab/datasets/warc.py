@@ -1,6 +1,6 @@
-"""WARC and WET files: the payload of each response, resource and conversion is a record (specs/datasets.md, D30).
+"""Read WARC and WET files: each response, resource and conversion payload is a record (specs/datasets.md, D30).
 
-warcio parses the headers and HTTP's chunks. Its own iterator accepts truncated files, so the lengths are checked here.
+warcio parses the headers and HTTP chunking. Its own iterator accepts truncated files, so lengths are checked here.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ def read_warc(name: str, stream: Expanded, options: ReadOptions, notes: Notes) -
         OperatingError: DATA-19 it is truncated or malformed, EXTRA-01 warcio is not installed.
     """
     payloads = _WarcReader(name, stream, options, notes).list_payloads()
-    return in_pieces(name, stream, payloads, lambda some: Files(name, some, options.texts))
+    return in_pieces(name, stream, payloads, lambda contents: Files(name, contents, options.texts))
 
 
 class _WarcReader:

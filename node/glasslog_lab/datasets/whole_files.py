@@ -1,4 +1,4 @@
-"""Files that are one record each: what is noted about them, and many small ones read as one piece (D18)."""
+"""Read whole files as records: batch small files or samples into chunks, and note what they hold (D2, D3, D18)."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ from glasslog_lab.walking import read_small_file
 
 
 def read_small_files(sources: Iterable[FoundFile]) -> list[bytes]:
-    """Return the contents of the first files, up to one that is large or that may have to be refused."""
+    """Return the contents of the leading files, up to the first that is large or may have to be refused."""
     contents = list[bytes]()
     for _, place in sources:
-        read = read_small_file(place, at_place=False)  # as `read_source` judges
+        read = read_small_file(place, at_place=False)  # the same checks as `read_source`
         if read is None or recognise_pointer(data := read[1]) is not None:
             break
         contents.append(data)
@@ -30,7 +30,7 @@ def read_small_files(sources: Iterable[FoundFile]) -> list[bytes]:
 def describe_small_files(
     names: Sequence[str], contents: Sequence[bytes], options: ReadOptions, notes: Notes
 ) -> list[bytes]:
-    """Note of each file what ``note_whole`` does, and return the SHA-256 of each."""
+    """Classify small files, add the notes of ``note_whole``, and return the SHA-256 of each."""
     if has_kernel():
         from glasslog_kernel.files import describe_files
 
@@ -46,7 +46,7 @@ def describe_small_files(
 
 
 def note_whole(name: str, head: bytes, options: ReadOptions, notes: Notes) -> None:
-    """Note what there is to know about a file that is one record, because nothing said otherwise."""
+    """Add a note about a file that became one record by default."""
     if _is_noted(options):
         notes.add(_describe_whole(name, head), name)
 
@@ -59,9 +59,9 @@ def _describe_whole(name: str, head: bytes, *, is_sure_text: bool = False) -> st
     if not head:
         return "empty, and one record"
     stem, dot, suffixes = name.rpartition("/")[2].partition(".")
-    is_compressed, kind = _tell_name(f"x{dot}{suffixes}" if stem and ":" not in name else name)
+    is_compressed, kind = _classify_name(f"x{dot}{suffixes}" if stem and ":" not in name else name)
     if is_compressed:
-        return "compressed, and one record as it lies; --format lines takes the lines in it"
+        return "compressed, and taken as one record; --format lines reads the lines in it"
     if (found := tell_content(name, head)) is not None and found.holds_rows:
         return f"{found.what}, and one record; for what is in it, {found.step}"
     if kind and not kind.startswith("text/") and (page := tell_page(name, head)) is not None:
@@ -72,6 +72,6 @@ def _describe_whole(name: str, head: bytes, *, is_sure_text: bool = False) -> st
 
 
 @lru_cache(1_024)
-def _tell_name(name: str) -> tuple[bool, str]:
-    """Return whether a file is compressed, and its media type: by its suffixes, unless it looks like an address."""
+def _classify_name(name: str) -> tuple[bool, str]:
+    """Return whether a file is compressed, and its media type, from its suffixes."""
     return split_compression(name)[1] != "", guess_type(name)[0] or ""

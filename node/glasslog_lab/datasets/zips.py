@@ -1,6 +1,6 @@
-"""ZIP archives: each member is read as it would be beside the archive; nothing is unpacked to a folder (D18).
+"""Read each member of a ZIP archive as if it were a separate file, without extracting the archive (D18).
 
-A member that a library must seek in is copied to a file without a name, which is gone afterwards.
+A member that a library must seek in is copied to an anonymous temporary file.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ from glasslog_lab.datasets.signatures import HEAD_BYTES, tell_content, tell_page
 from glasslog_lab.datasets.sources import EXPANSION_FREE_BYTES, Expanded, FoundFile
 from glasslog_lab.names import leads_out
 
-_DIRECTORY_BYTES_MAX = 256 << 20  # the list of its files, which is held in memory: some two million names
-_END_BYTES_MAX = (1 << 16) + 200  # a comment may follow the record that ends an archive
+_DIRECTORY_BYTES_MAX = 256 << 20  # the central directory is held in memory: about two million names
+_END_BYTES_MAX = (1 << 16) + 200  # a comment may follow the end-of-archive record
 _ENCRYPTED = 0x1
 _LINK = 0o120000
 _KIND = 0o170000
-# What the library makes of a stranger's bytes; RuntimeError where it is too old for them.
+# The exceptions of zipfile on untrusted bytes; RuntimeError for features that it does not support.
 _DAMAGED = (
     ArithmeticError, BadZipFile, EOFError, LZMAError, OSError, RuntimeError, ValueError, struct.error, zlib.error,
 )  # fmt: skip
@@ -37,64 +37,62 @@ _METHODS = {9: "Deflate64", 93: "zstd", 95: "xz", 97: "WavPack", 98: "PPMd", 99:
 
 
 class ZipArchive:
-    """An archive that was opened; ``files`` are sorted by name as bytes, as those of a folder are."""
+    """An open ZIP archive; ``files`` are sorted by name as bytes, like the files of a folder."""
 
     def __init__(self, name: str, file: ZipFile, size: int, options: ReadOptions) -> None:
         self._name, self._file, self._tmp = name, file, options.tmp
-        members = [one for one in file.infolist() if not one.is_dir()]
+        members = [member for member in file.infolist() if not member.is_dir()]
         self._members = dict[str, ZipInfo]()
-        for one in members:
-            plain = self._check(one)
+        for member in members:
+            plain = self._check(member)
             if plain in self._members:
                 refuse("DATA-19", f"{quote(name)} holds {quote(plain)} twice")
-            self._members[plain] = one
+            self._members[plain] = member
         self.files = [FoundFile(f"{name}/{plain}", Path(name)) for plain in sorted(self._members, key=str.encode)]
-        # A member gives no more than it declares.
-        if sum(one.file_size for one in members) > max(EXPANSION_FREE_BYTES, options.expansion_max * size):
+        # A member never yields more bytes than it declares.
+        if sum(member.file_size for member in members) > max(EXPANSION_FREE_BYTES, options.expansion_max * size):
             refuse("DATA-21", f"{quote(name)} expands to more than {options.expansion_max} times its size")
 
     @contextmanager
     def open(self, source: FoundFile) -> Generator[Expanded]:
-        """Open one member for one pass.
-
-        Raises:
-            OperatingError: DATA-19 it is encrypted, packed in a way that is not read, or damaged.
-        """
-        one, shown = self._members[source.name.removeprefix(f"{self._name}/")], source.name
-        if one.flag_bits & _ENCRYPTED:
+        """Open a member as a stream; raises OperatingError DATA-19 if it is encrypted, unsupported or damaged."""
+        member, shown = self._members[source.name.removeprefix(f"{self._name}/")], source.name
+        if member.flag_bits & _ENCRYPTED:
             step = "unpack it with its password and attest the folder"
             raise OperatingError("DATA-19", f"{quote(shown)} is encrypted", step)
-        if one.compress_type not in _READ:
-            method = _METHODS.get(one.compress_type, f"method {one.compress_type}")
+        if member.compress_type not in _READ:
+            method = _METHODS.get(member.compress_type, f"method {member.compress_type}")
             fact = f"{quote(shown)} is packed with {method}, which is not read here"
             raise OperatingError("DATA-19", fact, "unpack it and attest the folder")
-        with closing(self._read(one, shown)) as chunks:
+        with closing(self._read(member, shown)) as chunks:
             yield Expanded(chunks, self._tmp)
 
-    def _read(self, one: ZipInfo, shown: str) -> Generator[bytes]:
+    def _read(self, member: ZipInfo, shown: str) -> Generator[bytes]:
         try:
-            with self._file.open(one) as stream:
+            with self._file.open(member) as stream:
                 while data := stream.read(CHUNK_BYTES):
                     yield data
         except _DAMAGED as error:
             raise OperatingError("DATA-19", f"{quote(shown)} is damaged: {error}") from error
 
-    def _check(self, one: ZipInfo) -> str:
-        name = one.filename if "/" in one.filename else one.filename.replace("\\", "/")  # as Windows packed it once
+    def _check(self, member: ZipInfo) -> str:
+        name = (
+            member.filename if "/" in member.filename else member.filename.replace("\\", "/")
+        )  # old Windows tools wrote backslashes
         while name.startswith("./"):
             name = name[2:]
         if not name or leads_out(name) or re.match(r"[A-Za-z]:", name):
             refuse("DATA-19", f"{quote(self._name)} holds {quote(name)}, a name that leads out of it")
-        if one.create_system == 3 and (one.external_attr >> 16) & _KIND == _LINK:
+        if member.create_system == 3 and (member.external_attr >> 16) & _KIND == _LINK:
             refuse("DATA-19", f"{quote(self._name)} holds {quote(name)}, a symbolic link")
         return name
 
 
 def _find_directory_size(stream: BinaryIO, size: int) -> int:
-    """Return how long an archive says that the list of its files is, before that is read; 0 where it says nothing."""
+    """Return the declared size of the central directory, before it is read; 0 if none is declared."""
     stream.seek(max(0, size - _END_BYTES_MAX))
     tail = stream.read(_END_BYTES_MAX)
-    end, wide = tail.rfind(b"PK\x05\x06"), tail.rfind(b"PK\x06\x06")  # that of ZIP64 stands before the plain one
+    end, wide = tail.rfind(b"PK\x05\x06"), tail.rfind(b"PK\x06\x06")  # the ZIP64 record precedes the plain one
     if wide >= 0:
         return int.from_bytes(tail[wide + 40 : wide + 48], "little")
     return int.from_bytes(tail[end + 12 : end + 16], "little") if end >= 0 else 0
@@ -102,16 +100,16 @@ def _find_directory_size(stream: BinaryIO, size: int) -> int:
 
 @contextmanager
 def open_archive(name: str, stream: BinaryIO, options: ReadOptions) -> Generator[ZipArchive]:
-    """Open an archive.
+    """Open a ZIP archive.
 
     Raises:
-        OperatingError: DATA-19 not a ZIP archive, damaged, a name that leads out or stands twice, a link; DATA-21 it
+        OperatingError: DATA-19 not a ZIP archive, damaged, a path traversal, a duplicate name or a link; DATA-21 it
             expands too much.
     """
     head = stream.read(HEAD_BYTES)
     size = stream.seek(0, 2)
     if not size:
-        raise OperatingError("DATA-19", f"{quote(name)} is empty, and no ZIP archive")
+        raise OperatingError("DATA-19", f"{quote(name)} is empty, not a ZIP archive")
     if (listed := _find_directory_size(stream, size)) > _DIRECTORY_BYTES_MAX:
         refuse("DATA-19", f"{quote(name)} lists its files in {listed} bytes, at most {_DIRECTORY_BYTES_MAX} allowed")
     try:
@@ -124,7 +122,9 @@ def open_archive(name: str, stream: BinaryIO, options: ReadOptions) -> Generator
             ) from error
         found = tell_page(name, head) or tell_content("", head)
         if found is not None:
-            raise OperatingError("DATA-19", f"{quote(name)} is no ZIP archive but {found.what}", found.step) from error
-        raise OperatingError("DATA-19", f"{quote(name)} is no whole ZIP archive: {error}") from error
+            raise OperatingError(
+                "DATA-19", f"{quote(name)} is not a ZIP archive but {found.what}", found.step
+            ) from error
+        raise OperatingError("DATA-19", f"{quote(name)} is not a complete ZIP archive: {error}") from error
     with file:
         yield ZipArchive(name, file, size, options)

@@ -1,4 +1,5 @@
-"""Weights by content: readers that run nothing, digests at the speed of the disk, comparisons and proofs.
+"""Identify model weights by content: read them without running any code, digest them, and compare them.
 
-``measuring.measure`` is the way in; specs/weights.md says what is digested and why.
+``measure.measure`` is the entry point. ``readers`` locate the tensors in each file format, and ``hashing`` digests
+files and tensors. specs/weights.md says what is digested and why.
 """

@@ -1,8 +1,3 @@
-"""Archives that no reader takes for weights: whether what they were packed from had been fetched.
-
-A zip or tar of a clone without Git LFS holds pointers, and its digests are as true and as empty as theirs.
-"""
-
 from __future__ import annotations
 
 from collections.abc import Iterator
@@ -20,7 +15,7 @@ _COMPRESSIONS = {b"\x1f\x8b": ".gz", b"\x28\xb5": ".zst"}
 
 
 class _Beginning(NamedTuple):
-    """How many bytes a member has, and the first of them."""
+    """An archive member's size and first bytes."""
 
     size: int
     data: bytes
@@ -30,7 +25,7 @@ class _Beginning(NamedTuple):
 
 
 class _Stream:
-    """A file from front to back, as the reader of data sets wants it."""
+    """A sequential view of a file, for the tar reader."""
 
     def __init__(self, window: Window) -> None:
         self._window = window
@@ -43,15 +38,14 @@ class _Stream:
 
 
 def is_archive(head: bytes) -> bool:
-    """Whether a file that begins so may have members to check."""
+    """Return whether these first bytes may start an archive whose members can be checked."""
     return head.startswith(_ZIP) or head[257:262] == b"ustar" or head[:2] in _COMPRESSIONS
 
 
 def check_members(name: str, window: Window) -> None:
-    """Refuse an archive with a member that was not fetched. What is no archive, or an odd one, is passed over.
+    """Raise OperatingError FILE-06 if an archive holds a placeholder, as a packed clone without Git LFS does.
 
-    Raises:
-        OperatingError: FILE-06.
+    Files that are not archives, and unusual archives, are skipped.
     """
     for member, beginning in _list_members(name, window):
         check_fetched(f"{name}/{member}", beginning)
@@ -59,7 +53,7 @@ def check_members(name: str, window: Window) -> None:
 
 def _list_members(name: str, window: Window) -> Iterator[tuple[str, _Beginning]]:
     head = window.read_at(0, 512)
-    with suppress(OperatingError):  # no archive of plain files: nothing can be said of what is in it
+    with suppress(OperatingError):  # not an archive of regular files, so its members cannot be checked
         if head.startswith(_ZIP):
             from glasslog_lab.weights.zips import inflate, read_directory
 

@@ -1,8 +1,8 @@
-"""The tensors of a checkpoint by the names their state dict gives them, the model's apart from the optimizer's.
+"""Name a checkpoint's tensors as its state dict does, and separate the model from the training state (K4).
 
-Rules (K4): a dict, list or object is walked in order and names are joined by dots; a pickled module's
-``_parameters``, ``_buffers`` and ``_modules`` add nothing to a name, as in PyTorch's ``state_dict``. What of it is the
-model follows from the keys that its tensors stand under.
+Dicts, lists and objects are walked in order, and names are joined by dots. As in PyTorch's ``state_dict``, a pickled
+module's ``_parameters``, ``_buffers`` and ``_modules`` add nothing to a name. The keys above a tensor decide whether it
+belongs to the model.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ _BOOKKEEPING = re.compile(
 )
 _PARAMETER = re.compile(r"weight|kernel|bias|embed|scale$|temperature|alpha|gamma", re.IGNORECASE)
 _LAYER = re.compile(r"(^|\.)(weight(_\w+)?|kernel)$")
-# Keys under which tensors have the names of layers and are training state all the same.
+# Keys whose tensors are named like layers but are training state.
 _NO_NETWORK = re.compile(
     r"optim(?!i[sz]ed|al)|(^|_)(opt|master|grads?|callbacks|loops)($|_)|criterion|loss", re.IGNORECASE
 )
@@ -50,10 +50,10 @@ _PARALLEL_SIZES = (
 
 
 def list_tensors(root: Value) -> tuple[list[tuple[str, TensorValue, Owner]], dict[str, str], Hints]:
-    """Return the tensors of a checkpoint with names and owners, in order, and what is said of its sets of weights.
+    """Return a checkpoint's tensors in order with their names and owners, its metadata, and its hints.
 
     Raises:
-        OperatingError: WEIGHTS-31 too many or too deep, WEIGHTS-33 and WEIGHTS-16 as ``read_tensor``.
+        OperatingError: WEIGHTS-31 too many values or too deep; WEIGHTS-33 and WEIGHTS-16 as ``read_tensor``.
     """
     walked = list(_walk(root))
     found = [(place, tensor) for place, tensor in walked if tensor is not None]
@@ -78,8 +78,8 @@ def _is_array(value: Value) -> bool:
 
 
 def _is_state_array(place: TensorPlace, key: tuple[str, ...]) -> bool:
-    """Whether a NumPy array is training state or a setting; ``key`` is the model's. In doubt it is a weight."""
-    if place.training and not TRAINING.search(place.path[0]):  # by its form
+    """Return whether a NumPy array is training state or a setting, by default not; ``key`` is the model's key."""
+    if place.training and not TRAINING.search(place.path[0]):  # recognised by structure
         return True
     if key and place.path[: len(key)] == key:
         return False
@@ -91,7 +91,7 @@ def _is_state_array(place: TensorPlace, key: tuple[str, ...]) -> bool:
 
 
 def _find_parallelism(root: Value) -> str | None:
-    """Return the setting by which a checkpoint of DeepSpeed or Megatron says that other files hold more weights."""
+    """Return the DeepSpeed or Megatron setting which shows that other files hold more of the weights."""
     if not is_dict(root):
         return None
     args = root.get("args") if "checkpoint_version" in root else None
@@ -107,7 +107,7 @@ def _is_mapping(root: Value) -> bool:
 
 
 def _walk(root: Value) -> Iterator[tuple[TensorPlace, TensorValue | None]]:
-    """Yield the tensors below a value, and None for a NumPy array, depth first; no value is visited within itself."""
+    """Yield the tensors below a value depth first, and None for each NumPy array; cycles are skipped."""
     visits = tensors = 0
     stack: list[tuple[tuple[str, ...], Value, bool, str | None, frozenset[int]]] = [
         ((), root, False, None, frozenset())
@@ -116,7 +116,7 @@ def _walk(root: Value) -> Iterator[tuple[TensorPlace, TensorValue | None]]:
         path, value, training, average, above = stack.pop()
         visits += 1
         if visits > VISITS_MAX:
-            refuse("WEIGHTS-31", f"the pickle's values are reached on more than {VISITS_MAX} ways")
+            refuse("WEIGHTS-31", f"the pickle's values are reached by more than {VISITS_MAX} paths")
         if not is_holder(value) or id(value) in above:
             continue
         if isinstance(value, Made) and (tensor := read_tensor(value)) is not None:
@@ -136,13 +136,13 @@ def _walk(root: Value) -> Iterator[tuple[TensorPlace, TensorValue | None]]:
         for name, child in reversed(children):
             if is_holder(child):
                 top = not path and value is root
-                marked = below or name in _MOMENTS or (top and _says(TRAINING, root, name, child))
-                mean = name if top and not marked and _says(AVERAGE, root, name, child) else average
+                marked = below or name in _MOMENTS or (top and _key_matches(TRAINING, root, name, child))
+                mean = name if top and not marked and _key_matches(AVERAGE, root, name, child) else average
                 stack.append((path if not name else (*path, name), child, marked, mean, inside))
 
 
-def _says(pattern: re.Pattern[str], root: Value, name: str, child: Value) -> bool:
-    """Whether a checkpoint's own key says that it is no part of the model; a tensor only beside a state dict."""
+def _key_matches(pattern: re.Pattern[str], root: Value, name: str, child: Value) -> bool:
+    """Return whether a top-level key matches ``pattern``; a lone tensor counts only next to a state dict."""
     if not _is_mapping(root) or pattern.search(name) is None:
         return False
     if not isinstance(child, Made) or read_tensor(child) is None:
@@ -152,7 +152,7 @@ def _says(pattern: re.Pattern[str], root: Value, name: str, child: Value) -> boo
 
 
 def _is_training_state(value: Value) -> bool:
-    """Whether a value looks like ``Optimizer.state_dict()`` or like the states of random generators."""
+    """Return whether a value looks like ``Optimizer.state_dict()`` or the state of random number generators."""
     if is_tuple(value) and len(value) > 1 and value[0] == "MT19937" and _is_array(value[1]):  # numpy.random.get_state()
         return True
     entries: object = value.entries if isinstance(value, Made) else value
@@ -162,7 +162,7 @@ def _is_training_state(value: Value) -> bool:
 
 
 def _children(value: Value) -> Iterator[tuple[str, Value]]:
-    """Yield what a value holds, with the part of a name it adds; an empty one adds none."""
+    """Yield a value's children, each with the name component that it adds, which may be empty."""
     if is_dict(value):
         for key, child in value.items():
             yield (f"#{key.number}" if isinstance(key, OddKey) else str(key)), child
@@ -196,20 +196,20 @@ def _state_children(state: Value) -> Iterator[tuple[str, Value]]:
 
 
 def _list_hidden(value: Value) -> set[str]:
-    """Return the names of the buffers that PyTorch leaves out of a state dict."""
+    """Return the names of the non-persistent buffers, which PyTorch omits from a state dict."""
     if not isinstance(value, Made):
         return set()
     listed = [*value.items]
     if is_tuple(value.args):
-        for one in value.args:
-            listed += one if is_list(one) or is_tuple(one) else []
+        for argument in value.args:
+            listed += argument if is_list(argument) or is_tuple(argument) else []
     return {name for name in listed if isinstance(name, str)}
 
 
 class TensorPlace(NamedTuple):
-    """Where a tensor was found: its path from the root, and whether something on the way says optimizer state.
+    """A tensor's key path in a checkpoint; ``training`` is true if a key on the path marks training state.
 
-    ``average`` is the key of the moving average that it is of; such a tensor is the model's only where no other is.
+    ``average`` is the key of the moving average that holds it. An average is the model only if no other weights exist.
     """
 
     path: tuple[str, ...]
@@ -219,15 +219,15 @@ class TensorPlace(NamedTuple):
 
 
 def arrange(found: list[TensorPlace], *, nested: bool) -> tuple[list[tuple[str, Owner]], dict[str, str]]:
-    """Return the names and owners of a checkpoint's tensors, in their order, and what is said of its sets of weights.
+    """Return the name and owner of each tensor, in order, and metadata on the checkpoint's sets of weights.
 
-    Where a moving average is the only weights, they are the model's. ``nested``: the root is a map, whose keys may say
-    where the model is.
+    A moving average is the model if it is the only set of weights. ``nested`` is true if the root is a mapping, whose
+    keys may say where the model is.
     """
-    averages = sorted({one.average for one in found if one.average is not None})
-    alone = len(averages) == 1 and all(one.training or one.average for one in found)
+    averages = sorted({place.average for place in found if place.average is not None})
+    alone = len(averages) == 1 and all(place.training or place.average for place in found)
     taken = averages[0] if alone else None
-    ours = [one.path for one in found if not one.training and one.average == taken]
+    ours = [place.path for place in found if not place.training and place.average == taken]
     wrapper = _find_wrapper(ours, () if taken is None else (taken,)) if nested else ()
     depth = len(wrapper)
     names = list[tuple[str, Owner]]()
@@ -236,12 +236,12 @@ def arrange(found: list[TensorPlace], *, nested: bool) -> tuple[list[tuple[str, 
             names.append((".".join(path[depth:]), Owner.MODEL))
         else:
             names.append((".".join(path), Owner.OPTIMIZER))
-    said = {WEIGHTS: ".".join(wrapper), AVERAGES: "\n".join(averages)}
-    return names, {name: text for name, text in said.items() if text}
+    metadata = {WEIGHTS: ".".join(wrapper), AVERAGES: "\n".join(averages)}
+    return names, {name: text for name, text in metadata.items() if text}
 
 
 def _find_wrapper(paths: list[tuple[str, ...]], wrapper: tuple[str, ...]) -> tuple[str, ...]:
-    """Return the keys under which a checkpoint keeps its model: a state dict's key, or the only one with tensors."""
+    """Return the key path of a checkpoint's model: a state dict key, or the only key that has tensors."""
     for _ in range(4):
         depth = len(wrapper)
         inside = [path for path in paths if path[:depth] == wrapper]
@@ -259,14 +259,16 @@ def _find_wrapper(paths: list[tuple[str, ...]], wrapper: tuple[str, ...]) -> tup
 
 
 def find_model(places: Sequence[TensorPlace], names: Sequence[tuple[str, Owner]], metadata: dict[str, str]) -> Hints:
-    """Return where a checkpoint keeps its model, its bookkeeping, and further networks such as a head."""
+    """Return hints on where a checkpoint keeps its model, its bookkeeping, and further networks such as a head."""
     hints = _find_key(places, names, metadata)
     key = [part for text in (metadata.get(WEIGHTS), hints.model_key) if text for part in text.split(".")]
     front, others = f"{hints.model_key}.".lstrip("."), tuple(f"{name}." for name in hints.bookkeeping)
     networks = set[str]()
     for place, (name, owner) in zip(places, names, strict=True):
         is_taken = owner is Owner.MODEL and name.startswith(front) and not f"{name}.".startswith(others)
-        is_state = place.average is not None or (place.training and not TRAINING.search(place.path[0]))  # by its form
+        is_state = place.average is not None or (
+            place.training and not TRAINING.search(place.path[0])
+        )  # recognised by structure
         if not is_taken and not is_state and _LAYER.search(place.path[-1]):
             pairs = enumerate(zip(place.path, key, strict=False))
             depth = next((at for at, (part, ours) in pairs if part != ours), len(key))
@@ -277,7 +279,7 @@ def find_model(places: Sequence[TensorPlace], names: Sequence[tuple[str, Owner]]
 
 
 def _find_key(places: Sequence[TensorPlace], names: Sequence[tuple[str, Owner]], metadata: dict[str, str]) -> Hints:
-    """Return which of the tensors that ``arrange`` takes for the model are the model, and which are bookkeeping."""
+    """Split the tensors that ``arrange`` assigns to the model into the actual model and bookkeeping."""
     start = len(metadata[WEIGHTS].split(".")) if WEIGHTS in metadata else 0
     inside = [place for place, (_, owner) in zip(places, names, strict=True) if owner is Owner.MODEL]
     key = list[str]()
@@ -305,14 +307,14 @@ def _find_key(places: Sequence[TensorPlace], names: Sequence[tuple[str, Owner]],
 
 
 def _is_wrapper(head: str, group: Sequence[TensorPlace], depth: int) -> bool:
-    """Whether a key only says where the model is, or where the checkpoint that has such a key is."""
+    """Return whether a key merely wraps the model, or wraps a checkpoint that has a model key."""
     inner = {place.path[depth + 1] for place in group if len(place.path) > depth + 2}
     has_model = any(_MODEL_KEY.fullmatch(key) or _STATE_DICT_KEY.fullmatch(key) for key in inner)
     return _MODEL_KEY.fullmatch(head) is not None or (head in _OUTER_KEYS and has_model)
 
 
 def _is_bookkeeping(head: str, group: Sequence[TensorPlace], depth: int, *, has_model: bool) -> bool:
-    """Whether the tensors under a key are not weights. In doubt they are, so that the root covers them."""
+    """Return whether the tensors under a key are not weights. In doubt they are weights, so the root covers them."""
     if "." in head:
         return False
     if all(place.path[-1] in _MOMENTS or place.path[-1] == "step" for place in group):

@@ -1,4 +1,4 @@
-"""How near two models are: of each tensor that differs, by how much (K12). Needs NumPy."""
+"""Measure the numerical distance between the differing tensors of two models (K12). This needs NumPy."""
 
 from __future__ import annotations
 
@@ -19,11 +19,10 @@ _SHOWN = 5
 
 @dataclass(frozen=True, slots=True)
 class Closeness:
-    """How near a tensor of one model is to that of the other, which may have another name.
+    """The distance between a tensor of the first model and its counterpart, named ``second``, in the other.
 
-    ``distance`` is the length of the difference, as a part of the first tensor's own length; None where that is 0 or
-    not finite.
-    ``equal`` is the share of equal numbers, ``correlation`` None where one of the two has the same number everywhere.
+    ``distance`` is the L2 norm of the difference relative to the first tensor's norm; None if that is 0 or not finite.
+    ``equal`` is the fraction of equal elements. ``correlation`` is None if either tensor is constant.
     """
 
     name: str
@@ -34,21 +33,21 @@ class Closeness:
 
     @property
     def line(self) -> str:
-        """The same in words."""
+        """The distance as a line of text."""
         away = f"{_percent(self.distance or 0)} away,"
         if self.distance is None:
             away = "no distance, as the first's length is 0 or not finite;"
         alike = "" if self.correlation is None else f"; correlation {self.correlation:.4f}"
-        return f"{quote(self.name)}: {away} {_tell_share(self.equal)} of its numbers are the same{alike}"
+        return f"{quote(self.name)}: {away} {_format_share(self.equal)} of its numbers are the same{alike}"
 
 
 def measure_closeness(first: Held, second: Held) -> Closeness | None:
-    """Return how near two tensors are; None where their numbers cannot be read, or their shapes differ.
+    """Return the distance between two tensors; None if their shapes differ or their elements cannot be decoded.
 
-    Pairs of which one is not finite are left out of distance and correlation.
+    Pairs with a non-finite element are left out of the distance and the correlation.
     """
-    one, other = first.placed, second.placed
-    if one.shape != other.shape or not {one.dtype, other.dtype} <= PACKINGS.keys() or 0 in one.shape:
+    tensor, other = first.placed, second.placed
+    if tensor.shape != other.shape or not {tensor.dtype, other.dtype} <= PACKINGS.keys() or 0 in tensor.shape:
         return None
     sums, equal, count = np.zeros(7), 0, 0
     for left, right in zip_longest(first.read_numbers(), second.read_numbers()):
@@ -58,12 +57,12 @@ def measure_closeness(first: Held, second: Held) -> Closeness | None:
             kept = np.isfinite(left) & np.isfinite(right)
             a, b = left[kept].astype("<f8"), right[kept].astype("<f8")
             sums += [len(a), a.sum(), b.sum(), a @ a, b @ b, a @ b, (a - b) @ (a - b)]
-    distance, correlation = _conclude([float(one) for one in sums])
-    return Closeness(one.name, other.name, distance, equal / count, correlation)
+    distance, correlation = _conclude([float(total) for total in sums])
+    return Closeness(tensor.name, other.name, distance, equal / count, correlation)
 
 
 def _conclude(sums: Sequence[float]) -> tuple[float | None, float | None]:
-    """Return distance and correlation from count, sums, sums of squares, of products and of squared differences."""
+    """Compute distance and correlation from the count and the sums of values, squares, products and errors."""
     count, first, second, first_squares, second_squares, products, away = sums
     distance = math.sqrt(away / first_squares) if first_squares > 0 else math.inf
     spread = (count * first_squares - first * first) * (count * second_squares - second * second)
@@ -72,23 +71,23 @@ def _conclude(sums: Sequence[float]) -> tuple[float | None, float | None]:
 
 
 def pair_names(first: Iterable[str], second: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """Yield names that are the same but for what one of the two has in front: ``encoder.w`` and ``bert.encoder.w``."""
+    """Yield pairs of names that differ only by a prefix, such as ``encoder.w`` and ``bert.encoder.w``."""
     for here, there, is_turned in ((set(first), second, False), (set(second), first, True)):
         for name in there:
             parts = name.split(".")
-            short = next((one for at in range(1, len(parts)) if (one := ".".join(parts[at:])) in here), None)
+            short = next((suffix for at in range(1, len(parts)) if (suffix := ".".join(parts[at:])) in here), None)
             if short is not None:
                 yield (name, short) if is_turned else (short, name)
 
 
 def describe_closeness(found: Sequence[Closeness]) -> Iterator[str]:
-    """Yield a summary, and those tensors that are furthest apart."""
-    middle = median(math.inf if one.distance is None else one.distance for one in found) if found else 0
+    """Yield a summary line, and a line for each of the most distant tensors."""
+    middle = median(math.inf if distance.distance is None else distance.distance for distance in found) if found else 0
     if len(found) > 1:
         half = f", half of them by {_percent(middle)} or less" if math.isfinite(middle) else ""
         yield f"{len(found)} tensors of equal shape differ{half}"
-    furthest = sorted(found, key=lambda one: -math.inf if one.distance is None else -one.distance)
-    yield from (one.line for one in furthest[:_SHOWN])
+    furthest = sorted(found, key=lambda distance: -math.inf if distance.distance is None else -distance.distance)
+    yield from (distance.line for distance in furthest[:_SHOWN])
     if len(found) > _SHOWN:
         yield f"and {len(found) - _SHOWN} nearer ones: --json lists all"
 
@@ -97,8 +96,8 @@ def _percent(share: float) -> str:
     return f"{100 * share:.3g} %"
 
 
-def _tell_share(share: float) -> str:
-    """Return a share that is neither all nor none as neither."""
+def _format_share(share: float) -> str:
+    """Format a fraction as a percentage, without rounding it to 0 or 100."""
     if 0 < share < 0.001:
         return "under 0.1 %"
     return "over 99.9 %" if 0.999 < share < 1 else f"{100 * share:.1f} %"

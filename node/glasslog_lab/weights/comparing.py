@@ -1,4 +1,4 @@
-"""Two models tensor by tensor: what differs, what only one has, what is the same under another name (K12)."""
+"""Compare two models tensor by tensor: changed, added, removed and renamed tensors (K12)."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ _NAMED_MAX = 3
 
 @dataclass(frozen=True)
 class Difference:
-    """How two models differ, each list bytewise by name. ``matching`` of ``total`` names have the same tensor.
+    """The difference between two models. ``matching`` of the ``total`` names in either model have equal tensors.
 
-    ``total`` counts the names that stand in either. ``renamed`` pairs a name of the first with the name of the second
-    under which it has the same element type, shape and bytes; such names are in no other list.
+    Lists are sorted bytewise by name. ``renamed`` pairs names under which the two models have the same dtype, shape and
+    bytes; those names are in no other list.
     """
 
     matching: int
@@ -31,12 +31,12 @@ class Difference:
 
     @property
     def same(self) -> bool:
-        """Whether the models have one content root."""
+        """Whether the models have the same content root."""
         return self.matching == self.total
 
     @property
     def line(self) -> str:
-        """One line on it, ``WEIGHTS-04 layers.3.mlp differs; 211 of 212 tensors match``."""
+        """A one-line summary, such as ``WEIGHTS-04 layers.3.mlp differs; 211 of 212 tensors match``."""
         if self.same:
             return f"all {self.total} tensors match"
         differing = [*self.values, *self.shapes]
@@ -55,26 +55,28 @@ class Difference:
 
 
 def compare_tensors(first: Iterable[Tensor], second: Iterable[Tensor]) -> Difference:
-    """Return how the tensors of two models differ. Names of one model are unique."""
-    one, other = {tensor.name: tensor for tensor in first}, {tensor.name: tensor for tensor in second}
-    both = one.keys() & other.keys()
-    differing = sorted((name for name in both if one[name] != other[name]), key=str.encode)
-    shapes = {name for name in differing if _form(one[name]) != _form(other[name])}
-    renamed = _pair_renamed([one[name] for name in one.keys() - both], [other[name] for name in other.keys() - both])
+    """Return the difference between two models' tensors. Names must be unique within a model."""
+    ours, theirs = {tensor.name: tensor for tensor in first}, {tensor.name: tensor for tensor in second}
+    both = ours.keys() & theirs.keys()
+    differing = sorted((name for name in both if ours[name] != theirs[name]), key=str.encode)
+    shapes = {name for name in differing if _form(ours[name]) != _form(theirs[name])}
+    renamed = _pair_renamed(
+        [ours[name] for name in ours.keys() - both], [theirs[name] for name in theirs.keys() - both]
+    )
     firsts, seconds = {pair[0] for pair in renamed}, {pair[1] for pair in renamed}
     return Difference(
         matching=len(both) - len(differing),
-        total=len(one.keys() | other.keys()),
+        total=len(ours.keys() | theirs.keys()),
         values=tuple(name for name in differing if name not in shapes),
         shapes=tuple(name for name in differing if name in shapes),
-        only_first=tuple(sorted(one.keys() - both - firsts, key=str.encode)),
-        only_second=tuple(sorted(other.keys() - both - seconds, key=str.encode)),
+        only_first=tuple(sorted(ours.keys() - both - firsts, key=str.encode)),
+        only_second=tuple(sorted(theirs.keys() - both - seconds, key=str.encode)),
         renamed=tuple(renamed),
     )
 
 
 def _pair_renamed(first: list[Tensor], second: list[Tensor]) -> list[tuple[str, str]]:
-    """Pair tensors of one content, where it is one of each side alone: two alike say nothing about which is which."""
+    """Pair tensors with equal content, but only if the pairing is unambiguous."""
     found = defaultdict[tuple[str, tuple[int, ...], bytes], tuple[list[str], list[str]]](lambda: ([], []))
     for side, tensors in enumerate((first, second)):
         for tensor in tensors:

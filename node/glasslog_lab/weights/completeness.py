@@ -1,4 +1,4 @@
-"""Evidence that the tensors which were read are not all of a model's weights (K20), or are not its parameters (K22)."""
+"""Detect that the tensors read are not all of a model's weights (K20), or are packed quantized weights (K22)."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ _SCALES = re.compile(r"(.+)[._](?:scales?|absmax|qzeros|quant_state\.\w+)")
 class Gap(NamedTuple):
     """Weights that were not read: the reason, and their size in bytes.
 
-    ``is_certain`` is false for a file that may as well be an export of the model, or no model at all.
+    ``is_certain`` is false for a file that may be only an export of the model, or not a model at all.
     """
 
     reason: str
@@ -48,9 +48,9 @@ class Gap(NamedTuple):
 
 
 def find_parts(location: Location, models: Sequence[FoundModel], files: Collection[HashedFile]) -> dict[str, str]:
-    """Return why some models are only a part of one, by their first file."""
+    """Return the models that are only one part of a model, by first file, each with the reason."""
     by_name = {file.name: file for file in files}
-    ranks = dict[str, dict[str, frozenset[Tensor] | None]]()  # by the name without its numbers
+    ranks = dict[str, dict[str, frozenset[Tensor] | None]]()  # by file name without its rank numbers
     for model in models:
         ranks.setdefault(_RANK.sub("#", model.files[0]), {})[model.files[0]] = frozenset(model.tensors)
     if not location.is_folder and _RANK.search(location.name):
@@ -105,7 +105,7 @@ def _describe_tensors(model: FoundModel) -> str | None:
 
 
 def list_gaps(location: Location, files: Collection[HashedFile]) -> Iterator[tuple[str, Gap]]:
-    """Yield the files that hold weights which were not read, or stand for them, each with its name."""
+    """Yield the name of each file that holds or indicates unread weights, with its gap."""
     listed = {name for file in files for name, _ in file.beside}
     unread = [file for file in files if file.format is None and not split_suffix(file.name)[0].startswith("._")]
     folder_sizes = Counter[str]()
@@ -128,13 +128,13 @@ def list_gaps(location: Location, files: Collection[HashedFile]) -> Iterator[tup
             what = name_unread(name) or "in an unknown format"
             yield name, Gap(f"{quote(name)} is {what}; its tensors are not read", file.size, is_certain=False)
     for file in files:
-        if file.hints.arrays and not any(held.owner is Owner.MODEL for held in file.tensors):
+        if file.hints.arrays and not any(tensor.owner is Owner.MODEL for tensor in file.tensors):
             yield file.name, Gap(_describe_arrays(file), file.size, is_certain=False)
     yield from _list_unfinished(location)
 
 
 def _may_be_weights(name: str) -> bool:
-    """Whether a name suggests weights. Archives, pickles and ``.bin`` files often hold data, so theirs must say so."""
+    """Return whether a name suggests weights. Archives, pickles and ``.bin`` files need a telling word in theirs."""
     name = UNFINISHED.sub("", name)
     last, suffix = split_suffix(name)
     if suffix in {".bin", ".dat", ".pkl", ".pickle", ".zip", ".tar", ".gz", ".tgz", ".xz", ".bz2", ".zst", ".7z", ""}:
@@ -143,7 +143,7 @@ def _may_be_weights(name: str) -> bool:
 
 
 def _list_unfinished(location: Location) -> Iterator[tuple[str, Gap]]:
-    """Yield what ``hf download`` keeps of files that it has not finished, whose names it does not record."""
+    """Yield the unfinished files of ``hf download``, which does not record their real names."""
     if location.path is None or not location.is_folder:
         return
     with suppress(OSError):
@@ -153,7 +153,7 @@ def _list_unfinished(location: Location) -> Iterator[tuple[str, Gap]]:
 
 
 def describe_packing(tensors: Collection[Tensor]) -> str | None:
-    """Return which tensors pack several quantized weights into each element; None if none do."""
+    """Describe the tensors that pack several quantized weights into each element; None if there are none."""
     scaled = {found[1] for tensor in tensors if (found := _SCALES.fullmatch(tensor.name))}
     packed = sorted(tensor.name for tensor in tensors if len(tensor.shape) > 1 and _is_packed(tensor, scaled))
     if not packed:

@@ -1,6 +1,6 @@
-"""Which reader a file goes to: by its first bytes, and by its name if those say nothing (K6).
+"""Detect a weight file's format from its name and magic bytes, and pass the file to that format's reader (K6).
 
-A file whose name promises a format and whose content is of none is refused.
+A file whose name promises a format that its content does not have is refused.
 """
 
 from __future__ import annotations
@@ -31,14 +31,14 @@ if TYPE_CHECKING:
 
 _Reader: TypeAlias = tuple[str, str]  # a module and its function
 
-# By suffix. A reader is loaded when its first file comes: most models need one.
+# By suffix. Readers are imported on first use, because most models need only one.
 _READERS = {
     ".safetensors": ("safetensors", "read_safetensors"), ".gguf": ("gguf", "read_gguf"), ".onnx": ("onnx", "read_onnx"),
     ".npy": ("numpy_files", "read_npy"), ".npz": ("numpy_files", "read_npz"), ".msgpack": ("flax", "read_flax"),
     **dict.fromkeys((".h5", ".hdf5", ".keras"), ("hdf5", "read_hdf5")),
     **dict.fromkeys((".pt", ".pth", ".bin", ".ckpt", ".jit", ".ptl", ".torchscript"), ("pytorch", "read_pytorch")),
 }  # fmt: skip
-_FLAX_NAME = re.compile(r"checkpoint_\d+")  # as Flax names a step's file
+_FLAX_NAME = re.compile(r"checkpoint_\d+")  # Flax's name for a training step's file
 _DISTRIBUTED = ("distributed", "read_metadata")
 HEAD_BYTES = 512
 UNFINISHED = re.compile(r"(?:\.(?:incomplete|part|partial|crdownload|download|aria2)|-partial(?:-\d+)?)$")
@@ -58,14 +58,16 @@ _SIGNATURES = [
         (rb"(?:[\x81-\x8f]|\xde..)[\xa1-\xbf]\w", _READERS[".msgpack"]),
     )
 ]
-# These also hold data that is not a model, or have no signature worth the name: a failure to read them says nothing.
+# These formats also hold other data, or have weak magic bytes, so a failure to read them proves nothing.
 _GUESSED = frozenset(_READERS[suffix] for suffix in (".npy", ".npz", ".h5", ".onnx", ".msgpack"))
 
-# What files are of which only the digests are taken, so that nobody takes silence for a model of no tensors.
+# Formats that get only file digests. They are named, so that they are not mistaken for a model without tensors.
 _PICKLE = "a pickle, which only running it would read"
 _HDF5 = "HDF5 with data in chunks, or kept in another way that Keras does not use"
 _ARCHIVE = "an archive, which is not unpacked"
-_READ_ELSEWHERE = frozenset({".h5", ".hdf5", ".keras", ".msgpack"})  # most of these are read; here are their exceptions
+_READ_ELSEWHERE = frozenset(
+    {".h5", ".hdf5", ".keras", ".msgpack"}
+)  # usually readable; listed here for their exceptions
 _SUFFIXES = {
     ".7z": _ARCHIVE, ".bz2": _ARCHIVE, ".gz": _ARCHIVE, ".tar": _ARCHIVE, ".tgz": _ARCHIVE, ".xz": _ARCHIVE,
     ".zip": _ARCHIVE, ".zst": _ARCHIVE, ".nemo": _ARCHIVE, ".mar": _ARCHIVE,
@@ -86,34 +88,34 @@ _VARIABLES = re.compile(r".*\.data-\d{5}-of-\d{5}")
 
 
 def is_weights(name: str) -> bool:
-    """Whether a file's name says that it holds weights, of whatever format."""
+    """Return whether a file's name indicates weights, in any format."""
     return split_suffix(name)[1] in _READERS or name_unread(name) is not None
 
 
 def is_looked_into(name: str) -> bool:
-    """Whether a file goes to a reader of tensors, by its name."""
+    """Return whether a file's name selects a tensor reader."""
     return _find_suffix(name) in _READERS
 
 
 def recognise_format(name: str, head: bytes) -> _Reader | None:
-    """Return the reader for a file that begins so. A download in progress may have holes, so it has none."""
+    """Return the reader for a file's first bytes. An unfinished download may have holes, so it gets none."""
     reader = next((reader for signature, reader in _SIGNATURES if signature.match(head)), None)
     return None if reader is None or UNFINISHED.search(name) or name.endswith(".distcp") else reader
 
 
 def is_apple_double(name: str, window: Window) -> bool:
-    """Whether a file is the ``._`` companion in which macOS keeps another file's attributes."""
+    """Return whether a file is the ``._`` companion in which macOS keeps another file's attributes."""
     return split_suffix(name)[0].startswith("._") and window.read_at(0, 4) == _APPLE_DOUBLE
 
 
 def read_container(name: str, window: Window, find_size: FindSize) -> Container | None:
-    """Return what tensors a file holds and where; None where its name and start do not say that it holds any.
+    """Locate the tensors in a file; return None if neither its name nor its first bytes indicate any.
 
-    ``find_size`` tells the bytes of a file beside it, which ONNX and distributed checkpoints keep tensors in.
-    Weights that cannot be read, in a file that is not refused for it, give a container with ``hints.unread``.
+    ``find_size`` returns the size of a sibling file, where ONNX and distributed checkpoints keep tensors. Unreadable
+    weights in a file that is not refused give a container with ``hints.unread``.
 
     Raises:
-        OperatingError: FILE-07 it is empty; TENSOR-nn, WEIGHTS-nn, the fact begins with the file's name.
+        OperatingError: FILE-07 the file is empty; TENSOR-nn or WEIGHTS-nn, with a message that begins with its name.
     """
     if not window.size and is_weights(name):
         refuse("FILE-07", f"{quote(name)} is empty")
@@ -155,12 +157,12 @@ def read_tensor_bytes(source: TensorBytes, window: Window, open_shard: Opener) -
 
 
 def is_transient(error: OperatingError) -> bool:
-    """Whether an error is about getting at a file, and says nothing about its content."""
+    """Return whether an error is about access to a file, and not about its content."""
     return error.code.startswith(("FILE-01", "FILE-05", "LOCATION-"))
 
 
 def as_unread(error: OperatingError, kind: str) -> Container:
-    """Return the container of a file whose weights cannot be read; a transient error is raised instead."""
+    """Return the container for a file whose weights cannot be read; re-raise a transient error instead."""
     if is_transient(error):
         raise error
     what = "a distributed checkpoint" if kind == DISTRIBUTED else f"a {kind} file"
@@ -184,7 +186,7 @@ def _find_suffix(name: str) -> str:
 
 
 def name_unread(name: str) -> str | None:
-    """Return what a file of weights is whose tensors are not read, by its name; None where that says nothing."""
+    """Return the name of the unsupported weight format that a file name indicates, or None."""
     last, suffix = split_suffix(name)
     if last in _NAMES:
         return _NAMES[last]
@@ -194,9 +196,9 @@ def name_unread(name: str) -> str | None:
 
 
 def is_unread_model(name: str) -> bool:
-    """Whether a file is by its name a model whose tensors are not read: arrays beside it are not the model then.
+    """Return whether a name indicates a model in an unsupported format; arrays next to it are then not the model.
 
-    Of pickles only those that say so are: a tokenizer or a configuration may be one.
+    A pickle counts only if its name says so, because tokenizers and configurations can be pickles too.
     """
     path, what = PurePosixPath(name), name_unread(name)
     if what == _PICKLE:
@@ -205,13 +207,13 @@ def is_unread_model(name: str) -> bool:
 
 
 def is_unread_checkpoint(name: str) -> bool:
-    """Whether a file belongs to a checkpoint of TensorFlow, Orbax or Zarr, which is a folder of many files."""
+    """Return whether a file belongs to a multi-file checkpoint of TensorFlow, Orbax or Zarr."""
     last = split_suffix(name)[0]
     return last in _NAMES or (".data-" in last and _VARIABLES.fullmatch(last) is not None)
 
 
 def describe_unread(names: Iterable[str]) -> str:
-    """Return why no tensors are known of files none of which was looked into."""
+    """Explain why no tensors were read from any of these files."""
     first = min(filter(name_unread, names), key=lambda name: (split_suffix(name)[0] not in _NAMES, name), default=None)
     if first is None:
         return "no file is of a format whose tensors are read"

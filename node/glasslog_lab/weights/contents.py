@@ -1,4 +1,4 @@
-"""The tensors of weights at hand, and their numbers, piece by piece."""
+"""Look up a model's tensors by name, and stream their bytes or decoded values."""
 
 from __future__ import annotations
 
@@ -26,27 +26,19 @@ _TEXTS = frozenset({".json", ".jsonl", ".txt", ".md", ".py", ".jinja", ".yaml"})
 
 
 class Held(NamedTuple):
-    """A tensor, and how to find the files that its bytes are in."""
+    """A tensor in a model's files, which can be read on demand."""
 
     placed: Placed
     find_place: Callable[[str], Place]
 
     def read_bytes(self) -> Iterator[bytes]:
-        """Yield the tensor's canonical bytes in pieces.
-
-        Raises:
-            OperatingError: FILE-nn, LOCATION-nn: the file cannot be read, or changed meanwhile.
-        """
+        """Yield the tensor's canonical bytes; raises OperatingError FILE-nn or LOCATION-nn."""
         source = self.placed.source
         with open_file(source.file, self.find_place(source.file)) as file:
             yield from read_tensor_bytes(source, file, lambda name: open_file(name, self.find_place(name)))
 
     def read_numbers(self) -> Iterator[Array]:
-        """Yield the numbers in order, as many at once whatever their type, which is one of ``PACKINGS``. Needs NumPy.
-
-        Raises:
-            OperatingError: FILE-nn, the file cannot be read, or changed meanwhile.
-        """
+        """Yield the elements in order, in equal batches for every dtype in ``PACKINGS``; raises as ``read_bytes``."""
         import numpy as np
 
         from glasslog_lab.weights.numbers import PACKINGS, read_numbers
@@ -65,7 +57,7 @@ class Held(NamedTuple):
 def find_tensors(
     path: Where, *, main: str | None = None, follow: bool = False, skip: Skip | None = None
 ) -> Mapping[str, Held]:
-    """Return the model's tensors at ``path`` by name; ``main`` and ``skip`` as for ``measure``.
+    """Return the model's tensors at ``path`` by name, without digesting them; ``main`` and ``skip`` as for ``measure``.
 
     Raises:
         OperatingError: FILE-nn, INDEX-nn, TENSOR-nn, WEIGHTS-nn.
@@ -88,7 +80,7 @@ def find_tensors(
             index = read_index(name, file) if is_index(name) else None
         tensors = list[HashedTensor]()
         for tensor in () if container is None else container.tensors:
-            # In place of its digest a tensor has its number, by which it is found again under its final name.
+            # An index takes the digest's place, to find the tensor again under its final name.
             number = len(placed).to_bytes(32)
             tensors.append(HashedTensor(Tensor(tensor.name, tensor.dtype, tensor.shape, number), tensor.owner))
             placed.append(tensor)

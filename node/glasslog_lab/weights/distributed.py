@@ -33,16 +33,16 @@ from glasslog_lab.weights.torch_tensors import read_sizes
 from glasslog_lab.weights.windows import Cursor, Opener, Window
 
 METADATA_MEMORY_MAX = 2 << 30
-SIDE_BY_SIDE_MAX = 256  # chunks that share a row; each has an open file while the row is read
+SIDE_BY_SIDE_MAX = 256  # chunks that share a row; each keeps a file open while the row is read
 _MEMORY_PER_BYTE = 64
 _BAD = "WEIGHTS-34"
 
-# The order in which chunks give a tensor's elements: so many elements of one chunk, or a plan repeated so many times.
+# The read order of a tensor: steps of (element count, chunk) or (repeat count, nested plan).
 _Plan: TypeAlias = "list[tuple[int, Chunk | _Plan]]"
 
 
 def read_metadata(name: str, window: Window, find_size: Callable[[str], int]) -> Container:
-    """Return the tensors that a ``.metadata`` file lists; ``find_size`` gives the size of a file beside it.
+    """Return the tensors that a ``.metadata`` file lists; ``find_size`` returns the size of a sibling file.
 
     Raises:
         OperatingError: WEIGHTS-16, WEIGHTS-30 to WEIGHTS-34, WEIGHTS-52 a shard is missing.
@@ -69,7 +69,7 @@ def read_metadata(name: str, window: Window, find_size: Callable[[str], int]) ->
 
 
 def _locate(key: str, path: Value, shape: tuple[int, ...]) -> TensorPlace:
-    """Return where a tensor stood in the state dict before the planner flattened it."""
+    """Return a tensor's key path in the state dict before the planner flattened it."""
     is_path = is_tuple(path) and path and all(isinstance(part, str | int) for part in path)
     parts = tuple(map(str, path)) if is_path else (key,)
     head = parts[0] if len(parts) > 1 else ""
@@ -172,7 +172,7 @@ def read_chunked(source: Chunked, open_shard: Opener) -> Iterator[bytes]:
 
 
 def _make_plan(chunks: Sequence[Chunk], shape: tuple[int, ...], axis: int) -> _Plan:
-    """Return the order of reading for the axes from ``axis`` on, given the chunks that contain one index before it."""
+    """Plan the reads for the axes from ``axis`` on, given the chunks that cover one index of the earlier axes."""
     if len(chunks) == 1 and chunks[0].sizes[axis:] == shape[axis:]:
         return [(prod(shape[axis:]), chunks[0])]
     if not chunks or axis == len(shape):
@@ -206,7 +206,7 @@ def _read_chunk(chunk: Chunk, dtype: str, open_shard: Opener) -> Generator[bytes
 
 
 class _Slice:
-    """A byte range of a window, as a window."""
+    """A byte range of a file, as a file of its own."""
 
     def __init__(self, window: Window, begin: int, size: int) -> None:
         self._window, self._begin, self.size = window, begin, size
@@ -216,7 +216,7 @@ class _Slice:
 
 
 class _Stream:
-    """A chunk's bytes, taken in portions. It reads one piece ahead, so the file is checked and closed with the last."""
+    """A chunk's bytes, read in portions. It reads ahead, so that the file is checked and closed with the last."""
 
     def __init__(self, pieces: Generator[bytes]) -> None:
         self.pieces, self._piece, self._at = pieces, b"", 0

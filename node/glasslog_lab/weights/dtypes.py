@@ -1,7 +1,7 @@
-"""Element types of every container, by the names that safetensors gives them, with the bits of one element.
+"""Map each weight format's element types to safetensors dtype names and bit widths.
 
-Sources: the safetensors format description; PyTorch's storage classes; ONNX's ``TensorProto.DataType``; ggml's table
-of block types; NumPy's ``descr`` strings.
+Sources: the safetensors format description; PyTorch's storage classes; ONNX's ``TensorProto.DataType``; ggml's table of
+block types; NumPy's ``descr`` strings.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ SAFETENSORS_BITS = {
 }  # fmt: skip
 BITS = {**SAFETENSORS_BITS, "C128": 128, "I4": 4, "U4": 4, "I2": 2, "U2": 2}
 
-# Bytes within which a big-endian file reverses the order, where that is not the whole element.
+# The byte-swap width of big-endian complex types, which is half an element.
 SWAP = {"C64": 4, "C128": 8}
 
 TORCH_STORAGES = {
@@ -60,18 +60,18 @@ GGML_TYPES = {
     21: ("GGML_IQ3_S", 256, 110), 22: ("GGML_IQ2_S", 256, 82), 23: ("GGML_IQ4_XS", 256, 136),
     29: ("GGML_IQ1_M", 256, 56), 34: ("GGML_TQ1_0", 256, 54), 35: ("GGML_TQ2_0", 256, 66),
     39: ("GGML_MXFP4", 32, 17), 40: ("GGML_NVFP4", 64, 36), 41: ("GGML_Q1_0", 128, 18), 42: ("GGML_Q2_0", 64, 18),
-    # Files of 2024 have these; they were taken out of ggml since.
+    # Files from 2024 have these; ggml has since removed them.
     31: ("GGML_Q4_0_4_4", 32, 18), 32: ("GGML_Q4_0_4_8", 32, 18), 33: ("GGML_Q4_0_8_8", 32, 18),
 }  # fmt: skip
 
 
 def byte_count(dtype: str, elements: int) -> int:
-    """Return the bytes of so many elements of a type that packs its elements into whole bytes at the end."""
+    """Return the size in bytes of ``elements`` packed elements, rounded up to a whole byte."""
     return -(-elements * BITS[dtype] // 8)
 
 
 def refuse_type(code: str, name: str, kind: int, newest: int) -> NoReturn:
-    """Refuse a tensor of a type that is not known; of a number above ``newest``, a later release may know it."""
+    """Raise ``code`` for an unknown tensor type; a type above ``newest`` may be known to a later release."""
     if kind > newest:
         fact = f"tensor {quote(name)} is of type {kind}, which is newer than this release of glasslog"
         raise OperatingError(code, fact, "install a newer one, or attest it with --as-files")

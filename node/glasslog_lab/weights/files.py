@@ -1,8 +1,7 @@
-"""The regular files of an artifact, and how each is read: by descriptor, in windows, and refused where it changes.
+"""List a model's files and open them safely, refusing placeholders and files that change while they are read.
 
-Nothing outside the path is read: a symbolic link may lead to a file inside it, or into a cache snapshot's blobs, and
-nowhere else unless links are to be followed (K5). Files are never mapped: one that is cut short meanwhile must end in a
-refusal, not in a signal. What stands where a file was never fetched is refused by name.
+Nothing outside the path is read: unless links are followed, a symbolic link may lead only inside it or to a cache
+snapshot's blobs (K5). Files are never memory-mapped, because truncating a mapped file would kill the process.
 """
 
 from __future__ import annotations
@@ -30,26 +29,26 @@ from glasslog_lab.weights.layout import NO_HINTS, Hints, Owner
 if TYPE_CHECKING:
     from glasslog_lab.object_stores import StoredObject
 
-Progress = Callable[[int], None]  # told of each number of bytes read, from any thread
+Progress = Callable[[int], None]  # called with each count of bytes read, from any thread
 
 _T = TypeVar("_T")
-_IGNORED = ".git"  # at the top only: not the model's, and twice its size where weights are in git-lfs
+_IGNORED = ".git"  # top level only: not part of the model, and with Git LFS as large again
 
 
 @dataclass(frozen=True, slots=True)
 class HashedTensor:
-    """A tensor of a file, and whose it is."""
+    """A digested tensor, and whether it belongs to the model or the training state."""
 
     tensor: Tensor
     owner: Owner
 
 
-@dataclass(slots=True)  # nobody changes one, but a frozen one takes five times as long to make
+@dataclass(slots=True)  # never modified, but a frozen dataclass takes five times as long to create
 class HashedFile:
-    """A file by content: ``name`` is its POSIX path below the artifact, ``size`` in bytes, digests of 32 bytes.
+    """A digested file: ``name`` is its POSIX path within the model, and a digest that was not requested is None.
 
-    A digest that was not asked for is None. ``format`` is None where the file was not read for tensors, ``index``
-    where it is no index; ``beside`` has the other files that its tensors were read from, as they were then.
+    ``format`` is None if no tensors were read from it, and ``index`` is None unless it is a shard index. ``beside``
+    lists the other files that its tensors were read from, with their state at that time.
     """
 
     name: str
@@ -66,12 +65,12 @@ class HashedFile:
 
     @property
     def size(self) -> int:
-        """How many bytes it has."""
+        """The file's size in bytes."""
         return self.key.size
 
     @property
     def digest(self) -> dict[str, bytes]:
-        """Its digests by name."""
+        """The file's digests by algorithm."""
         found = {} if self.sha256 is None else {"sha256": self.sha256}
         if self.blake3 is not None:
             found["blake3"] = self.blake3
@@ -79,7 +78,7 @@ class HashedFile:
 
 
 class OpenFile:
-    """A regular file, open for reading: a ``Window``. ``name`` is its POSIX path below the artifact."""
+    """A regular file that is open for random access. ``name`` is its POSIX path within the model."""
 
     def __init__(self, name: str, path: str | Path, descriptor: int) -> None:
         self.name = name
@@ -89,30 +88,30 @@ class OpenFile:
 
     @property
     def size(self) -> int:
-        """How many bytes it had when it was opened."""
+        """The file's size when it was opened."""
         return self.key.size
 
     def read_at(self, offset: int, count: int) -> bytes:
-        """Return at most ``count`` bytes; fewer at the end only."""
+        """Read ``count`` bytes at an offset; fewer only at the end."""
         data = read_at(self._descriptor, count, offset)
         while len(data) < count and (more := read_at(self._descriptor, count - len(data), offset + len(data))):
             data += more
         return data
 
     def read_into(self, target: memoryview, offset: int) -> int:
-        """Fill ``target`` from ``offset`` on; return how many bytes there were."""
+        """Fill ``target`` from an offset, and return the number of bytes read."""
         done = 0
         while done < len(target) and (count := read_into(self._descriptor, target[done:], offset + done)):
             done += count
         return done
 
     def expect_sequential(self) -> None:
-        """Tell the system that the whole file is about to be read in order."""
+        """Advise the operating system that the whole file will be read in order."""
         if hasattr(os, "posix_fadvise"):
             os.posix_fadvise(self._descriptor, 0, 0, os.POSIX_FADV_SEQUENTIAL)
 
     def has_changed(self) -> bool:
-        """Whether the file, or what stands at its path, is no longer what was opened."""
+        """Return whether the file was modified or replaced since it was opened."""
         try:
             at_path = os.lstat(self._path)
         except OSError:
@@ -145,12 +144,12 @@ class _OpenObject(OpenFile):
 
 @contextmanager
 def open_file(name: str, place: Place, *, as_file: bool = False) -> Generator[OpenFile]:
-    """Open a file whose links are resolved already; refuse it at the end where it changed meanwhile.
+    """Open a file whose links are already resolved, and check on exit that it did not change.
 
-    With ``as_file``, a page or a server's message is taken for the file itself.
+    With ``as_file``, content that looks like a web page or a server's error is accepted.
 
     Raises:
-        OperatingError: FILE-01 not readable, FILE-03 no regular file, FILE-05 it changed, FILE-06 it was not fetched;
+        OperatingError: FILE-01 unreadable, FILE-03 not a regular file, FILE-05 it changed, FILE-06 it is a placeholder;
             LOCATION-nn.
     """
     try:
@@ -170,7 +169,7 @@ def open_file(name: str, place: Place, *, as_file: bool = False) -> Generator[Op
             except OperatingError as error:
                 if error.code.startswith(("FILE-05", "LOCATION")) or not file.has_changed():
                     raise
-                raise _changed(name) from error  # what is wrong with it may be half of what is being written
+                raise _changed(name) from error  # the error may come from a half-written file
             if file.has_changed():
                 raise _changed(name)
     except OSError as error:
@@ -178,18 +177,14 @@ def open_file(name: str, place: Place, *, as_file: bool = False) -> Generator[Op
 
 
 def check_fetched(name: str, file: Readable, *, as_file: bool = False) -> None:
-    """Refuse what stands in the place of a file; with ``as_file`` only a pointer, which has no content of its own.
-
-    Raises:
-        OperatingError: FILE-06.
-    """
+    """Raise OperatingError FILE-06 for a placeholder or error page; with ``as_file`` only for a pointer file."""
     found = recognise_pointer(file.read_at(0, HEAD_BYTES)) if as_file else recognise(name, file)
     if found is not None:
         raise OperatingError("FILE-06", f"{quote(name)} is {found.what}", found.next_step)
 
 
 class Entry(NamedTuple):
-    """A name below a model's folder: a readable file with its ``size``, or else the ``problem`` that refuses it."""
+    """A path in a model's folder: a readable file with its ``size``, or the ``problem`` that makes it unusable."""
 
     name: str
     size: int | None
@@ -197,12 +192,12 @@ class Entry(NamedTuple):
 
 
 def list_entries(where: Where, *, skip: Skip | None = None) -> list[Entry]:
-    """Return what ``measure`` would find in a folder, sorted by name, without reading any file.
+    """List what ``measure`` would find in a folder, sorted by name, without reading any file.
 
-    Links out of the folder or to folders, dangling links, pipes and bad names are listed, each with its problem.
+    Links out of the folder or to folders, dangling links, pipes and invalid names are listed with their problem.
 
     Raises:
-        OperatingError: FILE-01 the folder, or one below it, cannot be listed; LOCATION-nn.
+        OperatingError: FILE-01 the folder or a subfolder cannot be listed; LOCATION-nn.
     """
     problems = dict[str, OperatingError]()
     entries = list[Entry]()
@@ -277,16 +272,16 @@ def list_siblings(location: Location) -> list[str]:
 
 
 def find_beside(location: Location, names: Mapping[str, str], *, follow: bool = False) -> dict[str, Place]:
-    """Return the named files below the folder that a single file is in; each name's value says who names it.
+    """Locate files relative to a single file's folder; ``names`` maps each name to the file that refers to it.
 
     Raises:
-        OperatingError: FILE-01 one is not there, FILE-02 one is a link out of the folder, FILE-03 one is no file.
+        OperatingError: FILE-01 a file is missing, FILE-02 a link out of the folder, FILE-03 not a regular file.
     """
     storage, found = location.storage, dict[str, "Place"]()
     for name, by in names.items():
         absent = OperatingError("FILE-01", f"{quote(by)} names {quote(name)}, which is not there")
         if isinstance(storage, Path):
-            folder = Path(os.path.realpath(storage.parent))  # of the link, where the path is one
+            folder = Path(os.path.realpath(storage.parent))  # the link's folder, if the path is a link
             try:
                 found[_check_name(name)] = _resolve(locate(folder, name), None if follow else list_link_targets(folder))
             except OSError as error:

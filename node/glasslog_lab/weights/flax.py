@@ -1,7 +1,7 @@
-"""Flax's MessagePack: nested maps whose leaves are arrays, large ones cut into several.
+"""Locate the arrays in a Flax MessagePack checkpoint: nested maps whose leaves are arrays, large ones in parts.
 
-An array is an extension: its shape, the name of its type, and its bytes. Nothing else is kept. Source: MessagePack's
-specification and what ``flax.serialization`` writes.
+An array is a MessagePack extension with a shape, a dtype name and bytes; all other values are ignored. Sources: the
+MessagePack specification and ``flax.serialization``.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ _BAD = "WEIGHTS-72"
 _ITEMS_MAX = 5_000_000
 _DEPTH_MAX = 64
 _NAME_BYTES_MAX = 4_096
-_ARRAYS = (1, 3)  # extensions: an array, and a single number kept as one
+_ARRAYS = (1, 3)  # extension codes: an array, and a scalar stored as an array
 _CHUNKED = "__msgpack_chunked_array__"
 _OPTIMIZER = frozenset({"opt", "opt_state"})
-# First byte -> what it is, and the bytes of the number that follows it.
+# First byte -> the item's kind, and the width of the number that follows.
 _HEADS = {
     0xC0: ("plain", 0), 0xC2: ("plain", 0), 0xC3: ("plain", 0), 0xC4: ("bytes", 1), 0xC5: ("bytes", 2),
     0xC6: ("bytes", 4), 0xC7: ("extension", 1), 0xC8: ("extension", 2), 0xC9: ("extension", 4), 0xCA: ("float", 4),
@@ -35,10 +35,10 @@ Path = tuple[str, ...]
 
 
 def read_flax(name: str, window: Window) -> Container | None:
-    """Return the arrays of a MessagePack file that Flax wrote; None where it holds none, and so is something else.
+    """Return the arrays of a Flax MessagePack file; None if it has none, and so is something else.
 
     Raises:
-        OperatingError: WEIGHTS-72 no MessagePack, cut short or contradicting itself, WEIGHTS-15 too much in it.
+        OperatingError: WEIGHTS-72 not MessagePack, truncated or inconsistent; WEIGHTS-15 too many items.
     """
     reader = _Reader(Cursor(window, 0, window.size, _BAD))
     try:
@@ -64,7 +64,7 @@ def read_flax(name: str, window: Window) -> Container | None:
 
 
 def _join(reader: _Reader) -> Iterator[tuple[Path, str, tuple[int, ...], tuple[ByteRun, ...]]]:
-    """Yield each array with its path, type, shape and the places of its bytes; those that were cut are one again."""
+    """Yield each array's path, dtype, shape and byte ranges, with the parts of split arrays joined."""
     parts = dict[Path, list[tuple[int, str, ByteRun]]]()
     for path, dtype, shape, run in reader.arrays:
         whole = path[:-2]
@@ -76,7 +76,7 @@ def _join(reader: _Reader) -> Iterator[tuple[Path, str, tuple[int, ...], tuple[B
         dtype, runs = numbered[0][1], tuple(run for _, _, run in sorted(numbered))
         shape = tuple(count for _, count in sorted((int(side), count) for side, count in reader.cut[path].items()))
         length = sum(end - begin for begin, end in runs)
-        if any(one[1] != dtype for one in numbered) or length != _measure(path, dtype, shape):
+        if any(part[1] != dtype for part in numbered) or length != _measure(path, dtype, shape):
             refuse(_BAD, f"the parts of array {quote('.'.join(path))} do not make its shape")
         yield path, dtype, shape, runs
 
@@ -86,7 +86,7 @@ def _measure(path: Path, dtype: str, shape: tuple[int, ...]) -> int:
 
 
 class _Reader:
-    """Walks the items in their order; ``cut`` has the sides of each array that is in several parts."""
+    """A streaming MessagePack parser that collects arrays; ``cut`` has the dimensions of each split array."""
 
     def __init__(self, cursor: Cursor) -> None:
         self._cursor = cursor
@@ -95,7 +95,7 @@ class _Reader:
         self.cut = dict[Path, dict[str, int]]()
 
     def read_all(self) -> None:
-        """Read the one item that the file is."""
+        """Parse the file's single top-level item."""
         open_items: list[tuple[Path, int, bool, int]] = [((), 1, False, 0)]  # path, items left, whether a map, index
         for _ in range(_ITEMS_MAX):
             while open_items and not open_items[-1][1]:
@@ -135,7 +135,7 @@ class _Reader:
             self.cut[path[:-2]][path[-1]] = number
 
     def _read_head(self) -> tuple[str, int]:
-        """Return what an item is, and its number: a value, or how many bytes or items follow."""
+        """Return the next item's kind and number: its value, or the count of bytes or items that follow."""
         first = self._cursor.read(1)[0]
         if first < 0x80 or first >= 0xE0:
             return "number", first
@@ -144,7 +144,7 @@ class _Reader:
         if 0xD4 <= first <= 0xD8:
             return "extension", 1 << (first - 0xD4)
         if first not in _HEADS:
-            refuse(_BAD, f"is no MessagePack at byte {self._cursor.offset - 1}")
+            refuse(_BAD, f"is not MessagePack at byte {self._cursor.offset - 1}")
         kind, width = _HEADS[first]
         return kind, int.from_bytes(self._cursor.read(width), "big")
 
@@ -153,17 +153,17 @@ class _Reader:
         if kind == "number":
             return str(length)
         if kind not in ("text", "bytes") or length > _NAME_BYTES_MAX:
-            refuse(_BAD, f"has a key that is no name before byte {self._cursor.offset}")
+            refuse(_BAD, f"has a key that is not a name before byte {self._cursor.offset}")
         try:
             return self._cursor.read(length).decode("utf-8")
         except UnicodeDecodeError as error:
             raise OperatingError(_BAD, f"has a key that is not UTF-8 before byte {self._cursor.offset}") from error
 
     def _read_array(self, path: Path, end: int) -> tuple[str, tuple[int, ...], ByteRun]:
-        """Return the type, shape and place of the array that an extension up to ``end`` holds."""
+        """Return the dtype, shape and byte range of the array in an extension that ends at ``end``."""
         title = quote(".".join(path))
         if end > self._cursor.end or self._read_head() != ("list", 3):
-            refuse(_BAD, f"the array {title} is cut short, or none")
+            refuse(_BAD, f"the array {title} is cut short or malformed")
         kind, count = self._read_head()
         sides = [self._read_head() for _ in range(count)] if kind == "list" and count <= _DEPTH_MAX else [("", 0)]
         name = self._read_key()
@@ -171,7 +171,7 @@ class _Reader:
         if any(side[0] != "number" for side in sides) or kind != "bytes" or self._cursor.offset + length != end:
             refuse(_BAD, f"the array {title} has no shape, or ends elsewhere")
         if name not in TORCH_DTYPES:
-            refuse("WEIGHTS-16", f"the array {title} is of {quote(name)}")
+            refuse("WEIGHTS-16", f"the array {title} has the unsupported dtype {quote(name)}")
         dtype, shape = TORCH_DTYPES[name], tuple(side for _, side in sides)
         if length != _measure(path, dtype, shape):
             refuse(_BAD, f"the array {title} has {length} bytes, which are not those of its shape")

@@ -1,8 +1,7 @@
-"""GGUF, versions 2 and 3: key-value pairs, tensor infos, then the data, each tensor at a multiple of the alignment.
+"""Locate the tensors in a GGUF file of version 2 or 3: key-value pairs, tensor infos, then aligned tensor data.
 
-Between tensors there may be padding of less than the alignment, and nothing else. What a block of elements is
-quantised to is not looked into: its bytes are the content, and its type has ggml's name. Source: the GGUF description
-of the ggml project.
+Only padding shorter than the alignment may come between tensors. Quantized blocks are not decoded: their bytes are the
+content, and their dtype has ggml's name. Source: the GGUF description of the ggml project.
 """
 
 from __future__ import annotations
@@ -22,11 +21,11 @@ _BAD = "WEIGHTS-41"
 _PAIRS_MAX = 65_536
 _KEY_BYTES_MAX = 65_535
 _NAME_BYTES_MAX = 4_096
-_KEPT_BYTES_MAX = 4_096  # a longer string of `general.` is not kept
+_KEPT_BYTES_MAX = 4_096  # longer strings under `general.` are not kept
 _KEPT_MAX = 256
 _ALIGNMENT_MAX = 1 << 20
 _DIMENSIONS_MAX = 8
-_ITEMS_MAX = 20_000_000  # of all arrays of strings or arrays, which are walked one by one
+_ITEMS_MAX = 20_000_000  # in all arrays of strings or arrays, which must be walked item by item
 _STRING, _ARRAY = 8, 9
 _SCALARS = {
     0: "<B", 1: "<b", 2: "<H", 3: "<h", 4: "<I", 5: "<i", 6: "<f", 7: "<?", 10: "<Q", 11: "<q", 12: "<d",
@@ -34,10 +33,10 @@ _SCALARS = {
 
 
 def read_gguf(name: str, window: Window) -> Container:
-    """Return the tensors of a GGUF file and what it states under ``general.`` and ``split.``.
+    """Return the tensors of a GGUF file, and its metadata under ``general.`` and ``split.``.
 
     Raises:
-        OperatingError: WEIGHTS-40 cut short or of another version, WEIGHTS-41 it contradicts itself, WEIGHTS-42 tensors
+        OperatingError: WEIGHTS-40 truncated or an unsupported version, WEIGHTS-41 inconsistent, WEIGHTS-42 tensors
             overlap or leave holes.
     """
     reader = _Reader(Cursor(window, 0, window.size, _SHORT))
@@ -86,14 +85,14 @@ class _Reader:
             value = self.read_value(self.number("<I"))
             if key == "general.alignment":
                 if type(value) is not int or not 0 < value <= _ALIGNMENT_MAX or value & (value - 1):
-                    refuse(_BAD, "its alignment is no power of two")
+                    refuse(_BAD, "its alignment is not a power of two")
                 alignment = value
             if value is not None and key.startswith(("general.", "split.")) and len(kept) < _KEPT_MAX:
                 kept[key] = str(value)
         return kept, alignment
 
     def read_value(self, kind: int) -> object:
-        """Return a scalar or a short string; None for what is passed over."""
+        """Return a scalar or a short string; None for a value that is skipped."""
         if kind in _SCALARS:
             return self.number(_SCALARS[kind])
         if kind == _STRING:

@@ -1,8 +1,7 @@
-"""One pass over a file for all its digests: SHA-256 and BLAKE3 of the whole, BLAKE3 of every tensor on the way (K7).
+"""Compute all digests of a file in one pass: SHA-256 and BLAKE3 of the file, and BLAKE3 of each tensor (K7).
 
-Every byte is read once, so all digests are of the same bytes. While a core has nothing else to do, the slowest digest
-works there, beside the reading and the others: a pass then takes as long as that digest alone. Memory is a few windows
-a file.
+Every byte is read once, so all digests cover the same bytes. If a core is idle, the slowest digest runs there, and a
+pass takes as long as that digest alone. Memory use is a few buffers per file.
 """
 
 from __future__ import annotations
@@ -23,14 +22,14 @@ Digest: TypeAlias = Literal["sha256", "blake3", "tensors"]
 DIGESTS: frozenset[Digest] = frozenset({"sha256", "blake3", "tensors"})
 
 _WHOLE: dict[str, Callable[[], Any]] = {"sha256": sha256, "blake3": blake3}
-WINDOW_BYTES = 256 << 10  # stays in the cache of one core while all digests pass over it
-SLOT_BYTES = 2 << 20  # larger where a thread hands over to another: each handing over may wait for a busy core
+WINDOW_BYTES = 256 << 10  # stays in one core's cache while all digests read it
+SLOT_BYTES = 2 << 20  # larger for hand-overs between threads, each of which may wait for a busy core
 _SLOTS = 4
-Sink: TypeAlias = Callable[[memoryview], object]  # is fed a file's bytes in order
+Sink: TypeAlias = Callable[[memoryview], object]  # receives a file's bytes in order
 
 
 class Digests(NamedTuple):
-    """The digests of one file, those not asked for None, and the BLAKE3 of each run."""
+    """The digests of a file, None where not requested, and the BLAKE3 of each byte range."""
 
     sha256: bytes | None
     blake3: bytes | None
@@ -38,9 +37,9 @@ class Digests(NamedTuple):
 
 
 class RunHasher:
-    """The BLAKE3 of runs of a stream, in one pass; they may overlap, and equal ones are hashed once.
+    """A one-pass BLAKE3 hasher for byte ranges of a stream. Ranges may overlap, and equal ones are hashed once.
 
-    ``watchers`` are fed the bytes of some runs as well.
+    ``watchers`` also receive the bytes of their ranges.
     """
 
     def __init__(self, runs: Iterable[ByteRun], watchers: Mapping[ByteRun, Sink] | None = None) -> None:
@@ -51,7 +50,7 @@ class RunHasher:
         self.digests = dict[ByteRun, bytes]()
 
     def update(self, data: memoryview, /) -> None:
-        """Take the next bytes of the stream."""
+        """Hash the next bytes of the stream."""
         begin, self._at = self._at, self._at + len(data)
         going = list[tuple[ByteRun, blake3]]()
         for run, state in self._open:
@@ -63,7 +62,7 @@ class RunHasher:
         self._open = going
 
     def finish(self) -> dict[ByteRun, bytes]:
-        """Return the digests by run; those that the stream was too short for are left out."""
+        """Return the digests by range, without ranges beyond the end of the stream."""
         self.digests |= {run: blake3().digest() for run in self._waiting if run[0] == run[1]}
         return self.digests
 
@@ -117,19 +116,19 @@ def hash_file(
 
 
 def _make_window(size: int) -> memoryview:
-    """Return memory of no file that begins with a page: the system copies into that faster than into a bytearray."""
+    """Return a page-aligned anonymous buffer; the operating system copies into it faster than into a bytearray."""
     return memoryview(mmap.mmap(-1, size, access=mmap.ACCESS_COPY))
 
 
 def _stream_beside(file: OpenFile, at: int, sinks: Sequence[Sink], on_read: Progress) -> None:
-    """Feed the rest of a file to the sinks, the first of which works in a thread of its own while more is read."""
+    """Feed the rest of a file to the sinks; the first sink runs in its own thread while reading continues."""
     from concurrent.futures import Future, ThreadPoolExecutor
 
     pending = deque[Future[object]]()
     with ThreadPoolExecutor(1) as thread:
         for window in cycle(_make_window(SLOT_BYTES) for _ in range(_SLOTS)):
             if len(pending) == _SLOTS:
-                pending.popleft().result()  # the oldest is of this slot
+                pending.popleft().result()  # the oldest task used this slot
             if not (count := file.read_into(window, at)):
                 break
             pending.append(thread.submit(sinks[0], window[:count]))

@@ -1,9 +1,9 @@
-"""Weights in HDF5, as Keras and h5py write them: alone, with the optimizer's, or as one entry of a ``.keras`` archive.
+"""Locate the weights in an HDF5 file of Keras or h5py, with or without optimizer state, or in a ``.keras`` archive.
 
-Links are followed from the root group: in symbol tables and object headers, as files have them by default, and in the
-heaps of groups with many links that keep their order. Elements in chunks, compressed or in other files are not read;
-such a file is then known by its bytes alone. A tensor's name is its path, joined by slashes as Keras does it (K4).
-Source: the HDF5 File Format Specification, version 3.0, and what Keras 2 and 3 write.
+Links are followed from the root group, through symbol tables, object headers, and the heaps of large ordered groups.
+Chunked, compressed or external data is not read; such a file is identified by its bytes alone. A tensor's name is its
+path, joined by slashes as in Keras (K4). Sources: the HDF5 File Format Specification 3.0, and the files that Keras 2
+and 3 write.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ from glasslog_lab.weights.zips import STORED, read_directory
 
 SIGNATURE = b"\x89HDF\r\n\x1a\n"
 WEIGHTS_NAME = "model.weights.h5"  # the entry of a ``.keras`` archive
-_MODEL = "model_weights"  # the group that ``Model.save`` puts them into, and ``save_weights`` does not
+_MODEL = "model_weights"  # the group that ``Model.save`` uses and ``save_weights`` does not
 _TRAINING = frozenset({"optimizer_weights", "optimizer", "compile_metrics", "metrics", "loss_tracker"})
 _DEPTH_MAX = 64
 _MESSAGES_MAX = 65_536  # of one object
@@ -60,11 +60,11 @@ class _Message(NamedTuple):
 
 
 def read_hdf5(name: str, window: Window) -> Container | None:
-    """Return the tensors of an HDF5 file or a ``.keras`` archive; None where they lie in a way that is not read.
+    """Return the tensors of an HDF5 file or ``.keras`` archive; None if their storage layout is not supported.
 
     Raises:
-        OperatingError: WEIGHTS-70 no HDF5 or cut short, WEIGHTS-71 it contradicts itself, WEIGHTS-15 too much in it;
-            WEIGHTS-20 to WEIGHTS-24 of the archive.
+        OperatingError: WEIGHTS-70 not HDF5 or truncated, WEIGHTS-71 inconsistent, WEIGHTS-15 too large; WEIGHTS-20 to
+            WEIGHTS-24 for the archive.
     """
     begin, end = 0, window.size
     if window.read_at(0, 4) == b"PK\x03\x04":
@@ -78,15 +78,15 @@ def read_hdf5(name: str, window: Window) -> Container | None:
     except UnreadError:
         return None
     except (IndexError, struct.error) as error:
-        raise OperatingError(BAD, "has a message that is shorter than what it is to say") from error
+        raise OperatingError(BAD, "has a truncated header message") from error
 
 
 def _find_root(parts: Parts) -> int:
-    """Return where the root group's header is."""
+    """Return the offset of the root group's header."""
     head = parts.read(0, 16)
     if head[:8] != SIGNATURE:
         if any(parts.size > at + 8 and parts.read(at, 8) == SIGNATURE for at in (512, 1024, 2048)):
-            raise UnreadError  # something else stands before it
+            raise UnreadError  # a user block precedes the superblock
         refuse("WEIGHTS-70", "does not begin as HDF5 does")
     version = head[8]
     if version in (0, 1):
@@ -111,18 +111,18 @@ def _walk(name: str, parts: Parts, root: int) -> Iterator[Placed]:
     while waiting:
         path, at, above = waiting.pop()
         if at in above or len(path) > _DEPTH_MAX:
-            raise UnreadError  # a group within itself has no end
+            raise UnreadError  # a cycle of groups
         messages = list(_read_messages(parts, at))
         if any(message.kind == _LAYOUT for message in messages):
-            if (one := _read_dataset(name, parts, path, messages)) is not None:
-                yield one
+            if (tensor := _read_dataset(name, parts, path, messages)) is not None:
+                yield tensor
         else:
             inside = above | {at}
             for link, there in _list_links(parts, messages):
                 waiting.append(((*path, link), there, inside))
                 found += 1
                 if found > _OBJECTS_MAX:
-                    refuse("WEIGHTS-15", f"holds more than {_OBJECTS_MAX} groups and data sets")
+                    refuse("WEIGHTS-15", f"holds more than {_OBJECTS_MAX} groups and datasets")
 
 
 def _read_messages(parts: Parts, at: int) -> Iterator[_Message]:
@@ -137,7 +137,7 @@ def _read_messages(parts: Parts, at: int) -> Iterator[_Message]:
         flags = 0
         blocks = [(at + 16, int.from_bytes(head[8:12], "little"))]
     else:
-        refuse(BAD, f"has no object at byte {at}, where one is said to be")
+        refuse(BAD, f"has no object at byte {at}, where a link points")
     front = (4 + (2 if flags & 4 else 0)) if second else 8
     count = 0
     while blocks:
@@ -160,7 +160,7 @@ def _read_messages(parts: Parts, at: int) -> Iterator[_Message]:
 
 
 def _list_links(parts: Parts, messages: list[_Message]) -> Iterator[tuple[str, int]]:
-    """Yield the name and place of each object that a group holds."""
+    """Yield the name and offset of each object in a group."""
     for message in messages:
         if message.kind == _SYMBOLS:
             yield from _read_symbols(parts, *struct.unpack("<2Q", message.data[:16].ljust(16, b"\0")))
@@ -174,7 +174,7 @@ def _list_links(parts: Parts, messages: list[_Message]) -> Iterator[tuple[str, i
 
 
 def _read_symbols(parts: Parts, tree: int, heap: int) -> Iterator[tuple[str, int]]:
-    """Yield what a symbol table has: nodes below a B-tree, and names in a heap."""
+    """Yield the entries of a symbol table, whose nodes are in a B-tree and whose names are in a heap."""
     head = parts.expect(heap, b"HEAP", 32)
     size, _, names = struct.unpack("<3Q", head[8:32])
     texts = parts.read(names, size)
@@ -191,33 +191,33 @@ def _read_symbols(parts: Parts, tree: int, heap: int) -> Iterator[tuple[str, int
             entries = parts.read(at + 8, 40 * count)
             for k in range(0, 40 * count, 40):
                 place, there, cached = struct.unpack("<2QI", entries[k : k + 20])
-                if cached == 2:  # a name for another path
+                if cached == 2:  # a soft link
                     raise UnreadError
                 ends = texts.find(b"\0", place, place + NAME_BYTES_MAX)
                 yield parts.text(texts[place : max(ends, place)]), there
         else:
-            refuse(BAD, f"has no node of a group at byte {at}, where one is said to be")
+            refuse(BAD, f"has no node of a group at byte {at}, where a link points")
 
 
 def _read_dataset(name: str, parts: Parts, path: tuple[str, ...], messages: list[_Message]) -> Placed | None:
-    """Return a data set; None where it is of text, or of nothing."""
+    """Locate an HDF5 dataset; return None if it holds text or has a null dataspace."""
     kinds = {message.kind: message for message in messages}
     if not path or not {_DATASPACE, _DATATYPE} <= kinds.keys():
-        refuse(BAD, f"the data set {quote('/'.join(path))} has no name, type or shape")
+        refuse(BAD, f"the dataset {quote('/'.join(path))} has no name, type or shape")
     if kinds.keys() & {_FILTERS, _EXTERNAL} or kinds[_DATATYPE].shared or kinds[_DATASPACE].shared:
         raise UnreadError
-    named = any(one.kind == _ATTRIBUTE and b"dtype\0" in one.data[:24] for one in messages)
+    named = any(message.kind == _ATTRIBUTE and b"dtype\0" in message.data[:24] for message in messages)
     kind, shape = read_type(kinds[_DATATYPE].data, named=named), read_shape(kinds[_DATASPACE].data)
     if kind is None or shape is None:
         return None
     begin, length = _read_layout(kinds[_LAYOUT])
     needed = byte_count(kind[0], check_shape("/".join(path), shape, BAD))
-    if needed and begin == NOWHERE:  # never written: all elements are what the file gives for such
+    if needed and begin == NOWHERE:  # never written: all elements have the fill value
         raise UnreadError
     if length != needed:
-        refuse(BAD, f"the data set {quote('/'.join(path))} has {length} bytes, its shape needs {needed}")
+        refuse(BAD, f"the dataset {quote('/'.join(path))} has {length} bytes, its shape needs {needed}")
     if needed and begin + length > parts.size:
-        refuse("WEIGHTS-70", f"ends early: the data set {quote('/'.join(path))} ends at byte {begin + length}")
+        refuse("WEIGHTS-70", f"ends early: the dataset {quote('/'.join(path))} ends at byte {begin + length}")
     start = parts.begin + (begin if needed else 0)
     return _place(name, path, kind, shape, start, start + needed)
 
@@ -233,12 +233,12 @@ def _place(file: str, path: tuple[str, ...], kind: Kind, shape: tuple[int, ...],
 
 
 def _read_layout(message: _Message) -> tuple[int, int]:
-    """Return where a data set's elements begin and how many bytes they take."""
+    """Return the offset and size of an HDF5 dataset's elements."""
     data = message.data.ljust(24, b"\0")
     version, kind = data[0], data[1]
     if version not in (3, 4) or kind not in (0, 1):
         raise UnreadError
-    if kind == 0:  # within the header
+    if kind == 0:  # compact: stored in the header
         return message.at + 4, int.from_bytes(data[2:4], "little")
     begin, length = struct.unpack("<2Q", data[2:18])
     return begin, length

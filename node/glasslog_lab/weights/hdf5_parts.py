@@ -1,7 +1,4 @@
-"""What HDF5 files are made of: bytes by their place, read within a budget, and messages on types, shapes and links.
-
-The links of a large group are in a heap, with a B-tree over it.
-"""
+"""Parse the low-level structures of HDF5: datatype, dataspace and link messages, and the link heaps of large groups."""
 
 from __future__ import annotations
 
@@ -13,25 +10,25 @@ from glasslog_lab.weights.dtypes import BITS
 from glasslog_lab.weights.windows import Window
 
 BAD = "WEIGHTS-71"
-NOWHERE = (1 << 64) - 1  # the address of what is not there
-_BYTES_MAX = 256 << 20  # of all that is read besides the elements
+NOWHERE = (1 << 64) - 1  # HDF5's undefined address
+_BYTES_MAX = 256 << 20  # of all metadata read
 _READS_MAX = 2_000_000
 NAME_BYTES_MAX = 4_096
 _FLOATS = {(2, 5, 10): "F16", (2, 8, 7): "BF16", (4, 8, 23): "F32", (8, 11, 52): "F64"}  # bytes, exponent, mantissa
 _COMPLEX = {"F32": "C64", "F64": "C128"}
 _TEXT, _OPAQUE, _COMPOUND, _ENUM, _VARIABLE, _COMPLEX_NUMBER = 3, 5, 6, 8, 9, 11
-_BY_NAME = 5  # the type of a B-tree whose records are a hash of a name and a place in the heap
+_BY_NAME = 5  # the B-tree type whose records are a name's hash and a heap ID
 _DEPTH_MAX = 16
 
-Kind = tuple[str, bool]  # the element type, and whether big-endian
+Kind = tuple[str, bool]  # the dtype, and whether it is big-endian
 
 
 class UnreadError(Exception):
-    """The file keeps something in a way that is not read here; that is no fault of it."""
+    """The file is valid, but uses an HDF5 feature that is not supported."""
 
 
 class Parts:
-    """What is read of bytes ``[begin, end)`` of a file in order to find the elements in them."""
+    """A budgeted reader of the HDF5 metadata in bytes ``[begin, end)`` of a file."""
 
     def __init__(self, window: Window, begin: int, end: int) -> None:
         self._window = window
@@ -41,41 +38,29 @@ class Parts:
         self.size = end - begin
 
     def read(self, at: int, count: int) -> bytes:
-        """Return ``count`` bytes.
-
-        Raises:
-            OperatingError: WEIGHTS-70 there are fewer, WEIGHTS-15 too many were read.
-        """
+        """Read ``count`` bytes; raises OperatingError WEIGHTS-70 past the end, WEIGHTS-15 past the budget."""
         if at + count > self.size:
             refuse("WEIGHTS-70", f"ends early: {count} bytes are needed at byte {at} of {self.size}")
         self._bytes_left -= count
         self._reads_left -= 1
         if self._bytes_left < 0 or self._reads_left < 0:
-            refuse("WEIGHTS-15", f"describes its data sets in more than {_BYTES_MAX >> 20} MiB")
+            refuse("WEIGHTS-15", f"describes its datasets in more than {_BYTES_MAX >> 20} MiB")
         return self._window.read_at(self.begin + at, count)
 
     def expect(self, at: int, signature: bytes, count: int) -> bytes:
-        """Return the bytes of a part that begins with its signature.
-
-        Raises:
-            OperatingError: WEIGHTS-71 it does not; as ``read``.
-        """
+        """Read a structure that must begin with ``signature``; raises WEIGHTS-71 if it does not, or as ``read``."""
         data = self.read(at, count)
         if not data.startswith(signature):
-            refuse(BAD, f"has no {signature.decode()} at byte {at}, where one is said to be")
+            refuse(BAD, f"has no {signature.decode()} at byte {at}, where a link points")
         return data
 
     def number(self, at: int, width: int = 8) -> int:
-        """Return an unsigned number."""
+        """Read an unsigned little-endian integer."""
         return int.from_bytes(self.read(at, width), "little")
 
     @staticmethod
     def text(raw: bytes) -> str:
-        """Return a name.
-
-        Raises:
-            OperatingError: WEIGHTS-71 it is not UTF-8, empty or very long.
-        """
+        """Decode a name; raises OperatingError WEIGHTS-71 if it is not UTF-8, empty or very long."""
         try:
             name = raw.decode("utf-8")
         except UnicodeDecodeError as error:
@@ -86,11 +71,11 @@ class Parts:
 
 
 def read_type(data: bytes, *, named: bool) -> Kind | None:
-    """Return what a type message states; None for text. ``named``: an attribute says what opaque elements are.
+    """Parse a datatype message; return None for text. ``named`` is true if an attribute names an opaque type.
 
     Raises:
-        OperatingError: WEIGHTS-71 it is cut short.
-        UnreadError: elements that are no plain numbers.
+        OperatingError: WEIGHTS-71 the message is truncated.
+        UnreadError: the elements are not plain numbers.
     """
     if len(data) < 8:
         refuse(BAD, "has a type that is cut short")
@@ -111,7 +96,7 @@ def read_type(data: bytes, *, named: bool) -> Kind | None:
 
 
 def _double(part: Kind | None, size: int) -> Kind:
-    """Return the type of complex numbers from the type of either part."""
+    """Return the complex dtype whose real and imaginary parts have the type ``part``."""
     if part is None or part[0] not in _COMPLEX or BITS[part[0]] * 2 != 8 * size:
         raise UnreadError
     return _COMPLEX[part[0]], part[1]
@@ -125,26 +110,26 @@ def _read_number(family: int, bits: int, size: int, rest: bytes) -> Kind:
     if family == 0 and size in (1, 2, 4, 8):
         return f"{'I' if bits & 8 else 'U'}{8 * size}", swapped
     form = (size, rest[5], rest[7]) if family == 1 and len(rest) >= 12 else (0, 0, 0)
-    if form not in _FLOATS or bits & 0x40:  # the order of VAX
+    if form not in _FLOATS or bits & 0x40:  # VAX byte order
         raise UnreadError
     return _FLOATS[form], swapped
 
 
 def _read_complex(version: int, members: int, size: int, rest: bytes) -> Kind:
-    """Return the type of a pair of numbers named ``r`` and ``i``, which is how h5py writes complex ones."""
+    """Parse a compound of two numbers named ``r`` and ``i``, h5py's form of complex numbers."""
     if members != 2 or rest[:2] != b"r\0":
         raise UnreadError
-    # The name, filled up before version 3; the member's offset; in version 1 also its dimensions.
+    # Skip the name (padded before version 3), the field's offset and, in version 1, its dimensions.
     start = {1: 8 + 4 + 28, 2: 8 + 4}.get(version, 2 + (size.bit_length() + 7) // 8)
     return _double(read_type(rest[start:], named=False), size)
 
 
 def read_shape(data: bytes) -> tuple[int, ...] | None:
-    """Return what a dataspace message states; None where it holds no element at all.
+    """Parse a dataspace message into a shape; return None for a null dataspace.
 
     Raises:
-        OperatingError: WEIGHTS-71 it is cut short.
-        UnreadError: another version.
+        OperatingError: WEIGHTS-71 the message is truncated.
+        UnreadError: an unsupported version.
     """
     head = {1: 8, 2: 4}.get(data[0] if data else 0)
     if head is None or len(data) < 4:
@@ -158,11 +143,11 @@ def read_shape(data: bytes) -> tuple[int, ...] | None:
 
 
 def read_link(data: bytes) -> tuple[str, int]:
-    """Return the name and place that a link message states.
+    """Parse a link message into a name and an offset.
 
     Raises:
-        OperatingError: WEIGHTS-71 it is cut short.
-        UnreadError: it leads to a path, or to another file.
+        OperatingError: WEIGHTS-71 the message is truncated.
+        UnreadError: a soft or external link.
     """
     flags, at = data[1] if len(data) > 1 else 0, 2
     kind = data[at] if flags & 8 and len(data) > at else 0
@@ -178,7 +163,7 @@ def read_link(data: bytes) -> tuple[str, int]:
 
 
 class LinkHeap:
-    """A fractal heap of links: blocks that double in size, row by row, found by the offset of what is in them."""
+    """A fractal heap of links: rows of blocks that double in size, addressed by heap offset."""
 
     def __init__(self, parts: Parts, at: int) -> None:
         self._parts = parts
@@ -195,7 +180,7 @@ class LinkHeap:
         self._direct_rows = (block_max // self._first).bit_length() + 1
 
     def list_links(self, tree: int) -> Iterator[tuple[str, int]]:
-        """Yield the name and place of every link that the B-tree at ``tree`` names."""
+        """Yield the name and offset of every link in the B-tree at ``tree``."""
         head = self._parts.expect(tree, b"BTHD", 38)
         kind, node_bytes, record_bytes, depth = head[5], *struct.unpack("<I2H", head[6:14])
         root, count = struct.unpack("<QH", head[16:26])
@@ -220,9 +205,9 @@ class LinkHeap:
                 waiting.append((int.from_bytes(there, "little"), int.from_bytes(inside, "little"), level - 1))
 
     def _read(self, name: bytes) -> bytes:
-        """Return an object by its id in the heap."""
+        """Return an object by its heap ID."""
         kind = name[0] & 0x30
-        if kind == 0x20:  # so small that it stands in its id
+        if kind == 0x20:  # a tiny object, stored in its ID
             return name[1 : 2 + (name[0] & 0x0F)]
         if kind:
             raise UnreadError
@@ -232,7 +217,7 @@ class LinkHeap:
         return self._parts.read(self._locate(offset), length)
 
     def _locate(self, offset: int) -> int:
-        """Return where in the file an offset of the heap is."""
+        """Convert a heap offset to a file offset."""
         block: int = self._root
         rows: int = self._rows
         for _ in range(_DEPTH_MAX):
@@ -248,7 +233,7 @@ class LinkHeap:
             column, offset = divmod(offset, size)
             place = block + 13 + self._offset_bytes + 8 * (row * self._width + column)
             block = self._parts.number(place)
-            # A block of a later row is again a table, of as many rows as fill its size.
+            # A block in a later row is itself a table, with as many rows as fill its size.
             rows = 0 if row < self._direct_rows else (size // (self._first * self._width)).bit_length()
         raise UnreadError
 
@@ -258,7 +243,7 @@ def _count_bytes(most: int) -> int:
 
 
 def _measure_levels(node_bytes: int, record_bytes: int, depth: int) -> list[tuple[int, int]]:
-    """Return the bytes of a pointer to a child and the records that a node holds, for each level from the leaves on."""
+    """Return the child pointer's size and the record capacity of a B-tree node, per level from the leaves up."""
     most = (node_bytes - 10) // record_bytes
     levels, total, narrow = [(0, most)], most, _count_bytes(most)
     for level in range(1, depth + 1):

@@ -1,8 +1,8 @@
-"""Which files make one model, and which of several models in a folder is meant (K8).
+"""Group a folder's files into models, joining shards, and choose the model that is meant (K8).
 
-An index joins its shards, and names that count do where there is none; a split GGUF its parts, a folder of .npy its
-arrays; any other file with tensors of a model is a model of its own. Several are one where their content root is one;
-otherwise nothing is guessed.
+Shards are joined by an index file or by numbered names; so are the parts of a split GGUF and a folder's .npy files. Any
+other file with model tensors is a model of its own. Models with the same content root are one model; otherwise nothing
+is guessed.
 """
 
 from __future__ import annotations
@@ -30,9 +30,9 @@ from glasslog_lab.weights.windows import Window
 INDEX_SUFFIXES = (".safetensors.index.json", ".bin.index.json")
 INDEX_BYTES_MAX = 32 << 20
 _SHARD_SUFFIXES = (".safetensors", ".bin")
-FILES_FORMAT = "files"  # of an artifact in which nothing was read as tensors
+FILES_FORMAT = "files"  # the format of a model from which no tensors were read
 _ARRAY = "npy"
-_COPIES = frozenset({"hdf5", "msgpack"})  # as repositories keep them for TensorFlow and Flax beside PyTorch's weights
+_COPIES = frozenset({"hdf5", "msgpack"})  # TensorFlow and Flax copies that repositories keep next to PyTorch weights
 _PART = re.compile(r"(?P<stem>.*)-(?P<number>\d{1,9})-of-(?P<count>\d{1,9})(?P<suffix>\.[^/]+)", re.DOTALL)
 # Reading version 2 also knows model_1_of_2 and model.part1of2, unless the numbers count epochs, folds or the like.
 _OTHER_PART = re.compile(
@@ -43,12 +43,12 @@ _NOT_SHARDS = re.compile(
     r"(?:epoch|(?<![a-z])ep|step|iter|iteration|fold|seed|run|trial|round|stage|member|best|top)[-_.= ]?$",
     re.IGNORECASE,
 )
-READING = 2  # the version of the rules that say which tensors are the model (K23)
+READING = 2  # the current version of the rules that choose the model's tensors (K23)
 
 
 @dataclass(frozen=True)
 class FoundModel:
-    """The tensors of one model and the files they are in, the first of which names it."""
+    """The tensors of one model and the files that hold them; the first file names the model."""
 
     files: tuple[str, ...] = ()
     format: str = FILES_FORMAT
@@ -61,9 +61,9 @@ class FoundModel:
 def list_model(
     where: Where, *, follow: bool = False, as_files: bool = False, skip: Skip | None = None, reading: int = READING
 ) -> dict[str, Place]:
-    """Return the files that belong to a model, name to place: with an index its shards, with ONNX its data.
+    """Return a model's files by name. An index brings its shards, and an ONNX file its external data.
 
-    With a shard come the others that its name counts, unless it is meant ``as_files``.
+    A numbered shard brings the other shards, unless ``as_files`` is true.
 
     Raises:
         OperatingError: FILE-nn, INDEX-nn, WEIGHTS-nn.
@@ -93,7 +93,9 @@ def list_model(
         return listed | find_beside(path, dict.fromkeys(sorted(shards), name), follow=follow)
     if not as_files and is_weights(name) and (part := _match_part(name, reading)):
         others = list_siblings(path)
-        named = [one for one in others if (other := _match_part(one, reading)) and _whole(other) == _whole(part)]
+        named = [
+            sibling for sibling in others if (other := _match_part(sibling, reading)) and _whole(other) == _whole(part)
+        ]
         found = listed | find_beside(path, dict.fromkeys(named, name), follow=follow)
         return dict(sorted(found.items(), key=lambda item: item[0].encode()))
     return listed
@@ -105,15 +107,15 @@ def find_main(location: Location, names: Container[str]) -> str | None:
 
 
 def is_index(name: str) -> bool:
-    """Whether a file's name says that it is an index of shards."""
+    """Return whether a file name is that of a shard index."""
     return name.endswith(INDEX_SUFFIXES) and not name.rpartition("/")[2].startswith("._")
 
 
 def read_index(name: str, window: Window) -> dict[str, str]:
-    """Return an index's map from tensor to file, the files named relative to what ``name`` is relative to.
+    """Return a shard index's map from tensor name to file, with paths relative to the same base as ``name``.
 
     Raises:
-        OperatingError: INDEX-01 not an index, INDEX-02 a file outside its folder.
+        OperatingError: INDEX-01 not an index, INDEX-02 a shard outside its folder.
     """
     if window.size > INDEX_BYTES_MAX:
         refuse("INDEX-01", f"{name} has {window.size} bytes, at most {INDEX_BYTES_MAX} are read")
@@ -132,7 +134,7 @@ def read_index(name: str, window: Window) -> dict[str, str]:
     found = dict[str, str]()
     for tensor, file in cast("dict[str, object]", shards).items():
         if not isinstance(file, str) or not (is_below(file) and file.endswith(_SHARD_SUFFIXES)):
-            refuse("INDEX-02", f"{name} places {quote(tensor)} in {quote(file)}, which is no shard below its folder")
+            refuse("INDEX-02", f"{name} places {quote(tensor)} in {quote(file)}, which is not a shard in its folder")
         found[tensor] = (folder / file).as_posix()
     return found
 
@@ -140,26 +142,26 @@ def read_index(name: str, window: Window) -> dict[str, str]:
 def _build_map(pairs: list[tuple[str, object]]) -> dict[str, object]:
     built = dict(pairs)
     if len(built) != len(pairs):
-        raise ValueError("a key stands twice")
+        raise ValueError("duplicate key")
     return built
 
 
 def choose_model(path: Location, files: Sequence[HashedFile], main: str | None, reading: int = READING) -> FoundModel:
-    """Return the one model among the files, or the one that is in the file ``main``; an empty one where there is none.
+    """Return the only model among the files, or the model in the file ``main``; an empty model if there is none.
 
     Raises:
-        OperatingError: INDEX-03 to INDEX-05, WEIGHTS-14, WEIGHTS-43, MODEL-01 several models,
-            MODEL-02 ``main`` holds none, MODEL-10 nothing says which weights are the model.
+        OperatingError: INDEX-03 to INDEX-05, WEIGHTS-14, WEIGHTS-43, MODEL-01 several models, MODEL-02 ``main`` holds
+            no model, MODEL-10 several moving averages and no other weights.
     """
     found = list_models({file.name: file for file in files}, reading)
     if not found and (averages := _list_averages(files)):
         fact = f"{quote(str(path))} keeps several moving averages and no other weights"
-        raise OperatingError("MODEL-10", fact, f"say which is the model: --weights {shlex.quote(averages[0])}")
+        raise OperatingError("MODEL-10", fact, f"choose the model: --weights {shlex.quote(averages[0])}")
     if main is not None:
-        found = [one for one in found if main in one.files]
+        found = [model for model in found if main in model.files]
         if not found:
-            refuse("MODEL-02", f"{quote(main)} is no file of {quote(str(path))} that holds a model's tensors")
-    if len(found) > 1 and len({content_root(one.tensors) for one in found}) > 1:
+            refuse("MODEL-02", f"{quote(main)} is not a file of {quote(str(path))} that holds a model's tensors")
+    if len(found) > 1 and len({content_root(model.tensors) for model in found}) > 1:
         if main is None and (standard := find_main(path, {name for model in found for name in model.files})):
             return next(model for model in found if standard in model.files)
         refuse_several(path, found)
@@ -173,10 +175,10 @@ def refuse_several(path: Location, found: Sequence[FoundModel]) -> NoReturn:
 
 
 def set_aside(files: Sequence[HashedFile], main: str | None) -> tuple[HashedFile, ...]:
-    """Return the files, of which some are no longer looked into: what they hold is not what the folder's model is.
+    """Return the files, ignoring the tensors of those that cannot be the folder's model.
 
-    These are copies for other frameworks, which name the same tensors otherwise, and arrays beside a model that is in
-    a format whose tensors are not read.
+    Those are copies for other frameworks, which name the same tensors differently, and arrays next to a model in an
+    unsupported format.
     """
     read = [file for file in files if file.format is not None]
     if not read:
@@ -184,30 +186,30 @@ def set_aside(files: Sequence[HashedFile], main: str | None) -> tuple[HashedFile
     has_arrays = any(_find_kind(file) == _ARRAY for file in read)
     aside = {_ARRAY} if has_arrays and any(is_unread_model(file.name) for file in files) else set[str]()
     first = (file for file in read if _find_kind(file) not in _COPIES | aside and not file.hints.by_content)
-    if any(one.owner is Owner.MODEL for file in first for one in file.tensors):
+    if any(entry.owner is Owner.MODEL for file in first for entry in file.tensors):
         aside |= _COPIES
     aside -= {_find_kind(file) for file in files if file.name == main}
     return tuple(replace(file, format=None, tensors=()) if _find_kind(file) in aside else file for file in files)
 
 
 def _find_kind(file: HashedFile) -> str | None:
-    """Return a file's format; a single array's is one of its own, of which several make a model."""
+    """Return a file's format; .npy has its own, because several such files make one model."""
     return _ARRAY if file.format == "numpy" and file.name.lower().endswith(".npy") else file.format
 
 
 def take_weights(files: Sequence[HashedFile], key: str) -> tuple[HashedFile, ...]:
-    """Return the files with what a checkpoint keeps under ``key`` as its model, and its model among the rest.
+    """Return the files with the checkpoint's tensors under ``key`` as the model, and all others as training state.
 
     Raises:
-        OperatingError: MODEL-10 none keeps tensors there.
+        OperatingError: MODEL-10 no file has tensors under the key.
     """
     taken = [_take_weights(file, key) for file in files]
-    if all(one is None for one in taken):
+    if all(changed is None for changed in taken):
         kept = _list_averages(files)
         fact = f"no file keeps weights under {quote(key)}"
         step = f"give --weights {shlex.quote(kept[0])}" if kept else "leave --weights out"
         raise OperatingError("MODEL-10", fact, step)
-    return tuple(one or file for one, file in zip(taken, files, strict=True))
+    return tuple(changed or file for changed, file in zip(taken, files, strict=True))
 
 
 def _list_averages(files: Iterable[HashedFile]) -> list[str]:
@@ -215,14 +217,14 @@ def _list_averages(files: Iterable[HashedFile]) -> list[str]:
 
 
 def _take_weights(file: HashedFile, key: str) -> HashedFile | None:
-    """Return a file with other weights as its model; None where it has none under this key."""
+    """Return a file with the tensors under ``key`` as its model; None if it has none there."""
     before, front = file.metadata.get(WEIGHTS, ""), f"{key}."
     arrays = tuple(name for name in file.hints.arrays if name.startswith(front))
     file = replace(file, hints=file.hints._replace(arrays=arrays))
     if f"{before}.".startswith(front):
         return file
     found, rest = list[HashedTensor](), list[HashedTensor]()
-    for tensor, owner in ((one.tensor, one.owner) for one in file.tensors):
+    for tensor, owner in ((entry.tensor, entry.owner) for entry in file.tensors):
         name = f"{before}.{tensor.name}" if owner is Owner.MODEL and before else tensor.name
         if name.startswith(front):
             found.append(HashedTensor(replace(tensor, name=name.removeprefix(front)), Owner.MODEL))
@@ -232,7 +234,7 @@ def _take_weights(file: HashedFile, key: str) -> HashedFile | None:
 
 
 def describe_weights(metadata: Mapping[str, str]) -> str | None:
-    """Return one line on which of a checkpoint's sets of weights is its model; None where there was no choice."""
+    """Describe in one line which of a checkpoint's sets of weights is the model; None if there was no choice."""
     averages, taken = metadata.get(AVERAGES, "").split("\n"), metadata.get(WEIGHTS, "")
     if averages == [""]:
         others = metadata.get(BOOKKEEPING)
@@ -244,8 +246,8 @@ def describe_weights(metadata: Mapping[str, str]) -> str | None:
 
 
 def name_optimizer(files: Iterable[HashedFile]) -> list[Tensor]:
-    """Return the tensors that are no part of the model; with its file's name in front where two have one name."""
-    found = [(file.name, one.tensor) for file in files for one in file.tensors if one.owner is Owner.OPTIMIZER]
+    """Return the tensors that are not part of the model; duplicate names get their file's name as a prefix."""
+    found = [(file.name, entry.tensor) for file in files for entry in file.tensors if entry.owner is Owner.OPTIMIZER]
     counts = Counter(tensor.name for _, tensor in found)
     return [
         tensor if counts[tensor.name] == 1 else replace(tensor, name=f"{name}:{tensor.name}") for name, tensor in found
@@ -259,18 +261,18 @@ def list_models(files: Mapping[str, HashedFile], reading: int = READING) -> list
     arrays = [file for file in read if _find_kind(file) == _ARRAY]
     if len(arrays) > 1:
         found.append(_join(arrays))
-    taken = {name for one in found for name in one.files}
+    taken = {name for model in found for name in model.files}
     shards = _group_shards((file for file in read if file.name not in taken), reading)
     taken |= {file.name for group in shards for file in group}
     found += [_join(group) for group in shards]
     found += [_join([file]) for file in read if file.name not in taken]
-    return sorted((one for one in found if one.tensors), key=lambda one: one.files[0].encode())
+    return sorted((model for model in found if model.tensors), key=lambda model: model.files[0].encode())
 
 
 def _join(files: Sequence[HashedFile], index: str | None = None) -> FoundModel:
     named = [*filter(None, [index]), *(file.name for file in files)]
     tensors = dict[str, Tensor]()
-    for tensor in (one.tensor for file in files for one in file.tensors if one.owner is Owner.MODEL):
+    for tensor in (entry.tensor for file in files for entry in file.tensors if entry.owner is Owner.MODEL):
         if tensor.name in tensors:
             refuse("WEIGHTS-14", f"{named[0]}: two of its files hold a tensor named {quote(tensor.name)}")
         tensors[tensor.name] = tensor
@@ -286,9 +288,9 @@ def _join_shards(name: str, index: Mapping[str, str], files: Mapping[str, Hashed
         if file is None or file.format is None:
             why = "is not there" if file is None else file.hints.unread or "holds no tensors"
             refuse("INDEX-03", f"{name} names {quote(shard)}, which {why}")
-        for one in file.tensors:
-            if index.get(one.tensor.name) != shard:
-                refuse("INDEX-04", f"{name} does not place {quote(one.tensor.name)} in {shard}, which holds it")
+        for entry in file.tensors:
+            if index.get(entry.tensor.name) != shard:
+                refuse("INDEX-04", f"{name} does not place {quote(entry.tensor.name)} in {shard}, which holds it")
     joined = _join([files[shard] for shard in shards], name)
     if absent := min(index.keys() - {tensor.name for tensor in joined.tensors}, default=None):
         refuse("INDEX-04", f"{name} places {quote(absent)} in {index[absent]}, which does not hold it")
@@ -296,7 +298,7 @@ def _join_shards(name: str, index: Mapping[str, str], files: Mapping[str, Hashed
 
 
 def _match_part(name: str, reading: int) -> re.Match[str] | None:
-    """Return the pieces of a name that counts shards; None for any other name."""
+    """Parse a numbered shard name; return None for any other name."""
     if (part := _PART.fullmatch(name)) or reading == 1:
         return part
     part = _OTHER_PART.fullmatch(name)
@@ -304,15 +306,15 @@ def _match_part(name: str, reading: int) -> re.Match[str] | None:
 
 
 def _whole(part: re.Match[str]) -> tuple[str, int, str]:
-    """Return what the names of one model's shards have in common."""
+    """Return the parts of a shard name that all shards of one model share."""
     return part["stem"], int(part["count"]), part["suffix"]
 
 
 def _group_shards(files: Iterable[HashedFile], reading: int) -> list[list[HashedFile]]:
-    """Return the files that are shards of one model by their names, in their order.
+    """Group files into models by their numbered names, each group in shard order.
 
     Raises:
-        OperatingError: INDEX-05 one is missing, WEIGHTS-43 a part of a GGUF has not the name that it was written with.
+        OperatingError: INDEX-05 a shard is missing, WEIGHTS-43 a GGUF part was renamed.
     """
     groups = dict[tuple[str, int, str], dict[int, HashedFile]]()
     for file in files:
@@ -320,7 +322,7 @@ def _group_shards(files: Iterable[HashedFile], reading: int) -> list[list[Hashed
         is_part = file.format == "gguf" and parts not in {"0", "1"}
         if is_part and (part is None or parts != str(int(part["count"]))):
             refuse("WEIGHTS-43", f"{file.name} is one of {parts} parts, its name says otherwise")
-        holds_model = any(one.owner is Owner.MODEL for one in file.tensors) and file.format not in {"numpy", "onnx"}
+        holds_model = any(entry.owner is Owner.MODEL for entry in file.tensors) and file.format not in {"numpy", "onnx"}
         if part and (is_part or holds_model):  # the first part of a GGUF may have no tensor
             groups.setdefault(_whole(part), {})[int(part["number"])] = file
     for (_, count, _), shards in groups.items():

@@ -1,4 +1,4 @@
-"""What the cache knows of a model's files: a record for each large one, and one for all where they are many (K9)."""
+"""Cache the digests of a model's large files, keyed by each file's identity and timestamps (K9)."""
 
 from __future__ import annotations
 
@@ -15,32 +15,32 @@ from glasslog_lab.walking import SMALL_BYTES, FileKey, Place, PlainKey, glance_a
 from glasslog_lab.weights.files import HashedFile, HashedTensor
 from glasslog_lab.weights.layout import Hints, Owner
 
-KEPT_BYTES_MIN = SMALL_BYTES  # a smaller file is read anew in less time than a record of its own
-_NOT_OURS = (ValueError, KeyError, TypeError)  # a record of our digest, but not of our making
+KEPT_BYTES_MIN = SMALL_BYTES  # hashing a smaller file is faster than loading a record
+_NOT_OURS = (ValueError, KeyError, TypeError)  # a record with a valid checksum but a foreign structure
 
 
 class FileCache:
-    """The cache during one reading. Only a file that was prepared before it was read is recorded."""
+    """The digest cache during one measurement. A file is recorded only if it was prepared before it was read."""
 
     def __init__(self, cache: Cache) -> None:
         self.cache, self.trusted = cache, list_trusted_devices()
         self._prepared = set[PlainKey]()
 
     def prepare(self, place: Place) -> None:
-        """Make sure, if the file system allows it, that every write from now on changes the file's key."""
+        """Flush a file's writes if the file system is trusted, so that every later write changes its key."""
         if self.trusted and isinstance(place, str | Path):
             now_ns, [key] = time.time_ns(), glance_at_all([place])
             if key and key not in self._prepared and is_reusable(key, now_ns, self.trusted) and flush_writes([place]):
                 self._prepared.add(key)
 
     def may_keep(self, file: HashedFile) -> bool:
-        """Whether what was found in a file stays true for as long as the keys stay the same."""
+        """Return whether a file's digests stay valid for as long as its key and its siblings' keys are unchanged."""
         keys = [file.key, *(key for _, key in file.beside)]
         return not file.hints.unread and (file.reused or self._prepared.issuperset(keys))
 
     def find(self, name: str, key: FileKey, digests: frozenset[str]) -> HashedFile | None:
-        """Return what is known of the file of this name and key, if it is all of ``digests``; else None."""
-        is_worth_asking = key.size >= KEPT_BYTES_MIN or name.endswith(".metadata")  # which stands for its shards
+        """Return the cached result for a file if it has all of ``digests``; otherwise None."""
+        is_worth_asking = key.size >= KEPT_BYTES_MIN or name.endswith(".metadata")  # its record covers its shards
         record = self.cache.load(_name_record(key)) if is_worth_asking and key.device in self.trusted else None
         with suppress(*_NOT_OURS):
             if record and (record["name"], FileKey(*record["key"])) == (name, key) and digests <= {*record["digests"]}:
@@ -48,7 +48,7 @@ class FileCache:
         return None
 
     def keep(self, file: HashedFile, digests: Iterable[str]) -> None:
-        """Record what was found in a file."""
+        """Record a file's digests, if it is large enough and was prepared."""
         size = file.size + sum(key.size for _, key in file.beside if file.name.endswith(".metadata"))
         if size >= KEPT_BYTES_MIN and self.may_keep(file):
             self.cache.store(_name_record(file.key), _dump(file) | {"digests": sorted(digests)})
@@ -69,14 +69,22 @@ def _dump(file: HashedFile) -> dict[str, object]:
         "hints": list(file.hints),
         "beside": [[name, list(key)] for name, key in file.beside],
         "tensors": [
-            [one.tensor.name, one.tensor.dtype, list(one.tensor.shape), one.tensor.content, one.owner is Owner.MODEL]
-            for one in file.tensors
+            [
+                entry.tensor.name,
+                entry.tensor.dtype,
+                list(entry.tensor.shape),
+                entry.tensor.content,
+                entry.owner is Owner.MODEL,
+            ]
+            for entry in file.tensors
         ],
     }
 
 
 def _load(name: str, key: FileKey, record: dict[str, Any], digests: frozenset[str]) -> HashedFile:
-    sha256, blake3 = (cast("bytes | None", record[one]) if one in digests else None for one in ("sha256", "blake3"))
+    sha256, blake3 = (
+        cast("bytes | None", record[algorithm]) if algorithm in digests else None for algorithm in ("sha256", "blake3")
+    )
     file = HashedFile(name, key, sha256, blake3, reused=True)
     if "tensors" not in digests:
         return file

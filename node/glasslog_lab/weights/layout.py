@@ -1,7 +1,7 @@
-"""Where the bytes of a tensor are: what every reader of a container returns, and the hashing works from.
+"""Describe where a tensor's bytes are in a file: the result of every format reader, and the input to hashing.
 
-A *source* tells how the canonical bytes of one tensor (K2) come out of a file. A ``Span`` is those
-bytes as they lie, and is hashed as the file streams by; the others are produced afterwards, in pieces.
+A *source* says how to get a tensor's canonical bytes (K2). A ``Span`` is stored as is, and is hashed while the file
+streams by; the other sources are decoded afterwards.
 """
 
 from __future__ import annotations
@@ -17,19 +17,19 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.weights.dtypes import BITS
 
-TENSORS_MAX = 250_000  # of one artifact; each costs about a kilobyte of memory
+TENSORS_MAX = 250_000  # per model; each costs about a kilobyte of memory
 DIMENSIONS_MAX = 64
 ELEMENTS_MAX = (1 << 63) - 1
-# What a checkpoint's metadata says of its sets of weights: the key of the model, and a line for each moving average's.
+# Checkpoint metadata keys: the key path of the model, and one line for each moving average's key.
 WEIGHTS, AVERAGES = "glasslog.weights", "glasslog.averages"
-BOOKKEEPING = "glasslog.bookkeeping"  # for people: the tensors beside the weights that are not the model's
+BOOKKEEPING = "glasslog.bookkeeping"  # for display: the tensors that were taken for training state
 DISTRIBUTED = "pytorch-distributed"
 
 ByteRun: TypeAlias = tuple[int, int]  # bytes [begin, end) of a file
 
 
 class Owner(Enum):
-    """Whose a tensor is: the model's, or a checkpoint's other state (optimizer, scheduler, random generators)."""
+    """The owner of a tensor: the model, or the training state (optimizer, scheduler, random generators)."""
 
     MODEL = "model"
     OPTIMIZER = "optimizer"
@@ -37,7 +37,7 @@ class Owner(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """Bytes ``[begin, end)`` of a file, which are canonical as they are."""
+    """Bytes ``[begin, end)`` of a file, which are already canonical."""
 
     file: str
     begin: int
@@ -45,15 +45,15 @@ class Span:
 
     @property
     def length(self) -> int:
-        """How many canonical bytes come out."""
+        """The number of canonical bytes."""
         return self.end - self.begin
 
 
 @dataclass(frozen=True, slots=True)
 class Strided:
-    """Elements of ``item`` bytes at ``begin`` and on, in ``strides`` counted in elements (none negative).
+    """A strided view: elements of ``item`` bytes from offset ``begin``, with non-negative ``strides`` in elements.
 
-    ``swap`` is the width in bytes within which the order is reversed (big-endian files), 1 where none is.
+    ``swap`` is the byte-swap width for big-endian files, and otherwise 1.
     """
 
     file: str
@@ -66,15 +66,15 @@ class Strided:
 
     @property
     def length(self) -> int:
-        """How many canonical bytes come out."""
+        """The number of canonical bytes."""
         return prod(self.shape) * self.item
 
 
 @dataclass(frozen=True, slots=True)
 class Deflated:
-    """Bytes ``[skip, skip + length)`` of what the raw DEFLATE stream at ``[begin, end)`` unpacks to, ``size`` in all.
+    """Bytes ``[skip, skip + length)`` of the raw DEFLATE stream at ``[begin, end)``, which inflates to ``size``.
 
-    ``swap`` as in ``Strided``.
+    ``swap`` is as in ``Strided``.
     """
 
     file: str
@@ -88,7 +88,7 @@ class Deflated:
 
 @dataclass(frozen=True, slots=True)
 class Varints:
-    """Protobuf varints at ``runs`` of a file, ``count`` in all: the low ``bits`` of each, one behind the other."""
+    """A list of ``count`` protobuf varints in the byte ranges ``runs``; the low ``bits`` of each are concatenated."""
 
     file: str
     runs: tuple[ByteRun, ...]
@@ -97,25 +97,25 @@ class Varints:
 
     @property
     def length(self) -> int:
-        """How many canonical bytes come out."""
+        """The number of canonical bytes."""
         return -(-self.count * self.bits // 8)
 
 
 @dataclass(frozen=True, slots=True)
 class Pieces:
-    """Bytes that lie in several places of a file, one after the other: a protobuf list that was not packed."""
+    """The concatenation of several byte ranges of a file, such as an unpacked protobuf list."""
 
     file: str
     runs: tuple[ByteRun, ...]
 
     @property
     def length(self) -> int:
-        """How many canonical bytes come out."""
+        """The number of canonical bytes."""
         return sum(end - begin for begin, end in self.runs)
 
 
 class Chunk(NamedTuple):
-    """A box of a tensor, saved by ``torch.save`` into bytes ``[begin, end)`` of a file."""
+    """A rectangular block of a tensor, saved by ``torch.save`` into bytes ``[begin, end)`` of a shard."""
 
     offsets: tuple[int, ...]
     sizes: tuple[int, ...]
@@ -135,7 +135,7 @@ class Chunked:
 
     @property
     def length(self) -> int:
-        """How many canonical bytes come out."""
+        """The number of canonical bytes."""
         return prod(self.shape) * BITS[self.dtype] // 8
 
 
@@ -143,7 +143,7 @@ TensorBytes: TypeAlias = Span | Strided | Deflated | Varints | Pieces | Chunked
 
 
 class Hints(NamedTuple):
-    """What reading version 2 knows of a file and version 1 did not (K23). No file can set these through its metadata.
+    """Findings about a file that only reading version 2 uses (K23). A file cannot set them through its metadata.
 
     Attributes:
         by_content: Its name does not say what its format is.
@@ -168,12 +168,12 @@ NO_HINTS = Hints()
 
 
 class AbsentWeightsError(OperatingError):
-    """A sound file that does not hold the values of its tensors. The fact becomes ``Hints.unread``."""
+    """A valid file that does not contain its tensors' values. The message becomes ``Hints.unread``."""
 
 
 @dataclass(frozen=True, slots=True)
 class Placed:
-    """One tensor of a container and where its bytes are."""
+    """A tensor in a weight file, with the location of its bytes."""
 
     name: str
     dtype: str
@@ -184,7 +184,7 @@ class Placed:
 
 @dataclass(frozen=True, slots=True)
 class Container:
-    """What one file holds: its format, its tensors, and what it says about itself, which is never part of identity."""
+    """The contents of a weight file: its format, its tensors, and its metadata, which is never part of a root."""
 
     format: str
     tensors: tuple[Placed, ...]
@@ -193,11 +193,7 @@ class Container:
 
 
 def check_shape(name: str, shape: tuple[int, ...], code: str) -> int:
-    """Return how many elements a shape has.
-
-    Raises:
-        OperatingError: ``code``, the shape is impossible.
-    """
+    """Return a shape's number of elements; raises OperatingError ``code`` if the shape is impossible."""
     if len(shape) > DIMENSIONS_MAX or any(side < 0 or side > ELEMENTS_MAX for side in shape):
         refuse(code, f"tensor {quote(name)} has an impossible shape")
     count = 0 if 0 in shape else prod(shape)
@@ -207,22 +203,18 @@ def check_shape(name: str, shape: tuple[int, ...], code: str) -> int:
 
 
 def list_strides(shape: tuple[int, ...]) -> tuple[int, ...]:
-    """Return the strides, in elements, of an array that lies row by row."""
+    """Return the strides, in elements, of a row-major array."""
     return tuple(accumulate((1, *shape[:0:-1]), int.__mul__))[::-1] if shape else ()
 
 
 def is_below(name: str) -> bool:
-    """Whether a file beside another is named by a plain relative path: in one spelling, with nothing upwards."""
+    """Return whether a name is a normalised relative path that stays inside its folder."""
     path = PurePosixPath(name)
     return path.as_posix() == name and not path.is_absolute() and ".." not in path.parts and "\0" not in name
 
 
 def check_names(tensors: tuple[Placed, ...]) -> None:
-    """Refuse two tensors of one name, a name without a UTF-8 form, and too many.
-
-    Raises:
-        OperatingError: WEIGHTS-14 a name, WEIGHTS-15 too many.
-    """
+    """Raise OperatingError WEIGHTS-14 for a duplicate or non-UTF-8 tensor name, WEIGHTS-15 for too many tensors."""
     if len(tensors) > TENSORS_MAX:
         refuse("WEIGHTS-15", f"holds {len(tensors)} tensors, at most {TENSORS_MAX} are read")
     seen = set[tuple[Owner, str]]()

@@ -1,7 +1,7 @@
-"""From a path to what a model consists of: every file digested once, every tensor, and which of them are the model's.
+"""Measure a model: digest each file and tensor once, and decide which tensors are the model's weights.
 
-``measure`` is the way in. Several files are read at once; each is refused where it changes meanwhile, and what a cache
-knows of an unchanged one is used again and said to be (K9).
+Several files are read at once, and a file that changes meanwhile is refused. Cached digests of unchanged files are
+reused, and reported as reused (K9).
 """
 
 from __future__ import annotations
@@ -49,20 +49,20 @@ from glasslog_lab.weights.small_files import BATCH_FILES, hash_small_files
 if TYPE_CHECKING:
     from glasslog_lab.weights.windows import Opener
 
-CONTENT_FREE_BYTES = 1 << 30  # so much may tensors come to, whatever the size of their file
-CONTENT_RATIO_MAX = 8  # and so many times the file
+CONTENT_FREE_BYTES = 1 << 30  # tensors may add up to this many bytes, whatever their file's size
+CONTENT_RATIO_MAX = 8  # plus this multiple of the file's size
 _WORKERS_MAX = 8
 _SMALL_OBJECT_BYTES = 4 << 20
 
 
 @dataclass(frozen=True)
 class ModelMeasured:
-    """What a model consists of. ``tensors`` and ``optimizer`` are sorted bytewise by name, ``files`` by path.
+    """The result of measuring a model. ``tensors`` and ``optimizer`` are sorted bytewise by name, ``files`` by path.
 
-    ``format`` is the container of the tensors, ``files`` where none were read; ``metadata`` what that container says
-    of itself, which is no part of any root. ``reused`` counts the files whose digests a cache knew.
-    ``main`` is the file that names the model, ``note`` says which files were chosen, ``no_root`` why none were.
-    ``earlier`` is the model under reading version 1, if that is a different one.
+    ``format`` is the tensors' file format, or ``files`` if none were read. ``metadata`` comes from that file and is in
+    no root. ``reused`` counts the files whose digests came from the cache. ``main`` is the file that names the model,
+    ``note`` says which files were chosen, and ``no_root`` why none were. ``earlier`` is the model under reading version
+    1, if that differs.
     """
 
     name: str
@@ -79,44 +79,41 @@ class ModelMeasured:
 
     @cached_property
     def content_root(self) -> bytes | None:
-        """The root over the model's tensors (K3), 32 bytes; None where there are none."""
+        """The 32-byte root over the model's tensors (K3); None if there are none."""
         return content_root(self.tensors) if self.tensors else None
 
     @cached_property
     def optimizer_root(self) -> bytes | None:
-        """The root over a checkpoint's other tensors; None where there are none."""
+        """The root over a checkpoint's training state; None if there is none."""
         return content_root(self.optimizer) if self.optimizer else None
 
     @cached_property
     def earlier_root(self) -> bytes | None:
-        """The root that releases 0.1.0 and 0.2.0 gave, if it is a different one. It may be of a mere side file."""
+        """The root that releases 0.1.0 and 0.2.0 gave, if it differs. It may cover only an auxiliary file."""
         return None if self.earlier is None else content_root(sort_tensors(self.earlier.tensors))
 
     @property
     def earlier_covers_weights(self) -> bool:
-        """Whether ``earlier_root`` is of the same checkpoint with its bookkeeping, and so identifies the model too."""
+        """Whether ``earlier_root`` covers the same checkpoint plus its bookkeeping, and so identifies the model."""
         if self.earlier is None or self.earlier.files[0] != self.main:
             return False
         return {tensor.content for tensor in self.tensors} <= {tensor.content for tensor in self.earlier.tensors}
 
     @cached_property
     def packing(self) -> str | None:
-        """Which tensors pack several weights into an element, so that ``parameters`` is not the model's count."""
+        """A description of any packed quantized tensors, with which ``parameters`` undercounts the model."""
         return describe_packing(self.tensors)
 
     @property
     def read(self) -> bool:
-        """Whether the model's tensors were read: only then is their number known."""
+        """Whether the model's tensors were read, so that their number is known."""
         return bool(self.tensors)
 
     def list_notes(self, *, is_chosen: bool = False) -> list[str]:
-        """Return what a user should know about this reading: what was left out or reused, and what was chosen.
-
-        ``is_chosen``: the user named the checkpoint's key.
-        """
+        """Return notes for the user on what was chosen, left out or reused; ``is_chosen`` if they named the weights."""
         notes = [self.note, None if is_chosen else describe_weights(self.metadata)]
         if self.no_root:
-            notes.append(f"{self.no_root}. The statement has the files' digests, and no content root")
+            notes.append(f"{self.no_root}. The attestation has the files' digests, and no content root")
         if self.packing is not None:
             notes.append(f"the parameter count is left out: {self.packing}")
         if self.reused:
@@ -125,11 +122,11 @@ class ModelMeasured:
 
     @property
     def parameters(self) -> int:
-        """How many elements the model's tensors have together."""
+        """The total number of elements in the model's tensors."""
         return sum(tensor.parameters for tensor in self.tensors)
 
 
-def measure(  # noqa: PLR0913  each says another thing about one reading
+def measure(  # noqa: PLR0913  independent keyword options
     path: Where,
     *,
     digests: Iterable[Digest] = DIGESTS,
@@ -145,31 +142,37 @@ def measure(  # noqa: PLR0913  each says another thing about one reading
     watchers: Mapping[TensorBytes, Sink] | None = None,
     reading: int = READING,
 ) -> ModelMeasured:
-    """Return what the file, folder or index at ``path`` consists of. Nothing in it is run.
+    """Digest the model in the file, folder or shard index at ``path``, without running any of its code.
 
-    ``digests`` says what is computed: ``sha256`` and ``blake3`` of files, ``tensors``. ``main`` names the file that
-    holds the model where several do, ``weights`` the key under which a checkpoint keeps it. ``follow`` reads links
-    that lead out of the folder. ``as_files`` looks into no file. ``on_read`` is told of the bytes read, from several
-    threads. ``threads`` is the number of files read at once, by default one for each core; 1 computes everything in
-    the calling thread. ``watchers`` are fed the canonical bytes of some tensors while these are hashed, where no cache
-    knows them. ``on_listed`` is told the names of the files and what will be computed, before they are digested.
-    ``skip`` leaves out files of a folder by name. ``cache`` is not used for objects in a store. ``reading`` is the
-    reading version.
+    Args:
+        path: A path, or a location in an object store or on the Hub.
+        digests: The digests to compute: ``sha256`` and ``blake3`` of files, and ``tensors``.
+        cache: The digest cache. It is not used for object stores.
+        on_read: Called with each count of bytes read, from several threads.
+        on_listed: Called with the file names and the digests to compute, before any file is digested.
+        main: The file that holds the model, if several do.
+        weights: The key under which a checkpoint keeps the model.
+        follow: Whether to follow links out of the folder.
+        as_files: Whether to digest only files, and read no tensors.
+        skip: A test for file names to leave out.
+        threads: The number of files read at once, by default one per core; 1 uses only the calling thread.
+        watchers: Receivers of some tensors' canonical bytes while these are hashed; not called on a cache hit.
+        reading: The reading version (K23).
 
     Raises:
         OperatingError: FILE-nn, INDEX-nn, MODEL-01, MODEL-10, TENSOR-nn, WEIGHTS-nn, LOCATION-nn.
     """
     location = as_location(path)
-    wanted = frozenset(digests) - ({"tensors"} if as_files else set())
+    requested = frozenset(digests) - ({"tensors"} if as_files else set())
     listed = list_model(location, follow=follow, as_files=as_files, skip=skip, reading=reading)
-    on_listed(listed.keys(), wanted)
+    on_listed(listed.keys(), requested)
     cores = 1 if threads == 1 else os.cpu_count() or 1
     known = None if cache is None or location.objects is not None else FileCache(cache)
-    files = _Job(listed, wanted, known, on_read, as_files, cores, watchers or {}).run(location, threads)
+    files = _Job(listed, requested, known, on_read, as_files, cores, watchers or {}).run(location, threads)
     model, earlier = FoundModel(), FoundModel()
-    if "tensors" in wanted and reading == 1:
+    if "tensors" in requested and reading == 1:
         files, model = _choose_by_name(location, files, main, weights)
-    elif "tensors" in wanted:
+    elif "tensors" in requested:
         with suppress(OperatingError):
             earlier = _choose_by_name(location, files, main, weights)[1]
         files = set_aside([*map(narrow, files)], main)
@@ -185,7 +188,7 @@ def measure(  # noqa: PLR0913  each says another thing about one reading
         reused=sum(file.reused for file in files),
         main=model.files[0] if model.files else None,
         note=model.note,
-        no_root="" if model.tensors or "tensors" not in wanted else model.reason or describe_unread(listed),
+        no_root="" if model.tensors or "tensors" not in requested else model.reason or describe_unread(listed),
         earlier=earlier if earlier.tensors and earlier.tensors != model.tensors else None,
     )
 
@@ -202,26 +205,26 @@ def _choose_by_name(
 
 
 class _StoppedError(Exception):
-    """Another file failed, or the user had enough."""
+    """Another file failed, or the user interrupted."""
 
 
 @dataclass(frozen=True)
 class _Job:
-    """One reading of all files of an artifact; ``stop`` ends it where one of them fails."""
+    """The digesting of all files of one model; ``stop`` cancels it when one file fails."""
 
     places: Mapping[str, Place]
     digests: frozenset[Digest]
     cache: FileCache | None
-    tell: Progress
+    on_progress: Progress
     as_files: bool
     cores: int
     watchers: Mapping[TensorBytes, Sink]
     stop: Event = field(default_factory=Event)
-    unfinished: set[str] = field(default_factory=set[str])  # of the files that threads read
+    unfinished: set[str] = field(default_factory=set[str])  # files that threads have yet to finish
 
     @cached_property
     def spellings(self) -> Spellings:
-        """The names of the files, as others may spell them."""
+        """The file names, matched regardless of their spelling."""
         return Spellings(self.places)
 
     def run(self, location: Location, threads: int | None) -> tuple[HashedFile, ...]:
@@ -233,7 +236,9 @@ class _Job:
             small = [name for name, place in self.places.items() if find_size(place) < _SMALL_OBJECT_BYTES]
             found = self._hash_small_objects(small, min(threads or path.store.connections, path.store.connections))
         elif len(self.places) >= BATCH_FILES:
-            found = hash_small_files(self.places, self.digests, self.tell, as_files=self.as_files, workers=workers)
+            found = hash_small_files(
+                self.places, self.digests, self.on_progress, as_files=self.as_files, workers=workers
+            )
         rest = [name for name in self.places if name not in found]
         if workers > 1 and len(rest) > 1:
             sizes = {name: self._find_size(name) for name in rest}
@@ -243,7 +248,7 @@ class _Job:
         return self._check([found[name] for name in self.places])
 
     def _hash_small_objects(self, names: Sequence[str], connections: int) -> dict[str, HashedFile]:
-        """Digest objects whose cost is a request's latency, so many more at once than there are cores."""
+        """Digest small objects with many more threads than cores, because their cost is request latency."""
         from concurrent.futures import ThreadPoolExecutor
 
         with ThreadPoolExecutor(connections) as pool:
@@ -278,7 +283,7 @@ class _Job:
     def _on_read(self, count: int) -> None:
         if self.stop.is_set():
             raise _StoppedError
-        self.tell(count)
+        self.on_progress(count)
 
     def _find_size(self, name: str) -> int:
         place = self.places.get(self.spellings.find(name))
@@ -303,7 +308,7 @@ class _Job:
         return hashed
 
     def _look_into(self, name: str, file: OpenFile) -> Container | None:
-        """Return what tensors a file holds; where none are read, an archive's members may not have been fetched."""
+        """Locate a file's tensors; if it has none, check whether it is an archive of placeholders."""
         try:
             container = read_container(name, file, self._find_size)
         except OperatingError:
@@ -330,11 +335,11 @@ class _Job:
 
     def _read(self, file: OpenFile, container: Container | None) -> HashedFile:
         placed = () if container is None else container.tensors
-        sources = {one.source for one in placed}
+        sources = {source.source for source in placed}
         self._check_length(file, sources)
-        spans = [one for one in sources if isinstance(one, Span) and one.file == file.name]
-        watchers = {(one.begin, one.end): self.watchers[one] for one in spans if one in self.watchers}
-        runs = [(one.begin, one.end) for one in spans]
+        spans = [source for source in sources if isinstance(source, Span) and source.file == file.name]
+        watchers = {(source.begin, source.end): self.watchers[source] for source in spans if source in self.watchers}
+        runs = [(tensor.begin, tensor.end) for tensor in spans]
         found = hash_file(
             file, runs, self.digests, self._on_read, has_spare_core=self._has_spare_core, watchers=watchers
         )
@@ -349,11 +354,11 @@ class _Job:
                 raise
             return replace(hashed, hints=as_unread(error, DISTRIBUTED).hints)
         tensors = list[HashedTensor]()
-        for one in placed:
-            content = contents[one.source]
+        for tensor in placed:
+            content = contents[tensor.source]
             if content is None:
                 refuse("FILE-05", f"{quote(file.name)} changed while it was read")
-            tensors.append(HashedTensor(Tensor(one.name, one.dtype, one.shape, content), one.owner))
+            tensors.append(HashedTensor(Tensor(tensor.name, tensor.dtype, tensor.shape, content), tensor.owner))
         return replace(
             hashed, format=container.format or None, tensors=tuple(tensors), metadata=container.metadata,
             beside=tuple(sorted(beside)), hints=container.hints,
@@ -366,7 +371,7 @@ class _Job:
         runs: Mapping[ByteRun, bytes],
         beside: set[tuple[str, FileKey]],
     ) -> dict[TensorBytes, bytes | None]:
-        """Return the digest of each source; ``beside`` takes the other files that were read for them."""
+        """Return the digest of each source, and add the sibling files that were read to ``beside``."""
 
         @contextmanager
         def open_other(name: str) -> Generator[OpenFile]:
@@ -398,16 +403,16 @@ class _Job:
         return state.digest()
 
     def _check_length(self, file: OpenFile, sources: Collection[TensorBytes]) -> None:
-        """Refuse tensors that say much more than there are bytes: views of views of one storage."""
+        """Refuse tensors that add up to far more bytes than their files, as many views of one storage can."""
         shards = {chunk.file for source in sources if isinstance(source, Chunked) for chunk in source.chunks}
-        room = {name: self._find_size(name) for name in {one.file for one in sources} | shards}
+        room = {name: self._find_size(name) for name in {source.file for source in sources} | shards}
         most = CONTENT_FREE_BYTES + CONTENT_RATIO_MAX * sum(room.values())
-        total = sum(one.length for one in sources)
+        total = sum(source.length for source in sources)
         if total > most:
             refuse("WEIGHTS-17", f"{file.name}: its tensors come to {total} bytes, of files of {sum(room.values())}")
 
     def _check(self, files: Sequence[HashedFile]) -> tuple[HashedFile, ...]:
-        """Refuse data beside a file that was another when it was digested itself."""
+        """Raise FILE-05 if a sibling file changed between its own digest and the reading of its tensors."""
         keys = {file.name: file.key for file in files}
         for file in files:
             for name, key in file.beside:

@@ -1,7 +1,6 @@
-"""The numbers that a tensor's bytes stand for, quantised blocks included. Needs NumPy.
+"""Decode a tensor's bytes to floating-point values, including ggml's quantized blocks. This needs NumPy.
 
-Types of one element a block are IEEE 754's and whole numbers of 8 bits; ggml's blocks are read as its own description
-has them. A type that is not here is of no weights, or packs them in a way that its container does not tell.
+Dtypes that are missing here do not hold weights, or pack them in a way that the file format does not describe.
 """
 
 from __future__ import annotations
@@ -13,14 +12,14 @@ from typing import Any, TypeAlias
 
 import numpy as np
 
-Array: TypeAlias = Any  # NumPy's arrays: its own types of them say little more, and no two checkers the same
+Array: TypeAlias = Any  # a NumPy array; NumPy's own types add little, and type checkers disagree on them
 
 
 @dataclass(frozen=True, slots=True)
 class Packing:
-    """``count`` elements lie in ``size`` bytes.
+    """The block format of a dtype: ``count`` elements in ``size`` bytes.
 
-    ``read`` takes an array of such blocks, and returns one of their elements in binary32, or in binary64 as they are.
+    ``read`` decodes an array of blocks to float32, or to float64 for types that need it.
     """
 
     count: int
@@ -29,7 +28,7 @@ class Packing:
 
 
 def read_numbers(data: Array, dtype: str) -> Array:
-    """Return the elements of whole blocks, as one row."""
+    """Decode whole blocks to a flat array of elements."""
     packing = PACKINGS[dtype]
     return packing.read(data.reshape(-1, packing.size)).reshape(-1)
 
@@ -46,7 +45,7 @@ def _read_bf16(blocks: Array) -> Array:
 
 
 def _small(exponent_bits: int, bias: int, *, plain: bool) -> Callable[[Array], Array]:
-    """Return what reads floating-point numbers of 8 bits; ``plain`` ones have one zero, and no infinities."""
+    """Return a decoder for an 8-bit float type; a ``plain`` type has a single zero and no infinities."""
 
     @cache
     def list_values() -> Array:
@@ -69,7 +68,9 @@ def _small(exponent_bits: int, bias: int, *, plain: bool) -> Callable[[Array], A
 # --- ggml's blocks ----------------------------------------------------------------------------------
 
 _IQ4 = np.array([-127, -104, -83, -65, -49, -35, -22, -10, 1, 13, 25, 38, 53, 69, 89, 113], "<f4")
-_FP4_TWICE = np.array([0, 1, 2, 3, 4, 6, 8, 12, 0, -1, -2, -3, -4, -6, -8, -12], "<f4")  # so that no scale is infinite
+_FP4_TWICE = np.array(
+    [0, 1, 2, 3, 4, 6, 8, 12, 0, -1, -2, -3, -4, -6, -8, -12], "<f4"
+)  # doubled, so that no scale overflows
 
 
 def _half(blocks: Array, at: int) -> Array:
@@ -77,7 +78,7 @@ def _half(blocks: Array, at: int) -> Array:
 
 
 def _nibbles(packed: Array) -> Array:
-    """Return the low halves of some bytes, then the high ones."""
+    """Return the low nibbles of some bytes, followed by the high nibbles."""
     return np.concatenate([packed & 15, packed >> 4], axis=-1)
 
 
@@ -104,14 +105,14 @@ def _read_q3_k(blocks: Array) -> Array:
 
 
 def _read_sixes(packed: Array) -> tuple[Array, Array]:
-    """Return the eight scales and the eight minima of 6 bits that lie in twelve bytes."""
+    """Unpack the eight 6-bit scales and eight 6-bit minima from twelve bytes."""
     first, second, rest = packed[:, :4], packed[:, 4:8], packed[:, 8:]
     scales = np.concatenate([first & 63, rest & 15 | first >> 6 << 4], axis=1)
     return scales, np.concatenate([second & 63, rest >> 4 | second >> 6 << 4], axis=1)
 
 
 def _read_k(blocks: Array, codes: Array) -> Array:
-    """Return the elements of Q4_K and Q5_K: eight parts, each with a scale and a minimum."""
+    """Decode Q4_K or Q5_K blocks: eight sub-blocks, each with a scale and a minimum."""
     scales, minima = _read_sixes(blocks[:, 4:16])
     high, low = _half(blocks, 0) * scales, _half(blocks, 2) * minima
     return (high[:, :, None] * codes - low[:, :, None]).reshape(len(blocks), -1)
@@ -138,7 +139,7 @@ def _read_iq4_xs(blocks: Array) -> Array:
 
 
 COUNTS = {"BOOL": "?", "I16": "<i2", "U16": "<u2", "I32": "<i4", "U32": "<u4", "I64": "<i8", "U64": "<u8"}
-"""Types that no weights have as they are: positions, masks, counters, and words in which smaller numbers are packed."""
+"""Dtypes that do not hold weights directly: positions, masks, counters, and words of packed values."""
 PACKINGS: dict[str, Packing] = {
     **{dtype: Packing(1, int(form[-1]) if form != "?" else 1, _plain(form, "<f8")) for dtype, form in COUNTS.items()},
     "F64": Packing(1, 8, _plain("<f8", "<f8")),
@@ -151,25 +152,27 @@ PACKINGS: dict[str, Packing] = {
     "F8_E5M2": Packing(1, 1, _small(5, 15, plain=False)),
     "F8_E4M3FNUZ": Packing(1, 1, _small(4, 8, plain=True)),
     "F8_E5M2FNUZ": Packing(1, 1, _small(5, 16, plain=True)),
-    "GGML_Q4_0": Packing(32, 18, lambda one: _half(one, 0) * (_nibbles(one[:, 2:]).astype("<f4") - 8)),
-    "GGML_Q4_1": Packing(32, 20, lambda one: _half(one, 0) * _nibbles(one[:, 4:]) + _half(one, 2)),
+    "GGML_Q4_0": Packing(32, 18, lambda blocks: _half(blocks, 0) * (_nibbles(blocks[:, 2:]).astype("<f4") - 8)),
+    "GGML_Q4_1": Packing(32, 20, lambda blocks: _half(blocks, 0) * _nibbles(blocks[:, 4:]) + _half(blocks, 2)),
     "GGML_Q5_0": Packing(
-        32, 22, lambda one: _half(one, 0) * ((_nibbles(one[:, 6:]) | _fifth_bits(one, 2)).astype("<f4") - 16)
+        32,
+        22,
+        lambda blocks: _half(blocks, 0) * ((_nibbles(blocks[:, 6:]) | _fifth_bits(blocks, 2)).astype("<f4") - 16),
     ),
     "GGML_Q5_1": Packing(
-        32, 24, lambda one: _half(one, 0) * (_nibbles(one[:, 8:]) | _fifth_bits(one, 4)) + _half(one, 2)
+        32, 24, lambda blocks: _half(blocks, 0) * (_nibbles(blocks[:, 8:]) | _fifth_bits(blocks, 4)) + _half(blocks, 2)
     ),
-    "GGML_Q8_0": Packing(32, 34, lambda one: _half(one, 0) * np.ascontiguousarray(one[:, 2:]).view(np.int8)),
+    "GGML_Q8_0": Packing(32, 34, lambda blocks: _half(blocks, 0) * np.ascontiguousarray(blocks[:, 2:]).view(np.int8)),
     "GGML_Q2_K": Packing(256, 84, _read_q2_k),
     "GGML_Q3_K": Packing(256, 110, _read_q3_k),
     "GGML_Q4_K": Packing(
-        256, 144, lambda one: _read_k(one, _nibbles(one[:, 16:].reshape(-1, 4, 32)).reshape(-1, 8, 32))
+        256, 144, lambda blocks: _read_k(blocks, _nibbles(blocks[:, 16:].reshape(-1, 4, 32)).reshape(-1, 8, 32))
     ),
     "GGML_Q5_K": Packing(256, 176, _read_q5_k),
     "GGML_Q6_K": Packing(256, 210, _read_q6_k),
-    "GGML_IQ4_NL": Packing(32, 18, lambda one: _half(one, 0) * _IQ4[_nibbles(one[:, 2:])]),
+    "GGML_IQ4_NL": Packing(32, 18, lambda blocks: _half(blocks, 0) * _IQ4[_nibbles(blocks[:, 2:])]),
     "GGML_IQ4_XS": Packing(256, 136, _read_iq4_xs),
     "GGML_MXFP4": Packing(
-        32, 17, lambda one: np.ldexp(_FP4_TWICE[_nibbles(one[:, 1:])], one[:, :1].astype("<i4") - 128)
+        32, 17, lambda blocks: np.ldexp(_FP4_TWICE[_nibbles(blocks[:, 1:])], blocks[:, :1].astype("<i4") - 128)
     ),
 }

@@ -1,7 +1,7 @@
-"""NumPy's .npy and .npz: arrays of numbers; of Python objects, text or records none.
+"""Locate the arrays in NumPy .npy and .npz files. Only numeric arrays are accepted.
 
-The header is a Python literal; it is matched against the one form it can have, never evaluated. Source: the
-description in ``numpy.lib.format``, versions 1.0 to 3.0.
+The header is a Python literal, which is matched by a pattern and never evaluated. Source: the description in
+``numpy.lib.format``, versions 1.0 to 3.0.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _MEMBER = re.compile(
 
 
 class _Header(NamedTuple):
-    """What a .npy states: element type, whether big-endian, whether column-major, shape, and where the data begins."""
+    """A .npy header: dtype, whether big-endian, whether column-major, shape, and the data's offset."""
 
     dtype: str
     swapped: bool
@@ -49,21 +49,17 @@ class _Header(NamedTuple):
 
 
 def read_npy(name: str, window: Window) -> Container:
-    """Return the one array of a .npy, named as its file without the suffix.
+    """Return the array of a .npy file, named after the file without its suffix.
 
     Raises:
-        OperatingError: WEIGHTS-60 no array of numbers, WEIGHTS-61 another length than its shape's.
+        OperatingError: WEIGHTS-60 not a numeric array, WEIGHTS-61 its length does not match its shape.
     """
     title, whole = PurePosixPath(name).with_suffix("").as_posix(), ZipEntry(name, STORED, 0, window.size, window.size)
     return Container("numpy", (_place(name, title, _parse_header(window.read_at(0, HEAD_BYTES)), whole),))
 
 
 def read_npz(name: str, window: Window) -> Container:
-    """Return the arrays of a .npz, named as its entries without the suffix.
-
-    Raises:
-        OperatingError: WEIGHTS-60, WEIGHTS-61; WEIGHTS-20 to WEIGHTS-25 of the archive.
-    """
+    """Return the arrays of a .npz file, named after their entries; raises as ``read_npy`` and ``read_directory``."""
     placed = list[Placed]()
     for member in read_directory(window).values():
         head = bytearray()
@@ -77,7 +73,7 @@ def read_npz(name: str, window: Window) -> Container:
 
 def _parse_header(head: bytes) -> _Header:
     if head[:6] != MAGIC or head[6:8] not in (b"\x01\x00", b"\x02\x00", b"\x03\x00"):
-        refuse(_BAD, "is no .npy of version 1 to 3")
+        refuse(_BAD, "is not a .npy file of version 1 to 3")
     begin = 10 if head[6] == 1 else 12
     start = begin + int.from_bytes(head[8:begin], "little")
     if start > len(head):

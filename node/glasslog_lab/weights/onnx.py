@@ -1,7 +1,7 @@
-"""ONNX: the initializers and constants of a model's graphs, read from the protobuf as it lies on disk.
+"""Locate the initializers and constants of an ONNX model's graphs, directly in the protobuf on disk.
 
-A tensor's name is its own within the main graph; below a node with a graph of its own, the node and attribute stand in
-front (K4). Its elements are kept in one of eight ways. Source: ``onnx.proto`` of ONNX 1.23 (IR version 14).
+In the main graph a tensor keeps its own name; in a subgraph it is prefixed with the node and attribute (K4). Its
+elements can be stored in eight ways. Source: ``onnx.proto`` of ONNX 1.23 (IR version 14).
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _KEPT = {2: "producer_name", 3: "producer_version", 4: "domain"}
 _RUNS_MAX = 4_096
 _STRING_TYPE = 8
 _RAW = 9
-# Which list of a TensorProto may hold which types, and how: the width of a fixed field, or 0 for varints.
+# By TensorProto list field: the fixed element width (0 for varints), and the dtypes that it may hold.
 _LISTS = {
     4: (4, {"F32", "C64"}),
     5: (0, {"I32", "I16", "I8", "U16", "U8", "BOOL", "F16", "BF16", "F8_E4M3", "F8_E4M3FNUZ", "F8_E5M2",
@@ -54,11 +54,11 @@ class _Graph(NamedTuple):
     prefix: str
     depth: int
     owner: Owner
-    nodes: int  # the field of its nodes: 1 in a graph, 7 in a function
+    nodes: int  # the field number of its nodes: 1 in a graph, 7 in a function
 
 
 def read_onnx(name: str, window: Window, find_size: FindSize) -> Container:
-    """Return the tensors of an ONNX model; ``find_size`` tells the bytes of a file beside it.
+    """Return the tensors of an ONNX model; ``find_size`` returns the size of a sibling file.
 
     Raises:
         OperatingError: WEIGHTS-50 to WEIGHTS-53, WEIGHTS-15, WEIGHTS-16.
@@ -84,20 +84,22 @@ def _read_model(model: Message) -> tuple[dict[str, str], list[_Graph]]:
             graphs.append(_Graph(model.inner(field), "", 0, Owner.MODEL, 1))
         elif field.number == 20:
             training = model.inner(field)
-            for number, inner in enumerate(one for one in training.fields() if one.number in (1, 2)):
+            for number, inner in enumerate(subfield for subfield in training.fields() if subfield.number in (1, 2)):
                 graphs.append(_Graph(training.inner(inner), f"training_info.{number}/", 0, Owner.OPTIMIZER, 1))
         elif field.number == 25:
             function = model.inner(field)
-            texts = {one.number: function.text(one) for one in function.fields() if one.number in (1, 10)}
+            texts = {
+                subfield.number: function.text(subfield) for subfield in function.fields() if subfield.number in (1, 10)
+            }
             graphs.append(_Graph(function, f"{texts.get(10, '')}:{texts.get(1, '')}/", 0, Owner.MODEL, 7))
         elif field.number in _KEPT:
             metadata[_KEPT[field.number]] = model.text(field)
         elif field.number == 14 and len(metadata) < _KEPT_MAX:
             entry = model.inner(field)
-            pair = {one.number: entry.text(one) for one in entry.fields() if one.number in (1, 2)}
+            pair = {subfield.number: entry.text(subfield) for subfield in entry.fields() if subfield.number in (1, 2)}
             metadata[pair.get(1, "")] = pair.get(2, "")
     if main != 1:
-        refuse(CODE, f"is no ONNX model: {main} graphs at its root")
+        refuse(CODE, f"is not an ONNX model: {main} graphs at its root")
     return metadata, graphs
 
 
@@ -130,25 +132,25 @@ def _read_node(
     title = title or f"{kind}_{number}"
     for field in attributes:
         attribute = node.inner(field)
-        fields = [one for one in attribute.fields() if one.number in (1, 5, 6, 11, 22, 23)]
-        label = next((attribute.text(one) for one in fields if one.number == 1), "")
-        for at, one in enumerate(one for one in fields if one.number in (6, 11)):
+        fields = [subfield for subfield in attribute.fields() if subfield.number in (1, 5, 6, 11, 22, 23)]
+        label = next((attribute.text(subfield) for subfield in fields if subfield.number == 1), "")
+        for at, subfield in enumerate(subfield for subfield in fields if subfield.number in (6, 11)):
             place = f"{graph.prefix}{title}.{label}{at or ''}/"
-            waiting.append(_Graph(attribute.inner(one), place, graph.depth + 1, graph.owner, 1))
+            waiting.append(_Graph(attribute.inner(subfield), place, graph.depth + 1, graph.owner, 1))
         if kind != "Constant":
             continue
-        if any(one.number in (22, 23) for one in fields):
+        if any(subfield.number in (22, 23) for subfield in fields):
             refuse("WEIGHTS-16", f"holds the sparse constant {quote(output)}")
-        for one in fields:
-            if one.number == 5:
+        for subfield in fields:
+            if subfield.number == 5:
                 if output is None:
                     refuse(_BAD, f"the constant {quote(title)} has no output")
-                tensor = read_tensor(name, attribute.inner(one), graph.prefix, output, graph.owner, find)
+                tensor = read_tensor(name, attribute.inner(subfield), graph.prefix, output, graph.owner, find)
                 placed += [tensor] if tensor else []
 
 
 class _Parts:
-    """What the fields of a TensorProto say."""
+    """The parsed fields of a TensorProto."""
 
     def __init__(self, message: Message) -> None:
         self.dims = list[int]()
@@ -184,7 +186,7 @@ class _Parts:
                     refuse("WEIGHTS-15", f"a tensor is in more than {_RUNS_MAX} pieces")
             case 13:
                 entry = message.inner(field)
-                pair = {one.number: entry.text(one) for one in entry.fields()}
+                pair = {subfield.number: entry.text(subfield) for subfield in entry.fields()}
                 self.external[pair.get(1, "")] = pair.get(2, "")
             case 14:
                 self.is_external = field.value == 1
@@ -195,13 +197,11 @@ class _Parts:
 def read_tensor(
     name: str, message: Message, prefix: str, title: str | None, owner: Owner, find_size: FindSize
 ) -> Placed | None:
-    """Return the tensor of a TensorProto, named ``prefix`` and its own name or ``title``; None where it is of strings.
-
-    ``find_size`` tells the bytes of a file by its name; what it raises passes through.
+    """Locate a TensorProto's tensor, named ``prefix`` plus ``title`` or its own name; None for a string tensor.
 
     Raises:
-        OperatingError: WEIGHTS-50 no message, WEIGHTS-51 it contradicts itself, WEIGHTS-52 its file leads out of the
-            model's folder, WEIGHTS-16 in segments.
+        OperatingError: WEIGHTS-50 malformed, WEIGHTS-51 inconsistent, WEIGHTS-52 external data outside the model's
+            folder, WEIGHTS-16 stored in segments; any error of ``find_size``.
     """
     parts = _Parts(message)
     if parts.kind == _STRING_TYPE:
@@ -242,7 +242,7 @@ def _place(name: str, full: str, dtype: str, number: int, runs: list[Field], cou
     if width == 0:
         if any(field.kind not in (BYTES, VARINT) for field in runs) or total > 10 * max(length, 1):
             refuse(_BAD, f"tensor {quote(full)} has {total} bytes of varints, its shape needs {length} bytes")
-        is_packed = BITS[dtype] < 6  # a number has as many elements as fill a byte
+        is_packed = BITS[dtype] < 6  # each varint holds a full byte of elements
         return Varints(name, places, 8 if is_packed else BITS[dtype], length if is_packed else count)
     single = FIXED32 if width == 4 else FIXED64
     if any(field.kind not in (BYTES, single) for field in runs) or total != length:
@@ -251,14 +251,14 @@ def _place(name: str, full: str, dtype: str, number: int, runs: list[Field], cou
 
 
 def _list_lengths(dtype: str, length: int) -> tuple[int, ...]:
-    """Return the bytes that elements may take: four of six bits have three, and the last three may be filled up."""
+    """Return the valid byte lengths: four 6-bit elements take three bytes, and the last group may be padded."""
     return (length, -(-length // 3) * 3) if BITS[dtype] == 6 else (length,)
 
 
 def _place_external(name: str, full: str, dtype: str, stated: dict[str, str], length: int, find_size: FindSize) -> Span:
     location = stated.get("location", "")
     if not is_below(location) or "\\" in location:
-        refuse("WEIGHTS-52", f"tensor {quote(full)} is in {quote(location)}, which is no file below the model's folder")
+        refuse("WEIGHTS-52", f"tensor {quote(full)} is in {quote(location)}, which is outside the model's folder")
     begin, count = _read_number(full, stated.get("offset", "0")), _read_number(full, stated.get("length", str(length)))
     if count not in _list_lengths(dtype, length):
         refuse(_BAD, f"tensor {quote(full)} has {count} bytes, its shape needs {length}")
@@ -271,5 +271,5 @@ def _place_external(name: str, full: str, dtype: str, stated: dict[str, str], le
 
 def _read_number(full: str, text: str) -> int:
     if not (text.isascii() and text.isdigit() and len(text) <= 19):
-        refuse(_BAD, f"tensor {quote(full)} states the place {quote(text)}")
+        refuse(_BAD, f"tensor {quote(full)} has the invalid offset or length {quote(text)}")
     return int(text)

@@ -1,9 +1,9 @@
-"""What a pickle describes, without doing any of it: an interpreter of its opcodes that builds inert values.
+"""Parse a pickle without executing it: an opcode interpreter that builds only inert values.
 
-A pickle is a program; ``pickle.load`` runs it, calls what it names and imports what it wants. Here a global is a pair
-of names, a call is a note of what would have been called with what, and nothing is imported, called or compared. Long
-strings stay in the file. Every opcode pays for the memory it takes, nothing recurses, and keys are made harmless, so
-that a hostile pickle is refused after bounded work. Source: the opcode descriptions of ``pickletools``.
+``pickle.load`` imports and calls whatever a pickle names. Here a global is a pair of names, a call is a record of its
+callee and arguments, and nothing is imported, called or compared. Long strings stay in the file. Every opcode is
+charged for its memory, nothing recurses, and dict keys are sanitised, so a hostile pickle is refused after bounded
+work. Source: the opcode descriptions of ``pickletools``.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.weights.windows import Cursor
 
-MEMORY_MAX = 192 << 20  # bytes that the values of one pickle may take, by our own reckoning
+MEMORY_MAX = 192 << 20  # the estimated bytes that one pickle's values may take
 OPCODES_MAX = 10_000_000
-STRING_BYTES_MAX = 64 << 10  # longer ones are left where they are
+STRING_BYTES_MAX = 64 << 10  # longer strings are not loaded
 _LINE_BYTES_MAX = 4_096
-_KEY_MAX = 1 << 60  # below, no two integers have one hash
+_KEY_MAX = 1 << 60  # smaller integers have distinct hashes
 _MARK: Final = object()
 
 Value: TypeAlias = Any  # None, bool, int, float, str, bytes, tuple, list, dict, Blob, Global, Made, Persistent
@@ -30,7 +30,7 @@ Value: TypeAlias = Any  # None, bool, int, float, str, bytes, tuple, list, dict,
 
 @dataclass(frozen=True, slots=True)
 class Blob:
-    """A string too long to be read: where it lies in the file."""
+    """The byte range of a string that is too long to load."""
 
     begin: int
     end: int
@@ -38,7 +38,7 @@ class Blob:
 
 @dataclass(frozen=True, slots=True)
 class Global:
-    """A name that a pickle would have imported."""
+    """A name that the pickle would have imported."""
 
     module: str
     name: str
@@ -46,7 +46,7 @@ class Global:
 
 @dataclass(slots=True, eq=False)
 class Made:
-    """What a call would have returned: what was to be called, with what, and what was then put into it."""
+    """A call that the pickle would have made: callee, arguments, and the contents then added to its result."""
 
     maker: Value
     args: Value
@@ -55,44 +55,44 @@ class Made:
     states: list[Value] = field(default_factory=list[Any])
 
     def is_a(self, module: str, *names: str) -> bool:
-        """Whether this would have been made by one of these."""
+        """Return whether the callee is one of ``names`` in ``module``."""
         return isinstance(self.maker, Global) and self.maker.module == module and self.maker.name in names
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Persistent:
-    """What a pickle leaves to its reader: PyTorch's storages."""
+    """A persistent ID, which the pickle leaves to its reader; PyTorch uses them for storages."""
 
     pid: Value
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class OddKey:
-    """A key of a dictionary that is neither text nor a plain number; ``number`` counts them."""
+    """A placeholder for a dict key that is neither a string nor a small integer; ``number`` counts them."""
 
     number: int
 
 
-# What a stranger's value is found to be: checkers know `isinstance` only to the point of what is in a container.
+# Type guards for untrusted values: after a plain `isinstance`, type checkers treat the items as unknown.
 
 
 def is_tuple(value: object) -> TypeGuard[tuple[Any, ...]]:
-    """Whether a value is a tuple."""
+    """Return whether a value is a tuple."""
     return isinstance(value, tuple)
 
 
 def is_list(value: object) -> TypeGuard[list[Any]]:
-    """Whether a value is a list."""
+    """Return whether a value is a list."""
     return isinstance(value, list)
 
 
 def is_dict(value: object) -> TypeGuard[dict[Any, Any]]:
-    """Whether a value is a dictionary."""
+    """Return whether a value is a dict."""
     return isinstance(value, dict)
 
 
 def is_holder(value: object) -> TypeGuard[dict[Any, Any] | list[Any] | tuple[Any, ...] | Made]:
-    """Whether a value holds others."""
+    """Return whether a value can contain other values."""
     return isinstance(value, dict | list | tuple | Made)
 
 
@@ -103,14 +103,14 @@ def read_pickle(
     keys: list[Value] | None = None,
     memory_max: int | None = None,
 ) -> Value:
-    """Return the value of the one pickle at a cursor, which is left behind its STOP.
+    """Parse one pickle at a cursor, and leave the cursor after its STOP opcode.
 
-    ``persistent`` takes what the pickle leaves to its reader, wherever in the value it stands. ``keys`` takes the
-    value behind each ``OddKey``, in order. The limit on opcodes grows with ``memory_max``.
+    ``persistent`` collects all persistent IDs, and ``keys`` the value behind each ``OddKey``, in order. The opcode
+    limit scales with ``memory_max``.
 
     Raises:
-        OperatingError: WEIGHTS-30 no pickle or cut short, WEIGHTS-31 it costs too much, WEIGHTS-32 an opcode that has
-            no business in a file of weights.
+        OperatingError: WEIGHTS-30 not a pickle or truncated, WEIGHTS-31 too costly, WEIGHTS-32 an opcode that weight
+            files do not use.
     """
     machine = _Machine(cursor, memory_max or MEMORY_MAX, [] if keys is None else keys)
     try:
@@ -170,7 +170,7 @@ class _Machine:
     def pop_mark(self) -> list[Value]:
         stack = self.stack
         at = len(stack) - 1
-        while stack[at] is not _MARK:  # an IndexError below the bottom
+        while stack[at] is not _MARK:
             at -= 1
             if at < 0:
                 raise IndexError
@@ -335,7 +335,7 @@ def _quoted_line(machine: _Machine) -> None:
 
 _OPCODES: dict[bytes, Callable[[_Machine], object]] = {
     b"\x80": _protocol,
-    b"\x95": lambda m: m.cursor.read(8),  # FRAME: where reading ahead may stop
+    b"\x95": lambda m: m.cursor.read(8),  # FRAME: only a buffering hint
     b"(": lambda m: m.push(_MARK, 8),
     b"0": lambda m: m.stack.pop(),
     b"1": lambda m: m.pop_mark(),

@@ -1,6 +1,6 @@
-"""The protobuf wire format, as far as ONNX needs it: fields of a message by number, contents left where they are.
+"""Parse as much of the protobuf wire format as ONNX needs, leaving field contents in the file.
 
-Source: the encoding guide of Protocol Buffers. Groups, which ONNX has none of, are refused.
+Groups, which ONNX does not use, are refused. Source: the Protocol Buffers encoding guide.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ VARINT, FIXED64, BYTES, FIXED32 = 0, 1, 2, 5
 
 
 class Field(NamedTuple):
-    """One field: its ``value`` where it is a varint, else its content's place ``[begin, end)`` in the file."""
+    """A protobuf field: its ``value`` if it is a varint, and its byte range ``[begin, end)`` in the file."""
 
     number: int
     kind: int
@@ -28,7 +28,7 @@ class Field(NamedTuple):
 
 
 class Message:
-    """A message that lies at ``[begin, end)`` of a file. ``budget`` counts down over all messages of that file."""
+    """A protobuf message at ``[begin, end)`` of a file. ``budget`` counts down fields across the whole file."""
 
     def __init__(self, window: Window, begin: int, end: int, budget: list[int]) -> None:
         self.window = window
@@ -37,11 +37,7 @@ class Message:
         self.budget = budget
 
     def fields(self) -> Iterator[Field]:
-        """Yield the fields in their order.
-
-        Raises:
-            OperatingError: WEIGHTS-50 this is no message, WEIGHTS-15 too many fields.
-        """
+        """Yield the fields in order; raises OperatingError WEIGHTS-50 if malformed, WEIGHTS-15 for too many fields."""
         cursor = Cursor(self.window, self.begin, self.end, CODE)
         while cursor.offset < self.end:
             self.budget[0] -= 1
@@ -61,42 +57,30 @@ class Message:
             elif kind in (FIXED64, FIXED32):
                 cursor.skip(8 if kind == FIXED64 else 4)
             else:
-                refuse(CODE, f"has a field of the odd kind {kind} before byte {cursor.offset}")
+                refuse(CODE, f"has a field of the unsupported wire type {kind} before byte {cursor.offset}")
             yield Field(number, kind, value, begin, cursor.offset)
 
     def inner(self, field: Field) -> Message:
-        """Return the message that a field holds.
-
-        Raises:
-            OperatingError: WEIGHTS-50, it holds none.
-        """
+        """Return the message in a field; raises OperatingError WEIGHTS-50 if it has another type."""
         if field.kind != BYTES:
-            refuse(CODE, f"field {field.number} at byte {field.begin} is no message")
+            refuse(CODE, f"field {field.number} at byte {field.begin} is not a message")
         return Message(self.window, field.begin, field.end, self.budget)
 
     def text(self, field: Field) -> str:
-        """Return the text that a field holds.
-
-        Raises:
-            OperatingError: WEIGHTS-50, it holds none, or a very long one.
-        """
+        """Return the string in a field; raises OperatingError WEIGHTS-50 if it has another type or is very long."""
         if field.kind != BYTES or field.end - field.begin > _TEXT_BYTES_MAX:
-            refuse(CODE, f"field {field.number} at byte {field.begin} is no text, or a very long one")
+            refuse(CODE, f"field {field.number} at byte {field.begin} is not a string, or is very long")
         try:
             return self.window.read_at(field.begin, field.end - field.begin).decode("utf-8")
         except UnicodeDecodeError as error:
             raise OperatingError(CODE, f"the text at byte {field.begin} is not UTF-8") from error
 
     def integers(self, field: Field, most: int) -> list[int]:
-        """Return the signed integers of a field, packed or single.
-
-        Raises:
-            OperatingError: WEIGHTS-50, it holds none, or more than ``most``.
-        """
+        """Return a field's signed integers, packed or single; raises WEIGHTS-50 for another type or over ``most``."""
         if field.kind == VARINT:
             return [_sign(field.value)]
         if field.kind != BYTES:
-            refuse(CODE, f"field {field.number} at byte {field.begin} is no list of integers")
+            refuse(CODE, f"field {field.number} at byte {field.begin} is not a list of integers")
         cursor, found = Cursor(self.window, field.begin, field.end, CODE), list[int]()
         while cursor.offset < field.end:
             found.append(_sign(read_varint(cursor)))
@@ -106,11 +90,7 @@ class Message:
 
 
 def read_varint(cursor: Cursor) -> int:
-    """Return the next varint, 0 to 2**64 - 1.
-
-    Raises:
-        OperatingError: WEIGHTS-50, there is none.
-    """
+    """Read an unsigned 64-bit varint; raises OperatingError WEIGHTS-50 if it is malformed."""
     value = 0
     for shift in range(0, 70, 7):
         byte = cursor.read(1)[0]

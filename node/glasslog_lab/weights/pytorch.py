@@ -1,8 +1,8 @@
-"""PyTorch's two file formats, and TorchScript archives, which are the first of them.
+"""Locate the tensors in PyTorch's two file formats; TorchScript archives use the first.
 
-*zip* (since 1.6): ``<root>/data.pkl`` describes, ``<root>/data/<key>`` holds one storage each, ``<root>/byteorder``
-says in which order. *legacy*: five pickles one after the other, then every storage behind its element count. Source:
-``torch.serialization`` 2.13 and the TorchScript serialisation notes of PyTorch.
+*zip* (since 1.6): ``<root>/data.pkl`` describes the tensors, each ``<root>/data/<key>`` holds a storage, and
+``<root>/byteorder`` gives the endianness. *legacy*: five consecutive pickles, then each storage after its element
+count. Sources: ``torch.serialization`` 2.13 and PyTorch's TorchScript serialisation notes.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ _HEAD_BYTES = 64
 _ROOT = re.compile(r"([^/]+)/data\.pkl")
 _CUT = "WEIGHTS-30"
 
-_Place = tuple[int, int, int]  # a storage's bytes, and how many they unpack to; -1 where they lie plain
+_Place = tuple[int, int, int]  # a storage's byte range, and its inflated size or -1 if it is not compressed
 
 
 def read_pytorch(name: str, window: Window) -> Container | None:
-    """Return the tensors of a file of PyTorch or TorchScript; None where its first bytes are not of either format.
+    """Return the tensors of a PyTorch or TorchScript file; None if its first bytes match neither format.
 
     Raises:
         OperatingError: WEIGHTS-16, WEIGHTS-20 to WEIGHTS-25, WEIGHTS-30 to WEIGHTS-36.
@@ -62,14 +62,14 @@ def _read_zip(name: str, window: Window) -> Container | None:
             continue
         value = _read_entry(window, entry)
         if prefix and (is_tuple(value) or is_list(value)):
-            value = {f"{prefix}{number}": one for number, one in enumerate(value)}
+            value = {f"{prefix}{number}": constant for number, constant in enumerate(value)}
 
         def find(storage: Storage, folder: str = folder) -> _Place:
             return _find_member(members, f"{root}/{folder}/{storage.key}", storage)
 
-        tensors, said, found_hints = list_tensors(value)
+        tensors, found_metadata, found_hints = list_tensors(value)
         listed += _place(name, tensors, find, swapped=swapped)
-        metadata, hints = metadata or said, hints if prefix else found_hints
+        metadata, hints = metadata or found_metadata, hints if prefix else found_hints
     return Container("torchscript" if script else "pytorch", tuple(listed), metadata, hints)
 
 
@@ -78,7 +78,7 @@ def _read_legacy(name: str, window: Window) -> Container:
     cursor = Cursor(window, 0, window.size, _CUT)
     magic, version, system = read_pickle(cursor), read_pickle(cursor), read_pickle(cursor)
     if magic != _LEGACY_MAGIC or version != _LEGACY_VERSION or not is_dict(system):
-        refuse("WEIGHTS-34", "is of a version of PyTorch's old format that is not known here")
+        refuse("WEIGHTS-34", "has an unknown version of PyTorch's legacy format")
     persistent = list[Persistent]()
     tensors, metadata, hints = list_tensors(read_pickle(cursor, persistent))
     keys = read_pickle(cursor)
@@ -121,16 +121,16 @@ def _find_member(members: dict[str, ZipEntry], path: str, storage: Storage) -> _
 
 
 def _read_places(cursor: Cursor, keys: list[str], persistent: list[Persistent], *, swapped: bool) -> dict[str, _Place]:
-    """Return where each storage of a legacy file is. Their element counts are in the order of the file's bytes."""
+    """Return the byte range of each storage in a legacy file, whose counts use the file's byte order."""
     widths = dict[str, int]()
-    for storage in (read_storage(one.pid) for one in persistent):
+    for storage in (read_storage(reference.pid) for reference in persistent):
         width = BITS[storage.dtype] // 8 if storage.dtype else 1
         if widths.setdefault(storage.key, width) != width:
             refuse("WEIGHTS-36", f"the storage {quote(storage.key)} has two element sizes")
     places = dict[str, _Place]()
     for key in keys:
         if key not in widths or key in places:
-            refuse("WEIGHTS-36", f"the storage {quote(key)} belongs to no tensor, or stands twice")
+            refuse("WEIGHTS-36", f"the storage {quote(key)} belongs to no tensor, or is listed twice")
         count = int.from_bytes(cursor.read(8), "big" if swapped else "little")
         begin = cursor.offset
         cursor.skip(count * widths[key])
@@ -158,21 +158,21 @@ def _make_source(name: str, tensor: TensorValue, place: _Place, *, swapped: bool
     swap = SWAP.get(tensor.dtype, item) if swapped else 1
     shape, strides = _squeeze(tensor.shape, tensor.strides)
     skip, count = (tensor.storage.first + tensor.offset) * item, prod(shape) * item
-    dense = strides in ((), (1,))  # sides that lie as one are joined
+    dense = strides in ((), (1,))  # contiguous dimensions were merged
     if unpacked >= 0:
         if not dense or skip + count > unpacked:
             refuse("WEIGHTS-16", "holds a view of a storage that is compressed in the zip")
         return Deflated(name, begin, end, skip, count, unpacked, swap)
     last = skip + (sum((side - 1) * step for side, step in zip(shape, strides, strict=True)) + 1) * item
     if begin + last > end:
-        refuse("WEIGHTS-36", f"a tensor ends {begin + last - end} bytes behind its storage")
+        refuse("WEIGHTS-36", f"a tensor ends {begin + last - end} bytes past its storage")
     if dense and swap == 1:
         return Span(name, begin + skip, begin + skip + count)
     return Strided(name, begin + skip, begin + last, item, shape, strides, swap)
 
 
 def _squeeze(shape: tuple[int, ...], strides: tuple[int, ...]) -> tuple[tuple[int, ...], tuple[int, ...]]:
-    """Leave out sides of one element, whose stride says nothing, and join those that lie as one."""
+    """Drop dimensions of size 1, whose strides are meaningless, and merge contiguous dimensions."""
     kept = list[tuple[int, int]]()
     for side, step in zip(shape, strides, strict=True):
         if side == 1:

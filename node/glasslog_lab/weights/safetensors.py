@@ -1,9 +1,9 @@
-"""The safetensors format, read without running or trusting anything in it.
+"""Locate the tensors in a safetensors file, validating everything in its header.
 
-A file is ``u64 LE N || N bytes of JSON || data``; the JSON maps each tensor's name to its dtype, its shape and the
-range of ``data`` that holds it, little-endian and row-major. This reader takes exactly the files in which every byte
-of ``data`` belongs to one tensor and every statement of the header is understood: two readers then cannot see two
-models in one file. Source: the format's description and reference implementation, release 0.8.
+A file is ``u64 LE N || N bytes of JSON || data``. The JSON maps each tensor's name to its dtype, shape and byte range
+in ``data``, little-endian and row-major. A file is accepted only if every data byte belongs to exactly one tensor and
+every header field is understood, so two readers cannot see two different models in it. Sources: the format's
+description and reference implementation, release 0.8.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from glasslog_lab.weights.dtypes import SAFETENSORS_BITS
 from glasslog_lab.weights.layout import DIMENSIONS_MAX, TENSORS_MAX, Container, Placed, Span
 from glasslog_lab.weights.windows import Window
 
-HEADER_BYTES_MAX = 20_000_000  # a fifth of the reference implementation's: parsed, it takes ten times as much memory
+HEADER_BYTES_MAX = 20_000_000  # a fifth of the reference implementation's limit: parsing takes ten times the memory
 PREFIX_BYTES = 8
 _U64_MAX = 2**64 - 1
 _BRACKETS_MAX = 3 * TENSORS_MAX + 2
@@ -43,17 +43,17 @@ def parse_length(prefix: bytes, file_size: int) -> int:
     """
     length = int.from_bytes(prefix, "little")
     if len(prefix) < PREFIX_BYTES or length > file_size - PREFIX_BYTES:
-        refuse("TENSOR-01", f"the header is said to take {length} bytes of a file of {file_size}")
+        refuse("TENSOR-01", f"the header declares {length} bytes, in a file of {file_size}")
     if length > HEADER_BYTES_MAX:
         refuse("TENSOR-02", f"the header has {length} bytes, at most {HEADER_BYTES_MAX} are read")
     return length
 
 
 def parse_header(name: str, header: bytes, start: int, size: int) -> Container:
-    """Return the tensors of a header, in the order of their bytes, which are all those from ``start`` to ``size``.
+    """Parse a header into tensors, in byte order; they must cover exactly the bytes from ``start`` to ``size``.
 
     Raises:
-        OperatingError: TENSOR-02 to TENSOR-09, what is wrong with the header.
+        OperatingError: TENSOR-02 to TENSOR-09.
     """
     described = _parse_json(header)
     metadata = described.pop("__metadata__", {})
@@ -98,11 +98,11 @@ def _build_map(pairs: list[tuple[str, object]]) -> dict[str, object]:
 
 
 def _refuse_number(text: str) -> NoReturn:
-    refuse("TENSOR-03", f"the header holds the number {text[:20]}, only whole ones belong there")
+    refuse("TENSOR-03", f"the header holds the number {text[:20]}, but only integers are allowed")
 
 
 def _parse_tensor(name: str, entry: object) -> tuple[int, int, str, str, tuple[int, ...]]:
-    """Return where a tensor begins and ends after the header, its name, type and shape."""
+    """Return a tensor's begin and end offsets in the data, and its name, dtype and shape."""
     if not isinstance(entry, dict) or cast("dict[str, object]", entry).keys() != {"dtype", "shape", "data_offsets"}:
         refuse("TENSOR-06", f"tensor {quote(name)} is not described by dtype, shape and data_offsets alone")
     described = cast("dict[str, object]", entry)

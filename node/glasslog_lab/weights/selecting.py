@@ -1,4 +1,4 @@
-"""Which tensors are the model under the current reading version, or why no content root is given (K8, K20, K21)."""
+"""Select the tensors that are the model, or explain why no content root can be given (K8, K20, K21)."""
 
 from __future__ import annotations
 
@@ -32,26 +32,26 @@ _VARIANT = re.compile(r"\.(?:fp32|fp16|bf16|fp8|ema|non_ema)[.-]")
 _BUFFER = re.compile(r"\.(?:position_ids|token_type_ids|inv_freq|masked_bias)$|\.(?:attn|attention)\.bias$")
 # A part of the model and no export of it, such as SetFit's model_head.pkl.
 _HEAD = re.compile(r"(?:[^/]*[_-])?(?:heads?|classifier)\.(?:pkl|pickle|joblib|sav|pt|pth|bin)", re.IGNORECASE)
-_EXPORT_RATIO = 1.5  # a file of unknown content that is larger than this may be the model instead
-_CONFIGURED_BYTES = 1 << 20  # beside a configured model, however small, less than this is not another one
+_EXPORT_RATIO = 1.5  # an unidentified file more than this many times as large may be the real model
+_CONFIGURED_BYTES = 1 << 20  # next to a model with a config.json, a smaller file is never another model
 _RATIO_MAX = 16  # float32 weights with Adam's state are 6 times their bfloat16 export
 
 
 def narrow(file: HashedFile) -> HashedFile:
-    """Return a checkpoint whose model is its networks without bookkeeping. One network loses its key in names."""
+    """Move a checkpoint's bookkeeping out of its model. If the model is one network, drop its key from the names."""
     key, bookkeeping = file.hints.model_key, file.hints.bookkeeping
     networks = tuple(f"{name}." for name in file.hints.networks)
     if not key and not bookkeeping and not networks and not file.hints.state_arrays:
         return file
     before, tensors = file.metadata.get(WEIGHTS, ""), list[HashedTensor]()
     front, others = f"{key}." if key else "", tuple(f"{name}." for name in bookkeeping)
-    for held in file.tensors:
-        name = held.tensor.name
-        full = f"{before}.{name}" if before and held.owner is Owner.MODEL else name
-        is_model = held.owner is Owner.MODEL and name.startswith(front) and not f"{name}.".startswith(others)
+    for entry in file.tensors:
+        name = entry.tensor.name
+        full = f"{before}.{name}" if before and entry.owner is Owner.MODEL else name
+        is_model = entry.owner is Owner.MODEL and name.startswith(front) and not f"{name}.".startswith(others)
         owner = Owner.MODEL if is_model or f"{full}.".startswith(networks) else Owner.OPTIMIZER
         name = name.removeprefix(front) if is_model and not networks else full
-        tensors.append(HashedTensor(replace(held.tensor, name=name), owner))
+        tensors.append(HashedTensor(replace(entry.tensor, name=name), owner))
     metadata = {**file.metadata, WEIGHTS: "" if networks else f"{before}.{key}".strip(".")}
     pairs = zip(tensors, file.tensors, strict=True)
     moved = [new.tensor.name for new, old in pairs if old.owner is Owner.MODEL and new.owner is not Owner.MODEL]
@@ -60,13 +60,13 @@ def narrow(file: HashedFile) -> HashedFile:
     hints = Hints(file.hints.by_content, file.hints.unread, arrays=file.hints.arrays)
     file = replace(file, tensors=tuple(tensors), metadata=metadata, hints=hints)
     averages = metadata.get(AVERAGES, "").split()
-    is_average_alone = len(averages) == 1 and not any(held.owner is Owner.MODEL for held in tensors)
+    is_average_alone = len(averages) == 1 and not any(entry.owner is Owner.MODEL for entry in tensors)
     return replace(take_weights([file], averages[0])[0], hints=hints) if is_average_alone else file
 
 
 @dataclass(frozen=True)
 class Selection:
-    """The files at a location. Without ``has_digests`` their tensors' contents are unknown, and assumed to agree."""
+    """The selection of a model among a location's files. Without ``has_digests``, candidates are assumed equal."""
 
     location: Location
     places: Mapping[str, Place]
@@ -91,11 +91,7 @@ class Selection:
         return gaps | dict(list_gaps(self.location, self.files)) if self.has_digests else {}
 
     def choose(self, main: str | None) -> FoundModel:
-        """Return the model; one without tensors and with a ``reason`` if not all of its weights were read.
-
-        Raises:
-            OperatingError: as ``choose_model``.
-        """
+        """Return the model, or an empty one with a ``reason`` if weights were not read; raises as ``choose_model``."""
         if main is not None and main in self._by_name and self._by_name[main].hints.unread:
             return FoundModel(reason=f"{quote(main)} {self._by_name[main].hints.unread}")
         if main in (None, _PIPELINE) and (components := self._list_components()):
@@ -106,7 +102,7 @@ class Selection:
             model = choose_model(self.location, self.files, main)
             return FoundModel(reason=self._parts[model.files[0]]) if model.files[0] in self._parts else model
         if not self._models:
-            choose_model(self.location, self.files, None)  # it refuses a checkpoint of several moving averages
+            choose_model(self.location, self.files, None)  # raises for a checkpoint of several moving averages
         return self._choose_in("")
 
     def _choose_in(self, folder: str, outside: tuple[str, ...] = ()) -> FoundModel:
@@ -124,15 +120,17 @@ class Selection:
             if named and self._merge(named) is None:
                 refuse_several(self.location, named)
             names, largest = _list_names([model.files[0] for model in kept]), max(kept, key=self._measure)
-            return FoundModel(reason=f"{len(kept)} models differ: {names}; to choose one, give {_spell_main(largest)}")
+            return FoundModel(
+                reason=f"{len(kept)} models differ: {names}; to choose one, give {_format_main_option(largest)}"
+            )
         for name, gap in gaps.items():
             if not self._outweighs(model, folder, name, gap):
-                step = f"if {quote(model.files[0])} is the whole model, give {_spell_main(model)}"
+                step = f"if {quote(model.files[0])} is the whole model, give {_format_main_option(model)}"
                 return FoundModel(reason=f"{gap.reason}; {step}")
         others = [*dict.fromkeys([*(other.files[0] for other in found if other not in kept), *gaps])]
         heads = [name for name in others if _HEAD.fullmatch(name.removeprefix(folder))]
         if heads and not _HEAD.fullmatch(model.files[0].removeprefix(folder)):
-            step = f"for the root of {quote(model.files[0])} alone, give {_spell_main(model)}"
+            step = f"for the root of {quote(model.files[0])} alone, give {_format_main_option(model)}"
             return FoundModel(reason=f"{quote(heads[0])} may be the model's head, which a root would leave out; {step}")
         note = f"the model is {quote(model.files[0])}; only file digests cover {_list_names(others)}"
         return replace(model, note=note) if others else model
@@ -162,7 +160,7 @@ class Selection:
         return [model for model in models if model.format == DISTRIBUTED or largest.format != DISTRIBUTED]
 
     def _merge(self, models: Sequence[FoundModel]) -> FoundModel | None:
-        """Return the one model that all of these are; None if they differ."""
+        """Return the single model that all candidates represent; None if they differ."""
         if len(models) == 1 or (self.has_digests and len({content_root(model.tensors) for model in models}) == 1):
             return models[0]
         best = next((model for model in models if model.format == "safetensors"), models[0])
@@ -171,7 +169,7 @@ class Selection:
         return best if is_one or not self.has_digests else None
 
     def _outweighs(self, model: FoundModel, folder: str, name: str, gap: Gap) -> bool:
-        """Whether a model that was read completely is still the location's model, beside weights that were not."""
+        """Return whether a completely read model is still the location's model, despite unread weights next to it."""
         if self._is_standard(model, folder):
             return self._leads(model, folder, gap.size)
         is_export = name.partition(".")[0] == model.files[0].partition(".")[0] != ""
@@ -182,7 +180,7 @@ class Selection:
         return "/" not in name and _STANDARD.fullmatch(name) is not None
 
     def _leads(self, standard: FoundModel, folder: str, size: int) -> bool:
-        """Whether other weights of this size may be a checkpoint or export of a model that has a standard name."""
+        """Return whether other weights of this size may be a checkpoint or export of a model with a standard name."""
         slack = _CONFIGURED_BYTES if f"{folder}config.json" in self._by_name else 0
         return f"{folder}adapter_config.json" in self._by_name or size <= slack + _RATIO_MAX * self._measure(standard)
 
@@ -190,7 +188,7 @@ class Selection:
         return any(self._by_name[name].hints.by_content for name in model.files)
 
     def _measure(self, model: FoundModel) -> int:
-        """Return the bytes of a model's files."""
+        """Return the total size of a model's files."""
         files = [self._by_name[name] for name in model.files]
         return sum(file.size + sum(key.size for _, key in file.beside) for file in files)
 
@@ -215,7 +213,7 @@ class Selection:
         )
 
     def _list_modules(self) -> list[str]:
-        """Return the same for a sentence transformer with weights in subfolders; its top folder is the empty name."""
+        """Return the modules of a sentence transformer that has weights in subfolders; its top folder has no name."""
         listed = self._read_json(_MODULES)
         entries = [entry for entry in listed if is_dict(entry)] if is_list(listed) else []
         kinds = {str(entry.get("path")): str(entry.get("type")) for entry in entries}
@@ -246,7 +244,7 @@ class Selection:
 
 
 def _is_copy(model: FoundModel, other: FoundModel) -> bool:
-    """Whether ``other`` has no weights but those of ``model``.
+    """Return whether ``other`` has only weights of ``model``.
 
     It may add buffers, a base model's prefix such as ``transformer.``, and names for tied tensors.
     """
@@ -261,7 +259,7 @@ def _is_copy(model: FoundModel, other: FoundModel) -> bool:
     return bool(shared) and rest <= shared
 
 
-def _spell_main(model: FoundModel) -> str:
+def _format_main_option(model: FoundModel) -> str:
     return f"--main {shlex.quote(model.files[0])}"
 
 

@@ -1,4 +1,4 @@
-"""What a model is known by: weights, a list of their tensors, or a statement about them (K11, K12)."""
+"""Get a model's content root and digests from its weights, a tensor list, or an attestation (K11, K12)."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _HEAD_BYTES = 64
 
 @dataclass(frozen=True)
 class KnownModel:
-    """A model as far as it is known: its root, and its tensors sorted by name unless only a statement was given."""
+    """A model's content root, and its tensors sorted by name; ``tensors`` is None if only an attestation was given."""
 
     root: bytes
     tensors: tuple[Tensor, ...] | None
@@ -37,10 +37,10 @@ class KnownModel:
 def read_side(
     path: Where, *, main: str | None = None, follow: bool = False, cache: Cache | None, on_read: Progress
 ) -> KnownModel:
-    """Return what ``path`` says of a model: weights are read, a list of tensors or a statement believed.
+    """Identify the model at ``path``: weights are digested, while a tensor list or an attestation is trusted.
 
     Raises:
-        OperatingError: WEIGHTS-07 it is none of these; as ``measure``; as the readers of lists and statements.
+        OperatingError: WEIGHTS-07 it is none of these; as ``measure``.
     """
     path = as_location(path)
     if is_document(path):
@@ -50,53 +50,50 @@ def read_side(
 
 
 def is_document(path: Where) -> bool:
-    """Whether a path is by its name a list of tensors or a statement, and no weights."""
+    """Return whether a path's name indicates a tensor list or an attestation, and not weights."""
     location = as_location(path)
     is_file = not location.is_folder if location.path is None else location.path.is_file()
     return is_file and split_suffix(location.name)[1] in {".json", ".cbor"} and not is_index(location.name)
 
 
 def require_tensors(path: Path | Location, measured: ModelMeasured) -> bytes:
-    """Return the content root of what was measured.
-
-    Raises:
-        OperatingError: WEIGHTS-07 it has no tensors, or none that are read.
-    """
+    """Return a measurement's content root; raises OperatingError WEIGHTS-07 if no tensors were read."""
     if measured.content_root is None:
         refuse("WEIGHTS-07", f"no tensors are known of {quote(str(path))}: {measured.no_root}")
     return measured.content_root
 
 
 def list_digests(path: Where, on_read: Progress = lambda _count: None) -> Mapping[str, bytes]:
-    """Return the content root of the weights at ``path``, and its own sha256 where it is a file.
+    """Return the content root of the weights at ``path``, and its SHA-256 if it is a file.
 
     Raises:
-        OperatingError: FILE-nn, INDEX-nn, MODEL-01, TENSOR-nn, WEIGHTS-nn, WEIGHTS-07 a folder of no known tensors.
+        OperatingError: FILE-nn, INDEX-nn, MODEL-01, TENSOR-nn, WEIGHTS-nn; WEIGHTS-07 a folder without readable
+            tensors.
     """
     path = as_location(path)
     return name_digests(path, measure_identity(path, on_read))
 
 
 def measure_identity(path: Location, on_read: Progress) -> ModelMeasured:
-    """Read what ``name_digests`` needs; raises OperatingError as ``measure``."""
+    """Compute only the digests that ``name_digests`` needs; raises OperatingError as ``measure``."""
     try:
         return measure(path, digests=("sha256", "tensors"), on_read=on_read)
     except OperatingError as error:
         if error.code != "INDEX-05" or path.is_folder:
             raise
-        measured = measure(path, digests=("sha256",), as_files=True)  # one shard alone is known by its bytes
+        measured = measure(path, digests=("sha256",), as_files=True)  # a lone shard is identified by its bytes
         return replace(measured, no_root=error.fact)
 
 
 def name_digests(path: Location, measured: ModelMeasured) -> dict[str, bytes]:
-    """Return the result of ``list_digests`` for what was measured; raises OperatingError WEIGHTS-07."""
+    """Return the identifying digests of a measured model by algorithm; raises OperatingError WEIGHTS-07 if none."""
     found = {} if measured.content_root is None else {TENSORS: measured.content_root}
     alone = len(measured.files) == 1
     own = next((file for file in measured.files if alone or (not path.is_folder and file.name == path.name)), None)
     if own is not None:
         found |= own.digest
     if not found:
-        step = "name one of its files, which is known by its own digest"
+        step = "name one of its files, which has a digest of its own"
         raise OperatingError(
             "WEIGHTS-07", f"nothing identifies {quote(str(path))} as a whole: {measured.no_root}", step
         )
@@ -113,7 +110,7 @@ def _read_document(path: Location) -> KnownModel:
             return KnownModel(content_root(tensors), tuple(tensors), len(tensors))
         model = Model.read(from_json(in_utf8(data)) if is_json else decode_statement(data))
     except ProtocolError as error:
-        fact = f"{quote(str(path))} is neither a tensor list nor a statement about a model: {error}"
+        fact = f"{quote(str(path))} is neither a tensor list nor a model attestation: {error}"
         raise OperatingError("WEIGHTS-07", fact) from error
     root = None if model.content_root is None else model.content_root.digest.get(TENSORS)
     if not isinstance(root, bytes):
@@ -122,20 +119,20 @@ def _read_document(path: Location) -> KnownModel:
 
 
 def read_root(text: str | None, statement: Path | None) -> bytes:
-    """Return the content root that hexadecimal digits or a statement name; one of them is given.
+    """Return a content root that is given either in hexadecimal or as an attestation file.
 
     Raises:
-        OperatingError: WEIGHTS-09 neither or both, or not 32 bytes; WEIGHTS-07 a statement that has none.
+        OperatingError: WEIGHTS-09 neither or both are given, or not 32 bytes; WEIGHTS-07 the attestation has no root.
     """
     if (text is None) == (statement is None):
-        refuse("WEIGHTS-09", "either a root or the statement that has it is needed")
+        refuse("WEIGHTS-09", "give either a content root or the attestation that has it")
     if statement is not None:
         return _read_document(as_location(statement)).root
-    return parse_root(text) or refuse("WEIGHTS-09", f"{quote(text)} is no content root")
+    return parse_root(text) or refuse("WEIGHTS-09", f"{quote(text)} is not a content root")
 
 
 def parse_root(text: str | None) -> bytes | None:
-    """Return the root that 64 hexadecimal digits state; None where they are no such."""
+    """Parse a root of 64 hexadecimal digits; return None for anything else."""
     try:
         root = bytes.fromhex(text or "")
     except ValueError:

@@ -1,8 +1,3 @@
-"""The small files of a model that has many: each is read whole, in one call, and digested (K7).
-
-Nothing is refused here. A file that may hold tensors, is an archive, or is in any way odd, is left to the caller.
-"""
-
 from __future__ import annotations
 
 import sys
@@ -20,16 +15,16 @@ from glasslog_lab.weights.files import HashedFile, Progress
 from glasslog_lab.weights.joining import is_index
 from glasslog_lab.weights.windows import MemoryWindow
 
-BATCH_FILES = 256  # a model with fewer gains nothing here
+BATCH_FILES = 256  # a model with fewer files gains nothing from batching
 
 
 def hash_small_files(
     places: Mapping[str, Place], digests: Collection[str], on_read: Progress, *, as_files: bool, workers: int
 ) -> dict[str, HashedFile]:
-    """Return the files that are known, or small and plain, by name.
+    """Digest the small, ordinary files of a large model, each with a single read; return them by name (K7).
 
-    Threads only take the interpreter from one another while files come from memory. So ``workers`` of them begin once
-    a batch had to wait for a disk or a network.
+    Files that may hold tensors, archives and anything unusual are left to the caller. While files come from the page
+    cache, threads would only contend for the GIL, so ``workers`` threads start once a batch has waited for I/O.
     """
     listed = list(places.items())
     batches = (listed[at : at + BATCH_FILES] for at in range(0, len(listed), BATCH_FILES))
@@ -50,7 +45,7 @@ def hash_small_files(
 def _hash_batch(
     digests: Collection[str], on_read: Progress, batch: Sequence[tuple[str, Place]], *, as_files: bool
 ) -> dict[str, HashedFile]:
-    wants_sha256, wants_blake3, wants_tensors = (one in digests for one in ("sha256", "blake3", "tensors"))
+    wants_sha256, wants_blake3, wants_tensors = (algorithm in digests for algorithm in ("sha256", "blake3", "tensors"))
     found = dict[str, HashedFile]()
     for name, place in batch:
         if wants_tensors and (is_looked_into(name) or is_index(name)):
@@ -75,7 +70,7 @@ def _hash_batch(
 
 
 def _count_waits() -> int:
-    """Return how often this process has had to wait for something; always 0 where the system does not say."""
+    """Return this process's number of voluntary context switches; 0 on Windows."""
     if sys.platform == "win32":
         return 0
     import resource

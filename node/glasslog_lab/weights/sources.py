@@ -1,4 +1,4 @@
-"""The canonical bytes of tensors that do not lie in a file as they are: strided, packed, swapped or in pieces (K2)."""
+"""Produce the canonical bytes of tensors that are stored strided, compressed, big-endian or in pieces (K2)."""
 
 from __future__ import annotations
 
@@ -13,16 +13,16 @@ from glasslog_lab.weights.windows import Cursor, Window
 from glasslog_lab.weights.zips import inflate_raw
 
 CHUNK_BYTES = 1 << 20
-GATHERED_BYTES_MAX = 64 << 20  # of a file, held at once to pick the elements of a strided tensor from
+GATHERED_BYTES_MAX = 64 << 20  # the most of a file to buffer while gathering a strided tensor
 _FORMATS: dict[int, Literal["B", "H", "I", "Q"]] = {1: "B", 2: "H", 4: "I", 8: "Q"}
 
 
 def read_source(source: TensorBytes, window: Window) -> Iterator[bytes]:
-    """Yield the canonical bytes of a tensor, in pieces. ``window`` is the file that the source names.
+    """Yield a tensor's canonical bytes from ``window``, the file that the source names.
 
     Raises:
-        OperatingError: WEIGHTS-16 a strided view too wide to gather, WEIGHTS-25 a zip entry that does not unpack,
-            WEIGHTS-50 and WEIGHTS-51 varints that are none or too many.
+        OperatingError: WEIGHTS-16 a strided view too wide to gather, WEIGHTS-25 a zip entry that does not inflate,
+            WEIGHTS-50 or WEIGHTS-51 malformed varints or a wrong count.
     """
     match source:
         case Span():
@@ -32,7 +32,7 @@ def read_source(source: TensorBytes, window: Window) -> Iterator[bytes]:
                 yield from _read_run(window, begin, end)
         case Strided():
             shape, strides, item = source.shape, source.strides, source.item
-            if item not in _FORMATS:  # two halves of an element lie side by side
+            if item not in _FORMATS:  # treat a 16-byte element as two adjacent halves
                 shape, strides, item = (*shape, 2), (*(2 * step for step in strides), 1), item // 2
             for piece in _gather(window, source.begin, shape, strides, item):
                 yield _swap(piece, source.swap)
@@ -50,12 +50,12 @@ def _read_run(window: Window, begin: int, end: int) -> Iterator[bytes]:
 
 
 def _gather(window: Window, begin: int, shape: tuple[int, ...], strides: tuple[int, ...], item: int) -> Iterator[bytes]:
-    """Yield the elements in row-major order, from as much of the file at once as may be held."""
+    """Yield the elements in row-major order, buffering at most ``GATHERED_BYTES_MAX``."""
     reach = _measure_reach(shape, strides) * item
     inner = _measure_reach(shape[1:], strides[1:]) * item
     if reach <= GATHERED_BYTES_MAX:
         data = window.read_at(begin, reach)
-        if len(data) == reach:  # fewer: the file is being cut, which is told when it is closed
+        if len(data) == reach:  # otherwise the file is being truncated, which closing it reports
             yield from _pick(memoryview(data).cast(_FORMATS[item]), 0, shape, strides)
     elif len(shape) == 1:
         rows = max(1, GATHERED_BYTES_MAX // (strides[0] * item))
@@ -66,7 +66,7 @@ def _gather(window: Window, begin: int, shape: tuple[int, ...], strides: tuple[i
         for row in range(shape[0]):
             yield from _gather(window, begin + row * strides[0] * item, shape[1:], strides[1:], item)
     else:
-        refuse("WEIGHTS-16", f"holds a view of {reach} bytes whose rows lie across one another")
+        refuse("WEIGHTS-16", f"holds a view of {reach} bytes whose rows are interleaved")
 
 
 def _measure_reach(shape: tuple[int, ...], strides: tuple[int, ...]) -> int:
@@ -94,7 +94,7 @@ def _swap(data: bytes, width: int) -> bytes:
 
 
 def _inflate(source: Deflated, window: Window) -> Iterator[bytes]:
-    """Yield the part that is the tensor's; the rest is unpacked all the same, since only then is it what it states."""
+    """Yield the tensor's part of a DEFLATE stream. The rest is inflated too, to verify the declared size."""
     skip, left, rest = source.skip, source.length, b""
     for piece in inflate_raw(window, source.begin, source.end, source.size):
         dropped = min(skip, len(piece))
@@ -107,19 +107,19 @@ def _inflate(source: Deflated, window: Window) -> Iterator[bytes]:
 
 
 def _read_varints(source: Varints, window: Window) -> Iterator[bytes]:
-    count = bits = held = 0  # elements so far; those bits of them that are not put out yet, and how many
+    count = bits = bit_count = 0  # elements so far; the bits not yet written, and their number
     mask, out = (1 << source.bits) - 1, bytearray()
     for begin, end in source.runs:
         cursor = Cursor(window, begin, end, CODE)
         while cursor.offset < end:
-            bits |= (read_varint(cursor) & mask) << held
-            count, held = count + 1, held + source.bits
-            if held % 8 == 0:
-                out += bits.to_bytes(held // 8, "little")
-                bits = held = 0
+            bits |= (read_varint(cursor) & mask) << bit_count
+            count, bit_count = count + 1, bit_count + source.bits
+            if bit_count % 8 == 0:
+                out += bits.to_bytes(bit_count // 8, "little")
+                bits = bit_count = 0
             if len(out) >= CHUNK_BYTES:
                 yield bytes(out)
                 out.clear()
     if count != source.count:
         refuse("WEIGHTS-51", f"a list has {count} elements, its shape needs {source.count}")
-    yield bytes(out) + bits.to_bytes(-(-held // 8), "little")
+    yield bytes(out) + bits.to_bytes(-(-bit_count // 8), "little")

@@ -1,4 +1,4 @@
-"""A ``model`` statement from what was measured (specs/statements.md), with the list of files where it is too long."""
+"""Build a ``model`` attestation from a measurement, with a separate manifest if its files do not fit."""
 
 from __future__ import annotations
 
@@ -23,28 +23,24 @@ from glasslog_lab.weights.measuring import ModelMeasured
 
 MANIFEST_NAME = "files.ndjson"
 MANIFEST_TYPE = "application/x-ndjson"
-_TOO_LONG = {"STMT-01", "STMT-09"}  # bytes, subjects
+_TOO_LONG = {"STMT-01", "STMT-09"}  # too many bytes, too many subjects
 
 
 def check_facts(facts: dict[str, Any]) -> None:
-    """Check what is declared about a model, None for nothing, before anything of it is read.
-
-    Raises:
-        OperatingError: PRED-nn, a member that no statement can hold.
-    """
-    said: dict[str, Any] = {"name": "unnamed", "format": "files"}
-    said |= {name: value for name, value in facts.items() if value is not None}
+    """Validate a model's declared facts before any file is read, ignoring None; raises OperatingError PRED-nn."""
+    fields: dict[str, Any] = {"name": "unnamed", "format": "files"}
+    fields |= {name: value for name, value in facts.items() if value is not None}
     try:
-        Model(**said).statement(Subject("unnamed", {"sha256": bytes(32)}))
+        Model(**fields).statement(Subject("unnamed", {"sha256": bytes(32)}))
     except ProtocolError as error:
-        raise OperatingError(error.code, error.fact, "state it otherwise, or leave it out") from error
+        raise OperatingError(error.code, error.fact, "change the value, or leave it out") from error
 
 
 def check_room(names: Collection[str], digests: Collection[str]) -> None:
-    """Refuse files that no statement can list, whatever is in them; ``digests`` are those that will be computed.
+    """Refuse early if no attestation could list these files with the ``digests`` that will be computed.
 
     Raises:
-        OperatingError: MODEL-03; PRED-04 a name that is too long.
+        OperatingError: MODEL-03 too many files; PRED-04 a name that is too long.
     """
     digest: dict[str, bytes | str] = {name: bytes(32) for name in digests if name != "tensors"}
     if not digest or len(names) <= SUBJECTS_MAX:
@@ -54,17 +50,19 @@ def check_room(names: Collection[str], digests: Collection[str]) -> None:
     may_have_root = any(is_looked_into(name) or name.endswith((".distcp", ".pth.tar")) for name in names)
     root = bytes(32) if "tensors" in digests and may_have_root else None
     files = tuple(File(name=name, bytes=0, digest=digest) for name in names)
-    state_model(Model(name="-", format="-", content_root=_commit(root), files=files))  # the least that may be said
+    state_model(
+        Model(name="-", format="-", content_root=_commit(root), files=files)
+    )  # the smallest possible attestation
 
 
-def make_model(measured: ModelMeasured, **facts: Any) -> Model:  # noqa: ANN401  the predicate's own members
-    """Return the predicate of what was measured; ``facts`` are members that no file tells, such as ``license``.
+def make_model(measured: ModelMeasured, **facts: Any) -> Model:  # noqa: ANN401  the predicate's own fields
+    """Build the model predicate from a measurement and ``facts``, the declared fields such as ``license``.
 
     Raises:
-        OperatingError: MODEL-04 nothing was digested that a model could be known by.
+        OperatingError: MODEL-04 no digest identifies the model.
     """
     files = tuple(
-        [File(name=file.name, bytes=file.size, digest=one) for file in measured.files if (one := file.digest)]
+        [File(name=file.name, bytes=file.size, digest=digest) for file in measured.files if (digest := file.digest)]
     )
     if not files and measured.content_root is None:
         fact = f"{quote(measured.name)} was read for its tensors alone, and none were found: {measured.no_root}"
@@ -83,12 +81,12 @@ def make_model(measured: ModelMeasured, **facts: Any) -> Model:  # noqa: ANN401 
 
 
 def state_model(model: Model, *, manifest: bool = False) -> tuple[Statement, bytes | None]:
-    """Return the statement about a model; with ``manifest`` and where its files do not fit, their list apart.
+    """Return a model's attestation, and with ``manifest`` a separate file list if the files do not fit.
 
-    The list is JSON, a line for each file in the bytewise order of names; the statement has its SHA-256.
+    The list has a JSON line per file, in bytewise name order; the attestation has its SHA-256.
 
     Raises:
-        OperatingError: MODEL-03 no statement can hold this.
+        OperatingError: MODEL-03 the attestation would be too large.
     """
     ordered = replace(model, files=tuple(sorted(model.files, key=lambda file: file.name.encode())))
     if len(model.files) <= LIST_ITEMS_MAX:
@@ -96,7 +94,7 @@ def state_model(model: Model, *, manifest: bool = False) -> tuple[Statement, byt
             return ordered.statement(*_list_subjects(ordered)), None
         except ProtocolError as error:
             if error.code not in _TOO_LONG:
-                raise OperatingError(error.code, error.fact, "state it otherwise, or leave it out") from error
+                raise OperatingError(error.code, error.fact, "change the value, or leave it out") from error
     if not manifest or not model.files:
         raise _too_many(len(model.files))
     listed = write_manifest(ordered.files)
@@ -105,25 +103,25 @@ def state_model(model: Model, *, manifest: bool = False) -> tuple[Statement, byt
     try:
         return short.statement(*_list_subjects(short)), listed
     except ProtocolError as error:
-        fact = f"no statement can hold this, even without its files: {error}"
+        fact = f"the attestation is too large, even without its files: {error}"
         raise OperatingError("MODEL-03", fact) from error
 
 
 def write_manifest(files: tuple[File, ...]) -> bytes:
-    """Return the list of files: a line of JSON for each."""
+    """Return the file manifest: one JSON line per file."""
     text, lines = encode_basestring_ascii, list[str]()
     for file in files:
         digests = ""
-        for name, one in sorted(file.digest.items()):
-            if isinstance(one, bytes):
-                digests += f', {text(name)}: "{one.hex()}"'
+        for name, digest in sorted(file.digest.items()):
+            if isinstance(digest, bytes):
+                digests += f', {text(name)}: "{digest.hex()}"'
         lines.append(f'{{"bytes": {file.bytes}, "digest": {{{digests[2:]}}}, "name": {text(file.name)}}}\n')
     return "".join(lines).encode()
 
 
 def _too_many(count: int) -> OperatingError:
-    fact = f"one statement cannot hold {count} files and what is stated beside them"
-    return OperatingError("MODEL-03", fact, "give --manifest FILE, where their list is then written")
+    fact = f"one attestation cannot hold {count} files and the other fields"
+    return OperatingError("MODEL-03", fact, "give --manifest FILE to write the list of files there")
 
 
 def _list_subjects(model: Model) -> list[Subject]:
@@ -133,7 +131,7 @@ def _list_subjects(model: Model) -> list[Subject]:
     elif model.manifest is not None and model.manifest.digest is not None:
         subjects.append(Subject(MANIFEST_NAME, model.manifest.digest))
     files = [Subject(file.name, file.digest) for file in model.files]
-    # Without tensors the files are all there is to know it by: then a statement that cannot hold them is refused.
+    # Without tensors only the files identify the model, so they must all fit.
     fits = len(subjects) + len(files) <= SUBJECTS_MAX or not subjects
     return subjects + files if fits else subjects
 

@@ -1,6 +1,6 @@
-"""PyTorch's tensors as a pickle describes them: which storage, and which elements of it.
+"""Interpret a PyTorch pickle's tensor rebuild calls: each tensor's storage, offset, shape and strides.
 
-Source: ``torch._utils`` of PyTorch 1.0 to 2.13 (the ``_rebuild_*`` functions) and ``torch.serialization``.
+Sources: the ``_rebuild_*`` functions in ``torch._utils`` of PyTorch 1.0 to 2.13, and ``torch.serialization``.
 """
 
 from __future__ import annotations
@@ -16,15 +16,15 @@ from glasslog_lab.weights.pickles import Global, Made, Persistent, is_list, is_t
 
 _BAD = "WEIGHTS-33"
 _UNSUPPORTED = "WEIGHTS-16"
-_PLAIN = ("_rebuild_tensor", "_rebuild_tensor_v2", "_rebuild_tensor_v3")  # the last says the type itself
+_PLAIN = ("_rebuild_tensor", "_rebuild_tensor_v2", "_rebuild_tensor_v3")  # the last has an explicit dtype
 _WRAPPED = ("_rebuild_parameter", "_rebuild_parameter_with_state")
 
 
 @dataclass(frozen=True, slots=True)
 class Storage:
-    """A run of elements: ``key`` names it in its file, ``first`` and ``count`` are in elements of ``dtype``.
+    """A PyTorch storage: ``key`` names it in its file; ``first`` and ``count`` are in elements of ``dtype``.
 
-    ``dtype`` None: bytes, which the tensors on it type.
+    ``dtype`` is None for an untyped storage of bytes.
     """
 
     key: str
@@ -35,7 +35,7 @@ class Storage:
 
 @dataclass(frozen=True, slots=True)
 class TensorValue:
-    """A tensor: elements of ``storage`` from ``offset`` on, ``strides`` in elements."""
+    """A tensor as a view of a storage; ``offset`` and ``strides`` are in elements."""
 
     dtype: str
     storage: Storage
@@ -45,13 +45,12 @@ class TensorValue:
 
 
 def read_tensor(value: Made) -> TensorValue | None:
-    """Return the tensor that a call would have made; None where it would have made something else.
+    """Return the tensor that a pickled call would build; None if it would build something else.
 
     Raises:
-        OperatingError: WEIGHTS-33 the description contradicts itself, WEIGHTS-16 a kind of tensor that is not one block
-            of elements.
+        OperatingError: WEIGHTS-33 an inconsistent description, WEIGHTS-16 a tensor that is not dense.
     """
-    for _ in range(8):  # a parameter of a subclass of a tensor: few layers
+    for _ in range(8):  # wrappers, such as a parameter of a tensor subclass, nest only a few deep
         maker = value.maker
         if not isinstance(maker, Global):
             return None
@@ -65,7 +64,7 @@ def read_tensor(value: Made) -> TensorValue | None:
         return None
     if maker.name not in _PLAIN or maker.module != "torch._utils":
         made_by = quote(f"{maker.module}.{maker.name}")
-        refuse(_UNSUPPORTED, f"holds a tensor of {made_by}, which is no block of elements")
+        refuse(_UNSUPPORTED, f"holds a tensor of {made_by}, which is not a dense tensor")
     return _read(value.args, is_typed=maker.name == _PLAIN[-1])
 
 
@@ -79,12 +78,8 @@ def _check_present(value: Made, maker: Global) -> None:
         raise AbsentWeightsError(_UNSUPPORTED, f"holds one rank's shards ({kind.name}); {step}")
 
 
-def read_storage(pid: Any) -> Storage:  # noqa: ANN401 - a stranger's value
-    """Return the storage that a persistent id names.
-
-    Raises:
-        OperatingError: WEIGHTS-33.
-    """
+def read_storage(pid: Any) -> Storage:  # noqa: ANN401 - an untrusted value
+    """Return the storage that a persistent ID names; raises OperatingError WEIGHTS-33 for any other ID."""
     match pid:
         case ("storage", Global(name=str(kind)), str(key), _, int(count), *rest) if count >= 0:
             return _narrow(Storage(key, _storage_dtype(kind), 0, count), rest)
@@ -93,7 +88,7 @@ def read_storage(pid: Any) -> Storage:  # noqa: ANN401 - a stranger's value
 
 
 def _narrow(storage: Storage, rest: list[Any]) -> Storage:
-    """Apply the old format's view of a storage: its own key, offset and size."""
+    """Apply a legacy-format storage view, which has its own key, offset and size."""
     match rest:
         case [] | [None]:
             return storage
@@ -125,10 +120,10 @@ def _unwrap(value: Made, maker: Global) -> Made | None:
     return None
 
 
-def _read(args: Any, *, is_typed: bool) -> TensorValue:  # noqa: ANN401 - a stranger's value
+def _read(args: Any, *, is_typed: bool) -> TensorValue:  # noqa: ANN401 - an untrusted value
     match args if is_tuple(args) else ():
         case (Persistent(pid=pid), int(offset), shape, strides, *rest):
-            storage, more = read_storage(pid), rest[2:]  # whether it needs a gradient, and hooks
+            storage, more = read_storage(pid), rest[2:]  # skip requires_grad and the hooks
         case _:
             raise OperatingError(_BAD, "a tensor is not described by storage, offset, size and stride")
     dtype, room = storage.dtype, storage.count
@@ -140,7 +135,7 @@ def _read(args: Any, *, is_typed: bool) -> TensorValue:  # noqa: ANN401 - a stra
                 dtype = TORCH_DTYPES[kind]
                 room //= BITS[dtype] // 8
             case _:
-                refuse(_UNSUPPORTED, "holds a tensor of a type that is not known here")
+                refuse(_UNSUPPORTED, "holds a tensor of an unknown dtype")
     if dtype is None:
         refuse(_BAD, "a tensor on an untyped storage states no type")
     if more and more[0] not in (None, {}):
@@ -148,7 +143,7 @@ def _read(args: Any, *, is_typed: bool) -> TensorValue:  # noqa: ANN401 - a stra
     return _check(TensorValue(dtype, storage, offset, read_sizes(shape), read_sizes(strides)), room)
 
 
-def read_sizes(value: Any) -> tuple[int, ...]:  # noqa: ANN401 - a stranger's value
+def read_sizes(value: Any) -> tuple[int, ...]:  # noqa: ANN401 - an untrusted value
     """Return a pickled shape, offset or stride; raises OperatingError WEIGHTS-33."""
     if isinstance(value, Made) and value.is_a("torch", "Size") and is_tuple(value.args) and value.args:
         return read_sizes(value.args[0])
@@ -160,7 +155,7 @@ def read_sizes(value: Any) -> tuple[int, ...]:  # noqa: ANN401 - a stranger's va
 
 
 def _check(tensor: TensorValue, room: int) -> TensorValue:
-    """Refuse a tensor that reaches out of the ``room`` elements of its storage."""
+    """Refuse a tensor that reaches beyond the ``room`` elements of its storage."""
     count = check_shape("of a storage", tensor.shape, _BAD)
     if len(tensor.shape) != len(tensor.strides) or tensor.offset < 0:
         refuse(_BAD, "a tensor has another number of sizes than of strides")

@@ -1,4 +1,4 @@
-"""Reading a file by offset: parsers ask for the few bytes they need and skip the rest unread."""
+"""Read files by offset, so that format parsers fetch only the bytes they need and skip tensor data."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ _READ_AHEAD = 64 << 10
 
 
 class Window(Protocol):
-    """Bytes that can be read anywhere: a file, or part of one."""
+    """A random-access source of bytes: a file, or part of one."""
 
     @property
     def size(self) -> int:
-        """How many bytes there are."""
+        """The size in bytes."""
         ...
 
     def read_at(self, offset: int, count: int) -> bytes:
-        """Return at most ``count`` bytes; fewer at the end only."""
+        """Read ``count`` bytes at an offset; fewer only at the end."""
         ...
 
 
@@ -28,43 +28,39 @@ Opener: TypeAlias = Callable[[str], AbstractContextManager[Window]]  # opens a f
 
 
 class MemoryWindow:
-    """Bytes in memory."""
+    """A random-access source of bytes in memory."""
 
     def __init__(self, data: bytes) -> None:
         self._data = data
 
     @property
     def size(self) -> int:
-        """How many bytes there are."""
+        """The size in bytes."""
         return len(self._data)
 
     def read_at(self, offset: int, count: int) -> bytes:
-        """Return at most ``count`` bytes."""
+        """Read at most ``count`` bytes at an offset."""
         return self._data[offset : offset + count]
 
 
 class Cursor:
-    """A place in a window that moves on as it is read. ``code`` is the refusal of a window that ends too early."""
+    """A buffered sequential reader of ``[begin, end)``. Reading past the end raises OperatingError ``code``."""
 
     def __init__(self, window: Window, begin: int, end: int, code: str) -> None:
         self._window = window
         self._code = code
         self._buffer = b""
-        self._start = begin  # where the buffer begins
+        self._start = begin  # the buffer's offset in the file
         self._at = 0
         self.end = end
 
     @property
     def offset(self) -> int:
-        """Where the next byte is."""
+        """The offset of the next byte."""
         return self._start + self._at
 
     def read(self, count: int) -> bytes:
-        """Return the next ``count`` bytes.
-
-        Raises:
-            OperatingError: ``code``, there are fewer.
-        """
+        """Read exactly ``count`` bytes."""
         at = self._at
         if at + count > len(self._buffer):
             self._fill(count)
@@ -73,11 +69,7 @@ class Cursor:
         return self._buffer[at : self._at]
 
     def skip(self, count: int) -> None:
-        """Go on without reading.
-
-        Raises:
-            OperatingError: ``code``, there are fewer bytes.
-        """
+        """Skip ``count`` bytes without reading them."""
         target = self.offset + count
         if target > self.end:
             self._end_early(count)
@@ -87,11 +79,7 @@ class Cursor:
             self._start, self._at, self._buffer = target, 0, b""
 
     def read_line(self, longest: int) -> bytes:
-        """Return the bytes up to a line feed, which is passed over.
-
-        Raises:
-            OperatingError: ``code``, there is none within ``longest`` bytes.
-        """
+        """Read a line of at most ``longest`` bytes, and return it without its line feed."""
         found = self._buffer.find(b"\n", self._at)
         if found < 0:
             self._fill(min(longest, self.end - self.offset))
@@ -106,8 +94,8 @@ class Cursor:
         begin = self.offset
         if begin + count > self.end:
             self._end_early(count)
-        wanted = max(count, min(_READ_AHEAD, self.end - begin))
-        self._buffer, self._start, self._at = self._window.read_at(begin, wanted), begin, 0
+        size = max(count, min(_READ_AHEAD, self.end - begin))
+        self._buffer, self._start, self._at = self._window.read_at(begin, size), begin, 0
         if len(self._buffer) < count:
             self._end_early(count)
 

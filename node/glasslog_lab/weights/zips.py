@@ -1,8 +1,7 @@
-"""A zip archive by its central directory, read strictly: every entry has one name and bytes of its own.
+"""Parse a zip archive's central directory strictly: every entry must have one name and its own bytes.
 
-Only what PyTorch and NumPy write is taken: stored or deflated entries, no encryption, no prefix, no second meaning.
-Source: PKWARE APPNOTE 6.3.10. Checksums are not looked at: our digests are of the bytes, and PyTorch may leave
-them out.
+Only what PyTorch and NumPy write is accepted: stored or deflated entries, without encryption, prefix or ambiguity. CRCs
+are not checked, because our digests cover the bytes and PyTorch may omit them. Source: PKWARE APPNOTE 6.3.10.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from glasslog_lab.weights.windows import Window
 
 STORED, DEFLATED = 0, 8
 DIRECTORY_BYTES_MAX = 32 << 20
-UNPACKED_FREE = 1 << 30  # below, an archive may unpack to any multiple of its size
+UNPACKED_FREE = 1 << 30  # below this size, any expansion ratio is allowed
 UNPACKED_RATIO_MAX = 64
 _ENTRY = struct.Struct("<4s6H3I5H2I")
 _LOCAL = struct.Struct("<4s5H3I2H")
@@ -31,7 +30,7 @@ _CHUNK = 1 << 20
 
 
 class ZipEntry(NamedTuple):
-    """One entry: its packed bytes are ``[begin, end)`` of the file, and ``size`` bytes unpacked."""
+    """A zip entry: its compressed bytes are ``[begin, end)`` of the file, and ``size`` is its inflated size."""
 
     name: str
     method: int
@@ -41,11 +40,11 @@ class ZipEntry(NamedTuple):
 
 
 def read_directory(window: Window) -> dict[str, ZipEntry]:
-    """Return the entries that are files, by name.
+    """Return the archive's file entries by name.
 
     Raises:
-        OperatingError: WEIGHTS-20 no zip or cut short, WEIGHTS-21 encrypted or of an odd kind, WEIGHTS-22 a name twice
-            or that leads out, WEIGHTS-23 entries overlap, WEIGHTS-24 too large unpacked.
+        OperatingError: WEIGHTS-20 not a zip or truncated, WEIGHTS-21 encrypted or unsupported, WEIGHTS-22 a duplicate
+            name or a path traversal, WEIGHTS-23 entries overlap, WEIGHTS-24 too large when inflated.
     """
     begin, size, count = _find_directory(window)
     data = window.read_at(begin, size)
@@ -63,10 +62,10 @@ def read_directory(window: Window) -> dict[str, ZipEntry]:
         name = _read_name(data[at + _ENTRY.size : name_end], fields[3])
         packed, unpacked, local = _widen(data[name_end : name_end + fields[11]], fields[8], fields[9], fields[16])
         if fields[3] & _ENCRYPTED or fields[4] not in (STORED, DEFLATED) or fields[13] not in (0, _FULL16):
-            refuse("WEIGHTS-21", f"the zip entry {quote(name)} is encrypted, split or packed in an odd way")
+            refuse("WEIGHTS-21", f"the zip entry {quote(name)} is encrypted, split or compressed in an unsupported way")
         start = _find_data(window, name, data[at + _ENTRY.size : name_end], local, fields[4])
         if start + packed > begin or (fields[4] == STORED and packed != unpacked):
-            refuse("WEIGHTS-23", f"the zip entry {quote(name)} does not fit where it is said to be")
+            refuse("WEIGHTS-23", f"the zip entry {quote(name)} does not fit at its declared offset")
         if name in members:
             refuse("WEIGHTS-22", f"the zip has two entries named {quote(name)}")
         if not name.endswith("/"):
@@ -89,11 +88,7 @@ def read_directory(window: Window) -> dict[str, ZipEntry]:
 
 
 def inflate(window: Window, member: ZipEntry) -> Iterator[bytes]:
-    """Yield an entry's bytes unpacked, in pieces of at most a mebibyte.
-
-    Raises:
-        OperatingError: WEIGHTS-25 they are not what the directory says.
-    """
+    """Yield an entry's inflated bytes, at most 1 MiB at a time; raises as ``inflate_raw``."""
     if member.method == STORED:
         for at in range(member.begin, member.end, _CHUNK):
             yield window.read_at(at, min(_CHUNK, member.end - at))
@@ -102,11 +97,7 @@ def inflate(window: Window, member: ZipEntry) -> Iterator[bytes]:
 
 
 def inflate_raw(window: Window, begin: int, end: int, size: int) -> Iterator[bytes]:
-    """Yield what the raw DEFLATE stream at ``[begin, end)`` unpacks to, which must be ``size`` bytes.
-
-    Raises:
-        OperatingError: WEIGHTS-25.
-    """
+    """Inflate the raw DEFLATE stream at ``[begin, end)``; raises WEIGHTS-25 unless it gives exactly ``size`` bytes."""
     engine = zlib.decompressobj(-zlib.MAX_WBITS)
     left = size
     try:
@@ -124,57 +115,53 @@ def inflate_raw(window: Window, begin: int, end: int, size: int) -> Iterator[byt
                 if engine.eof or (not packed and len(piece) < most):
                     break
     except zlib.error as error:
-        raise OperatingError("WEIGHTS-25", "a zip entry is not what its packing method makes") from error
+        raise OperatingError("WEIGHTS-25", "a zip entry has invalid compressed data") from error
     if left or not engine.eof or engine.unused_data:
         refuse("WEIGHTS-25", f"a zip entry does not unpack to the {size} bytes it states")
 
 
 def read_member(window: Window, member: ZipEntry, most: int) -> bytes:
-    """Return an entry whole, which must be small.
-
-    Raises:
-        OperatingError: WEIGHTS-24 it is larger than ``most``, WEIGHTS-25.
-    """
+    """Return a small entry's bytes; raises OperatingError WEIGHTS-24 if it exceeds ``most``, or WEIGHTS-25."""
     if member.size > most:
         refuse("WEIGHTS-24", f"the zip entry {quote(member.name)} has {member.size} bytes, at most {most} are read")
     return b"".join(inflate(window, member))
 
 
 def _find_directory(window: Window) -> tuple[int, int, int]:
-    """Return where the directory begins, its bytes, and how many entries it has."""
+    """Return the central directory's offset, size and number of entries."""
     tail_at = max(0, window.size - _END.size - _FULL16)
     tail = window.read_at(tail_at, window.size - tail_at)
     found = tail.rfind(b"PK\x05\x06")
     if found < 0 or found + _END.size > len(tail):
-        refuse("WEIGHTS-20", "the zip has no directory at its end: it was cut short, or is none")
+        refuse("WEIGHTS-20", "the zip has no directory at its end: it was cut short, or is not a zip")
     _, disk, first, here, count, size, begin, comment = _END.unpack_from(tail, found)
     if found + _END.size + comment != len(tail):
         refuse("WEIGHTS-20", "the zip has bytes after its end")
     ends = tail_at + found
     locator = window.read_at(ends - _LOCATOR.size, _LOCATOR.size) if ends >= _LOCATOR.size else b""
-    if locator[:4] == b"PK\x06\x07":  # PyTorch writes the wide record even where nothing needs it
+    if locator[:4] == b"PK\x06\x07":  # PyTorch writes the zip64 record even when it is not needed
         narrow = (disk, first, here, count, size, begin)
         ends = _LOCATOR.unpack(locator)[2]
         record = window.read_at(ends, _END64.size) if ends + _END64.size <= window.size else b""
         if len(record) < _END64.size or record[:4] != b"PK\x06\x06":
-            refuse("WEIGHTS-20", "the zip64 directory is not where it is said to be")
+            refuse("WEIGHTS-20", "the zip64 directory is not at its declared offset")
         _, _, _, _, disk, first, here, count, size, begin = _END64.unpack(record)
         fulls = (_FULL16, _FULL16, _FULL16, _FULL16, _FULL32, _FULL32)
         wide = (disk, first, here, count, size, begin)
-        if any(one not in (full, other) for one, full, other in zip(narrow, fulls, wide, strict=True)):
+        if any(value not in (full, other) for value, full, other in zip(narrow, fulls, wide, strict=True)):
             refuse("WEIGHTS-20", "the zip has two directories that differ")
     if disk or first or here != count:
         refuse("WEIGHTS-21", "the zip is one of several parts")
     if size > DIRECTORY_BYTES_MAX:
         refuse("WEIGHTS-24", f"the zip directory has {size} bytes, at most {DIRECTORY_BYTES_MAX} are read")
     if begin + size != ends:
-        refuse("WEIGHTS-20", "the zip directory does not end where it is said to")
+        refuse("WEIGHTS-20", "the zip directory does not end at its declared offset")
     return begin, size, count
 
 
 def _read_name(raw: bytes, flags: int) -> str:
     try:
-        name = raw.decode("utf-8" if flags & 0x800 else "cp437")  # as every reader takes a name that does not say
+        name = raw.decode("utf-8" if flags & 0x800 else "cp437")  # the zip default, as in every reader
     except UnicodeDecodeError as error:
         raise OperatingError("WEIGHTS-22", f"the zip entry name {quote(raw)} is not UTF-8") from error
     parts = name.removesuffix("/").split("/")
@@ -184,7 +171,7 @@ def _read_name(raw: bytes, flags: int) -> str:
 
 
 def _widen(extra: bytes, packed: int, unpacked: int, local: int) -> tuple[int, int, int]:
-    """Return the sizes and the place of an entry, from its zip64 field where they are said to be there."""
+    """Return an entry's sizes and offset, from its zip64 field where the 32-bit values say so."""
     if _FULL32 not in (packed, unpacked, local):
         return packed, unpacked, local
     at = 0
@@ -204,5 +191,5 @@ def _find_data(window: Window, name: str, raw: bytes, local: int, method: int) -
         refuse("WEIGHTS-23", f"the zip entry {quote(name)} is not where the directory says")
     fields = _LOCAL.unpack(head)
     if window.read_at(local + _LOCAL.size, fields[9]) != raw or fields[3] != method:
-        refuse("WEIGHTS-23", f"the zip entry {quote(name)} has another name or packing where it lies")
+        refuse("WEIGHTS-23", f"the zip entry {quote(name)} has another name or compression in its local header")
     return local + _LOCAL.size + int(fields[9]) + int(fields[10])

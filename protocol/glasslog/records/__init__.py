@@ -1,4 +1,4 @@
-"""What a data set commits to, record by record, and how one record is shown to be in it or not (specs/datasets.md)."""
+"""Commit to a dataset's records, and prove that a record is or is not among them (specs/datasets.md)."""
 
 from glasslog.records.digests import (
     BUCKETS,

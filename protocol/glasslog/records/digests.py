@@ -1,8 +1,8 @@
-"""A record's digest, and its key in the tree: the digest itself, or blinded with a secret of the lab's.
+"""Compute a record's digest, and its key in the tree: the digest itself, or the digest blinded with a secret.
 
-Blinding (specs/datasets.md, D4) keeps a stranger from testing guesses against a published root or somebody's proof.
-The secret makes one key for each of 65,536 buckets of digests, and the root commits to all of them: a lab can neither
-change a key afterwards nor has to hand over more than one to prove one record.
+Blinding (specs/datasets.md, D4) stops a third party from testing guesses against a published root or proof. The secret
+derives one key for each of 65,536 buckets of digests, and the root commits to all of them. So a lab cannot change a key
+later, and reveals only one key to prove one record.
 """
 
 from __future__ import annotations
@@ -30,16 +30,12 @@ _RECORD_DOMAIN = b"glasslog/record/v1\x00"
 _BUCKET_DOMAIN = b"glasslog/record-bucket/v1\x00"
 _BUCKET_PATH_HASHES = 16
 _REST_OF_BLOCK = bytes(64 - SECRET_BYTES)
-_INNER, _OUTER = (bytes(byte ^ pad for byte in range(256)) for pad in (0x36, 0x5C))  # of HMAC
-_STARTED = {kind: sha256(_RECORD_DOMAIN + kind.encode() + b"\x00") for kind in KINDS}  # a copy costs less
+_INNER, _OUTER = (bytes(byte ^ pad for byte in range(256)) for pad in (0x36, 0x5C))  # HMAC's pads
+_STARTED = {kind: sha256(_RECORD_DOMAIN + kind.encode() + b"\x00") for kind in KINDS}  # copying a state is cheaper
 
 
 def start_record(kind: str) -> HASH:
-    """Return a hash that has taken in all of a record but its content (D2).
-
-    Raises:
-        ValueError: there is no such kind.
-    """
+    """Return a SHA-256 state that needs only a record's content (D2); raises ValueError for an unknown kind."""
     if kind not in _STARTED:
         raise ValueError(f"no kind of record: {kind}")
     return _STARTED[kind].copy()
@@ -53,26 +49,26 @@ def record_digest(kind: str, content: bytes) -> bytes:
 
 
 def sample_content(members: Mapping[str, bytes]) -> bytes:
-    """Return the canonical bytes of a sample: its parts' names and the digest of each as a record of bytes (D2)."""
+    """Return a sample's canonical bytes: its part names, each with the part's record digest (D2)."""
     return codec.encode([[name, members[name]] for name in sorted(members, key=str.encode)])
 
 
 @dataclass(frozen=True, slots=True)
 class BucketOpening:
-    """One bucket's 32-byte key, and the 16 hashes that lead from it to the root over all buckets' keys."""
+    """One bucket's 32-byte blinding key, and its Merkle path of 16 hashes to the root over all bucket keys."""
 
     key: bytes
     path: bytes
 
     def blind(self, digest: bytes) -> bytes:
-        """Return the key in the tree of a record whose digest is in this bucket."""
+        """Return the tree key of a record whose digest is in this bucket."""
         return hmac.digest(self.key, digest, "sha256")
 
     def root_for(self, digest: bytes) -> bytes:
-        """Return the root over the buckets' keys that this one leads to as the bucket of ``digest``.
+        """Return the root over all bucket keys that this opening implies, as the bucket of ``digest``.
 
         Raises:
-            ProofError: DATA-02 it is no path of 16 hashes from a key of 32 bytes.
+            ProofError: DATA-02 the key is not 32 bytes, or the path is not 16 hashes.
         """
         if len(self.key) != SECRET_BYTES or len(self.path) != _BUCKET_PATH_HASHES * HASH_BYTES:
             raise ProofError("DATA-02", "the opening of a bucket is not a key of 32 bytes and a path of 16 hashes")
@@ -87,7 +83,7 @@ class BucketOpening:
 
 @dataclass(frozen=True, slots=True)
 class Blinding:
-    """A data set's secret, which only the lab holds, and the key of every bucket made from it."""
+    """A dataset's blinding secret, which only the lab holds, and the bucket keys derived from it."""
 
     secret: bytes = field(repr=False)
     _keys: list[bytes] = field(default_factory=list[bytes], init=False, repr=False, compare=False)
@@ -99,19 +95,19 @@ class Blinding:
 
     @property
     def keys(self) -> Sequence[bytes]:
-        """The key of every bucket, made when they are first needed."""
+        """The key of every bucket, derived on first use."""
         if not self._keys:
             self._keys[:] = _make_bucket_keys(self.secret)
         return self._keys
 
     def blind(self, digest: bytes) -> bytes:
-        """Return the key in the tree of a record: HMAC-SHA-256 of its digest under its bucket's key."""
+        """Return a record's tree key: HMAC-SHA-256 of its digest under its bucket's key."""
         block = (self._keys or self.keys)[digest[0] << 8 | digest[1]] + _REST_OF_BLOCK
-        # As RFC 2104 defines it: ``hmac.digest`` takes twice as long.
+        # RFC 2104, written out because ``hmac.digest`` takes twice as long.
         return sha256(block.translate(_OUTER) + sha256(block.translate(_INNER) + digest).digest()).digest()
 
     def blind_all(self, digests: Sequence[bytes]) -> bytes:
-        """Return what ``blind`` makes of each, one after another, at less cost."""
+        """Return the concatenated tree keys of many digests, faster than ``blind`` on each."""
         of_bucket = self.keys if digests else ()
         blocks = _REST_OF_BLOCK.join([*(of_bucket[digest[0] << 8 | digest[1]] for digest in digests), b""])
         inners, outers = (iter_unpack("64s", blocks.translate(pad)) for pad in (_INNER, _OUTER))
@@ -128,14 +124,14 @@ class Blinding:
         return self._hash_levels()[-1]
 
     def open_bucket(self, digest: bytes) -> BucketOpening:
-        """Return what shows that a record's key is the one the root committed to."""
+        """Return the key of a digest's bucket, with the proof that the root commits to it."""
         place = _bucket_of(digest)
         siblings = [(place >> height ^ 1) * HASH_BYTES for height in range(_BUCKET_PATH_HASHES)]
         path = [level[at : at + HASH_BYTES] for level, at in zip(self._hash_levels(), siblings, strict=False)]
         return BucketOpening(self.keys[place], b"".join(path))
 
     def _hash_levels(self) -> list[bytes]:
-        """Return the tree over the buckets' keys, from the leaves to the root; it is hashed once."""
+        """Return the levels of the tree over the bucket keys, from the leaves up; they are computed once."""
         if not self._levels:
             level = merkle.hash_leaves(self.keys)
             self._levels.append(level)

@@ -1,6 +1,6 @@
-"""Proofs about one record of a data set, as objects and as files (specs/datasets.md, D6, D7, D13, D14).
+"""Verify, encode and decode inclusion, exclusion and position proofs for a dataset record (D6, D7, D13, D14).
 
-Nothing is stated in a file that does not lead to the root, so that changing any byte makes it fail.
+Every field of a proof is bound to the root, so changing any byte makes it fail.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _INCLUSION, _EXCLUSION, _PLACEMENT = 0, 1, 2
 
 @dataclass(frozen=True, slots=True)
 class Inclusion:
-    """The record is in the data set, ``count`` times; ``distinct`` and ``total`` are how many it has in all."""
+    """A proof that a record occurs ``count`` times in a dataset of ``total`` records, ``distinct`` of them distinct."""
 
     opening: BucketOpening | None
     distinct: int
@@ -38,7 +38,7 @@ class Inclusion:
 
 @dataclass(frozen=True, slots=True)
 class Exclusion:
-    """The record is not in it: its way ends at ``neighbour``, another key with its count, or the data set is empty."""
+    """A proof that a record is absent: its path ends at ``neighbour``, another key and count, or the tree is empty."""
 
     opening: BucketOpening | None
     distinct: int
@@ -49,9 +49,9 @@ class Exclusion:
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """The record is number ``place``, from 0, of ``total`` in the order given.
+    """A proof that a record is at position ``place`` (from 0) of ``total``, in dataset order.
 
-    ``tree`` is the RFC 9162 root over all keys in that order, ``path`` the hashes that lead to it, concatenated.
+    ``tree`` is the RFC 9162 root over all keys in that order, and ``path`` the concatenated inclusion path.
     """
 
     opening: BucketOpening | None
@@ -65,23 +65,23 @@ RecordProof: TypeAlias = Inclusion | Exclusion | Placement
 
 
 def records_root(keys_root: bytes | None, distinct: int, total: int, tree: bytes) -> bytes:
-    """Return what a data set is known by: its blinding (``keys_root`` None where plain), counts and tree (D6)."""
+    """Return a dataset's records root, over its blinding (None if plain), its counts and its tree (D6)."""
     return sha256(codec.encode([_RECORDS_DOMAIN, keys_root, distinct, total, tree])).digest()
 
 
 def order_root(keys_root: bytes | None, total: int, root: bytes) -> bytes:
-    """Return what the order of a data set's records is known by; ``root`` is RFC 9162's over their keys (D7)."""
+    """Return a dataset's order root; ``root`` is the RFC 9162 root over its keys in dataset order (D7)."""
     return sha256(codec.encode([_ORDER_DOMAIN, keys_root, total, root])).digest()
 
 
 def verify_proof(proof: RecordProof, digest: bytes, root: bytes) -> None:
-    """Check what a proof says of the record with this digest under a records root, or an order root for a placement.
+    """Verify a proof about the record with this digest against a records root, or an order root for a placement.
 
-    What it shows is about these bytes alone (D1); an inclusion and an exclusion of one record cannot both pass (D13).
+    A proof covers only these exact bytes (D1). An inclusion and an exclusion of one record cannot both verify (D13).
 
     Raises:
-        ProofError: DATA-02 numbers or sizes that cannot be, DATA-03 it does not lead to the root, DATA-04 the record
-            itself stands where its exclusion claims another, DATA-05 the tree has a leaf where its key does not lead.
+        ProofError: DATA-02 impossible counts or sizes; DATA-03 the proof does not lead to the root; DATA-04 an
+            exclusion ends at the record itself; DATA-05 the tree has a misplaced leaf.
     """
     if len(digest) != DIGEST_BYTES or len(root) != HASH_BYTES:
         raise ProofError("DATA-02", "a record's digest and a root are 32 bytes each")
@@ -102,25 +102,25 @@ def verify_proof(proof: RecordProof, digest: bytes, root: bytes) -> None:
 def _records_root_of(proof: Inclusion | Exclusion, keys_root: bytes | None, tree: bytes) -> bytes:
     empty = isinstance(proof, Exclusion) and proof.neighbour is None
     if not (proof.distinct == proof.total == 0 if empty else 1 <= proof.distinct <= proof.total <= COUNT_MAX):
-        raise ProofError("DATA-02", f"{proof.distinct} distinct records of {proof.total} cannot be")
+        raise ProofError("DATA-02", f"{proof.distinct} distinct records of {proof.total} is impossible")
     return records_root(keys_root, proof.distinct, proof.total, tree)
 
 
 def _miss(proof: Exclusion, key: bytes) -> bytes:
-    """Return the root of the tree in which the way of ``key`` ends elsewhere, or which is empty."""
+    """Return the tree root that an exclusion proof for ``key`` implies."""
     if proof.neighbour is None:
         if proof.branches:
             raise ProofError("DATA-02", "a path through an empty tree")
         return EMPTY_TREE
     other, count = proof.neighbour
     if other == key:
-        raise ProofError("DATA-04", "the record is in the data set: the proof of its absence ends at itself")
+        raise ProofError("DATA-04", "the record is in the dataset: the proof of its absence ends at itself")
     return _lead(proof, key, other, count)
 
 
 def _lead(proof: Inclusion | Exclusion, key: bytes, found: bytes, count: int) -> bytes:
-    """Return the root of the tree in which the way of ``key`` ends at the leaf of ``found``."""
-    # The leaf has its own count, and at least one record stands at each of the others.
+    """Return the root of the tree in which the path of ``key`` ends at the leaf of ``found``."""
+    # Every other leaf holds at least one record.
     if not (len(found) == KEY_BYTES and 1 <= count <= proof.total - proof.distinct + 1):
         raise ProofError("DATA-02", f"a leaf of {count} records in {proof.total}, {proof.distinct} of them distinct")
     if len(proof.branches) >= proof.distinct:
@@ -130,9 +130,7 @@ def _lead(proof: Inclusion | Exclusion, key: bytes, found: bytes, count: int) ->
         if not last < depth < KEY_BITS or len(sibling) != HASH_BYTES:
             raise ProofError("DATA-02", "the branches of a path do not go down, or one has no hash of 32 bytes")
         if bit_of(key, depth) != bit_of(found, depth):
-            raise ProofError(
-                "DATA-05", "the tree has a leaf where its key does not lead: whoever built it erred or lied"
-            )
+            raise ProofError("DATA-05", "the tree has a misplaced leaf: it was built wrongly or dishonestly")
         last = depth
     return climb(key, hash_entry(found, count), proof.branches)
 
@@ -154,7 +152,7 @@ def _check_place(proof: Placement, key: bytes) -> None:
 
 
 def encode_proof(proof: RecordProof) -> bytes:
-    """Return the one encoding of a proof (D14)."""
+    """Return a proof's canonical encoding (D14)."""
     opening: Value = None if proof.opening is None else [proof.opening.key, proof.opening.path]
     head: list[Value] = [PROOF_DOMAIN, opening]
     match proof:
@@ -169,11 +167,7 @@ def encode_proof(proof: RecordProof) -> bytes:
 
 
 def decode_proof(data: bytes) -> RecordProof:
-    """Return the proof in a file; nothing is verified but its form.
-
-    Raises:
-        DecodeError: DATA-01 not a proof in its one encoding.
-    """
+    """Decode a proof without verifying it; raises DecodeError DATA-01 unless it is canonically encoded."""
     try:
         return _read_proof(ArrayReader.parse(data, "record proof", size_max=PROOF_BYTES_MAX))
     except DecodeError as error:
@@ -219,5 +213,5 @@ def _join(branches: tuple[Branch, ...]) -> bytes:
 def _read_branches(r: ArrayReader) -> tuple[Branch, ...]:
     data = r.bytes("branches", most=KEY_BITS * _BRANCH_BYTES)
     if len(data) % _BRANCH_BYTES:
-        raise DecodeError("WIRE-01", "branches that are not whole ones of 33 bytes")
+        raise DecodeError("WIRE-01", "the branches are not a multiple of 33 bytes")
     return tuple(Branch(data[at], data[at + 1 : at + _BRANCH_BYTES]) for at in range(0, len(data), _BRANCH_BYTES))

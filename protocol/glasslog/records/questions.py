@@ -1,4 +1,4 @@
-"""A question about a text and its answer, as files that travel by mail (specs/datasets.md, D20, D21)."""
+"""Encode and parse the email-safe question and answer files of a text lookup in a dataset (D20, D21)."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ _LABEL = re.compile(r"glasslog/text-(question|answer)/v([0-9]+)")
 _ITEM = re.compile(r"([a-z]+)\]([0-9a-f]*)")
 _END = "[end]"
 _DIGITS = 2 * DIGEST_BYTES
-_PREAMBLE = """This answers a question whether a text is in a data set.
+_PREAMBLE = """This answers a question whether a text is in a dataset.
 Drop this file on the page that made the question, and enter the text again.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class TextQuestion:
-    """The digests that are asked for, and the records roots of the data sets that are asked; none stands for any."""
+    """The digests to look up, and the records roots of the datasets to search; no roots means any dataset."""
 
     datasets: tuple[bytes, ...]
     digests: tuple[Asked, ...]
@@ -41,7 +41,7 @@ class TextQuestion:
 
 @dataclass(frozen=True, slots=True)
 class TextAnswer:
-    """A proof for each digest, under a records root or that of its normal forms. ``textless`` is the owner's word."""
+    """A proof for each digest, under a records root or its normal-forms root. ``textless`` is self-reported."""
 
     root: bytes
     normal_root: bytes | None
@@ -50,23 +50,23 @@ class TextAnswer:
 
 
 def parse_question(data: bytes) -> TextQuestion:
-    """Return the question in a file.
-
-    Raises:
-        DecodeError: DATA-06 there is none, it is damaged, or it asks more than a question may.
-    """
+    """Parse a question file; raises DecodeError DATA-06 if it has no question, is damaged or asks too much."""
     items = _read_items(data, "question")
     datasets = tuple(value for word, value in items if word == "dataset")
     digests = tuple[Asked, ...]((_LEVELS[word], value) for word, value in items if word in _LEVELS)
-    if not digests or len(datasets) + len(digests) != len(items) or {len(one) for _, one in items} != {DIGEST_BYTES}:
-        _refuse("has a question of another form than questions have")
+    if (
+        not digests
+        or len(datasets) + len(digests) != len(items)
+        or {len(value) for _, value in items} != {DIGEST_BYTES}
+    ):
+        _refuse("has a malformed question")
     if len(digests) > DIGESTS_MAX or len(datasets) > DATASETS_MAX:
-        _refuse(f"asks for more than {DIGESTS_MAX} digests or {DATASETS_MAX} data sets", "ask for a shorter question")
+        _refuse(f"asks for more than {DIGESTS_MAX} digests or {DATASETS_MAX} datasets", "ask for a shorter question")
     return TextQuestion(datasets, digests)
 
 
 def encode_answer(answer: TextAnswer) -> bytes:
-    """Return the file of an answer."""
+    """Return the contents of an answer file."""
     items: _Items = [("dataset", answer.root)]
     if answer.normal_root is not None:
         items.append(("forms", answer.normal_root))
@@ -83,28 +83,28 @@ def encode_answer(answer: TextAnswer) -> bytes:
 
 
 def parse_answer(data: bytes) -> TextAnswer:
-    """Return the answer in a file. Each of its proofs leads to the root that it names; nobody has vouched for these.
+    """Parse an answer file, and verify each proof against the root that it names. The roots are not authenticated.
 
     Raises:
-        DecodeError: DATA-06 there is none, or it is damaged; DATA-01 a proof is none.
-        ProofError: DATA-02 to DATA-05 it arrived whole, and does not hold.
+        DecodeError: DATA-06 no answer, or a damaged one; DATA-01 a malformed proof.
+        ProofError: DATA-02 to DATA-05 the answer arrived intact but does not verify.
     """
     items = _read_items(data, "answer")
     root, normal_root, textless = (_take(items, word) for word in ("dataset", "forms", "textless"))
-    sizes = {len(one) for one in (root, normal_root) if one is not None}
+    sizes = {len(found_root) for found_root in (root, normal_root) if found_root is not None}
     if root is None or textless or sizes != {DIGEST_BYTES} or len(items) > DIGESTS_MAX:
-        raise ProofError("DATA-02", "an answer without its data set, or with too many proofs")
+        raise ProofError("DATA-02", "an answer without its dataset, or with too many proofs")
     proofs = dict[Asked, Inclusion | Exclusion]()
     for word, value in items:
         level = _LEVELS.get(word)
         under = root if level == "exact" else normal_root
         digest, proof = value[:DIGEST_BYTES], decode_proof(value[DIGEST_BYTES:])
         if level is None or under is None or isinstance(proof, Placement):
-            raise ProofError("DATA-02", "an answer with a proof of another kind than answers have")
+            raise ProofError("DATA-02", "the answer has a proof of an unexpected kind")
         verify_proof(proof, digest, under)
         proofs[level, digest] = proof
     if len({proof.total for proof in proofs.values()}) > 1:
-        raise ProofError("DATA-02", "a data set has another number of normal forms than of records")
+        raise ProofError("DATA-02", "the answer's proofs disagree on the number of records")
     return TextAnswer(root, normal_root, textless is not None, proofs)
 
 
@@ -113,25 +113,27 @@ def _take(items: _Items, word: str) -> bytes | None:
 
 
 def _read_items(data: bytes, kind: str) -> _Items:
-    """Return what stands between a label and its end, whatever mail and editors did to the lines."""
+    """Return the items between a label and its end marker, ignoring line changes made by mail and editors."""
     if len(data) > FILE_BYTES_MAX:
         _refuse(f"has more than {FILE_BYTES_MAX} bytes")
     _, *parts = _LABEL.split(data.translate(None, _PASSED_OVER).decode().lower())
     found = list(zip(parts[::3], parts[1::3], parts[2::3], strict=True))
-    bodies = {_read_body(kind, version, rest) for one, version, rest in found if one == kind}
+    bodies = {_read_body(kind, version, rest) for match, version, rest in found if match == kind}
     if len(bodies) > 1:
         _refuse(f"holds several {kind}s", "save each in a file of its own")
     if not bodies and not found:
         _refuse(f"holds no {kind} about a text")
     if not bodies and kind == "answer":
-        _refuse("is the question, not the answer", "its data set's owner answers it with `prove-record --question`")
+        _refuse(
+            "is the question, not the answer", "the dataset's owner answers it with `glasslog dataset prove --question`"
+        )
     if not bodies:
         _refuse("is an answer, not a question", "name the file that the asker sent")
     before, *listed = bodies.pop().split("[")
-    read = [one for item in listed if (one := _ITEM.fullmatch(item)) and len(one[2]) % 2 == 0]
+    read = [label for item in listed if (label := _ITEM.fullmatch(item)) and len(label[2]) % 2 == 0]
     if before or len(read) != len(listed):
         _refuse(f"has more than words and digits in its {kind}")
-    return [(one[1], bytes.fromhex(one[2])) for one in read]
+    return [(match[1], bytes.fromhex(match[2])) for match in read]
 
 
 def _read_body(kind: str, version: str, rest: str) -> str:

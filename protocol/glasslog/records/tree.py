@@ -1,9 +1,9 @@
-"""The tree over a data set's distinct records: a binary tree by the bits of their keys, without one-way nodes (D5).
+"""Hash the Merkle tree over a dataset's distinct records: a compressed binary trie on their keys (D5).
 
-A leaf is SHA-256(0x00 || key || count), the count 8 bytes; a node SHA-256(0x01 || depth || left || right), where
-``depth``, one byte, is the first bit in which the keys below it differ: those with a 0 there are left. Read from left
-to right the keys are sorted. A key's way down is fixed by the depths in the nodes and the key's own bits, so under one
-root it ends in one leaf, whoever built the tree: a record is provably in it or provably not, never both.
+A leaf is SHA-256(0x00 || key || count), with an 8-byte count. A node is SHA-256(0x01 || depth || left || right), where
+the byte ``depth`` is the first bit in which the keys below it differ; keys with a 0 there go left, so the leaves are
+sorted. A key's path is fixed by its bits and the nodes' depths, so under one root it ends at one leaf, however the tree
+was built: a record can be proved present or absent, never both.
 """
 
 from __future__ import annotations
@@ -18,53 +18,53 @@ KEY_BITS = 256
 EMPTY_TREE = sha256(b"").digest()
 
 Subtree: TypeAlias = tuple[bytes, bytes]
-"""Any key of those below it, and its hash."""
+"""Any key below a subtree, and the subtree's hash."""
 
 _leaf = sha256(b"\x00").copy
 _NODES = tuple(sha256(bytes((1, depth))) for depth in range(KEY_BITS))
 
 
 class Branch(NamedTuple):
-    """One step of a path, from the root down: the depth of the node, and the hash of the side not taken."""
+    """One step of a path from the root: the node's depth, and the hash of the sibling subtree."""
 
     depth: int
     sibling: bytes
 
 
 def hash_entry(key: bytes, count: int) -> bytes:
-    """Return the hash of a leaf: a key, and how many records have it."""
+    """Return the hash of a leaf: a key and its record count."""
     state = _leaf()
     state.update(key + count.to_bytes(8, "big"))
     return state.digest()
 
 
 def hash_node(depth: int, left: bytes, right: bytes) -> bytes:
-    """Return the hash of a node over the keys that agree up to bit ``depth``."""
+    """Return the hash of a node whose keys first differ at bit ``depth``."""
     state = _NODES[depth].copy()
     state.update(left + right)
     return state.digest()
 
 
 def bit_of(key: bytes, depth: int) -> int:
-    """Return bit ``depth`` of a key, the first being the highest of its first byte."""
+    """Return bit ``depth`` of a key, counting from the most significant bit of its first byte."""
     return key[depth >> 3] >> (7 - (depth & 7)) & 1
 
 
-def first_difference(one: bytes, other: bytes) -> int:
-    """Return the first bit in which two keys differ; 256 where they are one key."""
-    return KEY_BITS - (int.from_bytes(one, "big") ^ int.from_bytes(other, "big")).bit_length()
+def first_difference(left: bytes, right: bytes) -> int:
+    """Return the first bit in which two keys differ; 256 if they are equal."""
+    return KEY_BITS - (int.from_bytes(left, "big") ^ int.from_bytes(right, "big")).bit_length()
 
 
 def fold(subtrees: Iterable[Subtree]) -> bytes:
-    """Return the hash over disjoint subtrees in ascending order of their keys, ``EMPTY_TREE`` over none.
+    """Return the root hash over disjoint subtrees in ascending key order; ``EMPTY_TREE`` for none.
 
-    Takes them one at a time and holds a hash per level, so a tree of any size fits.
+    Only one hash per level is held in memory, so the tree can have any size.
 
     Raises:
         ValueError: the keys do not ascend.
     """
     hashes: list[bytes] = []
-    depths: list[int] = []  # one fewer: where each differs from the next
+    depths: list[int] = []  # the depth at which each hash's keys differ from the next one's
     last = 0
     for key, subtree in subtrees:
         number = int.from_bytes(key, "big")
@@ -85,10 +85,10 @@ def fold(subtrees: Iterable[Subtree]) -> bytes:
 
 
 def walk(subtrees: Sequence[Subtree], key: bytes) -> tuple[int, list[Branch]]:
-    """Return where the way of ``key`` ends among subtrees in ascending order, and the branches it passes.
+    """Return the index of the sorted subtree at which the path of ``key`` ends, and the branches along that path.
 
     Raises:
-        ValueError: there is none to end in, or the keys do not ascend.
+        ValueError: there are no subtrees, or the keys do not ascend.
     """
     if not subtrees:
         raise ValueError("no way through an empty tree")
@@ -114,7 +114,7 @@ def walk(subtrees: Sequence[Subtree], key: bytes) -> tuple[int, list[Branch]]:
 
 
 def climb(key: bytes, leaf: bytes, branches: Sequence[Branch]) -> bytes:
-    """Return the root that a leaf leads to on the way of ``key``."""
+    """Return the root hash that a leaf and the branches along the path of ``key`` imply."""
     node = leaf
     for depth, sibling in reversed(branches):
         node = hash_node(depth, sibling, node) if bit_of(key, depth) else hash_node(depth, node, sibling)

@@ -1,4 +1,4 @@
-"""Unicode 14 on any Python, for normal forms and word splitting (specs/datasets.md, D15; specs/overlap.md, H1).
+"""Apply Unicode 14 on any Python, for normal forms and word splitting (specs/datasets.md, D15; specs/overlap.md, H1).
 
 Unicode never changes how an assigned character is normalised or case-folded. So a later version behaves like version 14
 once the characters assigned since then are treated as unassigned.
@@ -18,7 +18,7 @@ _BMP_END = 0x10000
 # Unassigned ranges in the ideograph planes. The table omits them and the emoji blocks, where nothing composes.
 _IDEOGRAPH_EDGES = (0x2A6E0, 0x2A700, 0x2B739, 0x2B740, 0x2B81E, 0x2B820, 0x2CEA2, 0x2CEB0, 0x2EBE1, 0x2F800, 0x3134B,
                     0x40000)  # fmt: skip
-# From each edge of an unassigned range to the next. The browser has the same table as unicode-14.json.
+# The distances between the edges of unassigned ranges. The explorer has the same table in unicode-14.json.
 STEPS = """
 888 2 6 4 7 1 1 1 20 1 397 1 38 2 50 2 3 1 55 8 27 4 6 11 270 1 60 2 101 14 59 2 49 2 15 1 28 2 1 1 11 5 31 1 2 6 236 1
 8 2 2 2 22 1 7 1 1 3 4 2 9 2 2 2 4 8 1 4 2 1 5 2 25 2 3 1 6 4 2 2 22 1 7 1 2 1 2 1 2 2 1 1 5 4 2 2 3 3 1 7 4 1 1 7 17 10
@@ -52,12 +52,12 @@ STEPS = """
 
 
 def is_newer(code: int) -> bool:
-    """Whether a code point is unassigned in Unicode 14, and outside the blocks of emoji and ideographs."""
+    """Return whether a code point is unassigned in Unicode 14, and outside the blocks of emoji and ideographs."""
     return bisect_right(_read_edges(), code) % 2 == 1
 
 
 def compose(text: str) -> str:
-    """Return a text in NFC as Unicode 14 defines it: a later character stays as and where it is."""
+    """Return a text in NFC as Unicode 14 defines it; newer characters are neither changed nor moved."""
     if _IS_NATIVE:
         return normalize("NFC", text)
     parts, start = list[str](), 0
@@ -86,7 +86,7 @@ def _read_edges() -> list[int]:
 
 @cache
 def _compile_candidates() -> re.Pattern[str]:
-    """Match what may be unassigned. ``re`` tests ranges beyond the BMP one by one, so all of those count as one."""
+    """Match possibly unassigned characters. ``re`` is slow on ranges beyond the BMP, so those count as one range."""
     edges = _read_edges()
     ranges = [(start, end) for start, end in zip(edges[::2], edges[1::2], strict=True) if start < _BMP_END]
     return re.compile(f"[{''.join(f'{chr(start)}-{chr(end - 1)}' for start, end in ranges)}\U00010000-\U0010ffff]")

@@ -1,12 +1,12 @@
-"""Native code with which glasslog measures data sets faster, to the same bytes (specs/datasets.md).
+"""The optional native (Rust) extension that digests datasets faster, with identical results (specs/datasets.md).
 
-glasslog finds it by ``glasslog_lab.datasets.kernel``, and nothing else should rely on it. Each module here gives types
-to the functions of the Rust module of its name. All let go of the GIL, and may run in many threads at once.
+It is internal to glasslog, which detects it in ``glasslog_lab.datasets.software``. Each module here is a typed wrapper
+of the Rust module of the same name. All functions release the GIL and are thread-safe.
 """
 
 from glasslog_kernel.boundary import KernelError
 
-# Raised with every change of what a function takes or makes, here and in glasslog_lab/datasets/kernel.py.
+# Increase this, here and in glasslog_lab/datasets/software.py, whenever a function's inputs or outputs change.
 INTERFACE = 4
 
 __all__ = ["INTERFACE", "KernelError"]

@@ -1,7 +1,7 @@
-"""Columns in Arrow's buffers, and the keys of their rows (specs/datasets.md, D3).
+"""Compute the record keys of Arrow record batches directly from their buffers (specs/datasets.md, D3).
 
-Each buffer goes to the kernel with its size, so a wrong offset in a file cannot lead out of it. Arrow's C data
-interface tells no sizes.
+Each buffer is passed with its size, so a bad offset in a file cannot read out of bounds. Arrow's C data interface has
+no sizes.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from glasslog_kernel.rows import KeyedRows, Wanted, read_answer
 ArrowObject: TypeAlias = Any  # pyarrow has no types
 
 _NANOSECONDS = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
-# By the library's names of types: the letter of the layout in src/arrow.rs, and the bytes of a number or an offset.
+# By pyarrow type name: the layout's letter in src/arrow.rs, and the byte width of a number or an offset.
 _LAYOUTS = {
     "NA": ("n", 0), "BOOL": ("b", 0), "FLOAT": ("f", 4), "DOUBLE": ("f", 8),
     "INT8": ("i", 1), "INT16": ("i", 2), "INT32": ("i", 4), "INT64": ("i", 8),
@@ -35,7 +35,7 @@ class _OtherTypeError(Exception):
 
 
 def key_batches(batches: Iterable[ArrowObject], wanted: Wanted) -> KeyedRows | None:
-    """Return the keys of batches, whose rows are numbered through; None where a column's type is not for the kernel."""
+    """Return the keys of the batches' rows, numbered consecutively; None if a column's type is unsupported."""
     description = _Description()
     try:
         for batch in batches:
@@ -50,7 +50,7 @@ def key_batches(batches: Iterable[ArrowObject], wanted: Wanted) -> KeyedRows | N
 
 
 class _Description:
-    """Columns as ``Description`` in src/arrow.rs reads them."""
+    """The columns' layout, in the form that ``Description`` in src/arrow.rs reads."""
 
     def __init__(self) -> None:
         library = importlib.import_module("pyarrow").lib
@@ -92,6 +92,6 @@ class _Description:
             if any(name.startswith("$") for name, _ in names):
                 raise _OtherTypeError
             self.numbers.append(len(names))
-            for name, at in sorted(names, key=lambda one: one[0].encode("utf-16-be")):
+            for name, at in sorted(names, key=lambda field: field[0].encode("utf-16-be")):
                 self.buffers.append(name.encode())
                 self.add(column.field(at))

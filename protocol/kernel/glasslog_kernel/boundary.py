@@ -1,4 +1,4 @@
-"""The one way into the library: a function is called by its name with strings of bytes, and answers with such."""
+"""Call the Rust library through ctypes: each function is called by name, and takes and returns byte strings."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ Bytes: TypeAlias = bytes | bytearray | memoryview
 
 
 class KernelError(RuntimeError):
-    """The kernel was called wrongly, or has a defect. No fault in anybody's data is told so."""
+    """The native extension was called wrongly or has a bug. Errors in user data never raise this."""
 
 
 class _Span(ctypes.Structure):
@@ -25,7 +25,7 @@ class _Answer(ctypes.Structure):
 
 
 class _View(ctypes.Structure):
-    """Python's ``Py_buffer``, of its stable ABI: by it the bytes of any object are lent without a copy."""
+    """The ``Py_buffer`` struct of Python's stable ABI, which lends an object's bytes without a copy."""
 
     _fields_ = (
         ("start", c_void_p), ("owner", c_void_p), ("size", c_ssize_t), ("item_size", c_ssize_t), ("read_only", c_int),
@@ -43,12 +43,12 @@ _copy = ctypes.PYFUNCTYPE(py_object, c_void_p, c_ssize_t)(("PyBytes_FromStringAn
 
 
 def call(name: str, *arguments: Bytes | int) -> list[bytes]:
-    """Return what the function of this name in ``src/lib.rs`` answers; a number or a flag goes as 8 bytes.
+    """Call a function of ``src/lib.rs`` by name; integers and flags are passed as 8 bytes.
 
-    Nobody may write to an argument meanwhile.
+    The arguments must not be modified during the call.
 
     Raises:
-        KernelError: there is no such function, these are not its arguments, or it panicked.
+        KernelError: the function does not exist, the arguments are wrong, or it panicked.
     """
     spans, views = (_Span * len(arguments))(), list[_View]()
     try:
@@ -71,10 +71,10 @@ def call(name: str, *arguments: Bytes | int) -> list[bytes]:
 
 
 def pack(items: Iterable[bytes]) -> bytes:
-    """Return several strings of bytes as the one argument that ``Arguments::list`` reads."""
+    """Pack several byte strings into the single argument that ``Arguments::list`` reads."""
     return b"".join(len(item).to_bytes(8, "little") + item for item in items)
 
 
 def unpack_numbers(part: bytes) -> list[int]:
-    """Return the numbers in a part of an answer that ``boundary::pack_numbers`` wrote."""
+    """Unpack the integers that ``boundary::pack_numbers`` wrote into a result."""
     return memoryview(part).cast("Q").tolist()

@@ -1,4 +1,4 @@
-"""The keys of records that are whole files, or samples of such (specs/datasets.md, D2 and D15)."""
+"""Compute the keys of records that are whole files or WebDataset samples (specs/datasets.md, D2 and D15)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from glasslog_kernel.normal import describe_unicode
 
 
 class KeyedContents(NamedTuple):
-    """The keys of all records but those ``left`` to Python; ``unlike``: the first record of each shape, of all."""
+    """The keys of all records except those ``left`` to Python; ``unlike`` indexes the first record of each shape."""
 
     exact: bytes
     normal: bytes
@@ -28,12 +28,12 @@ def key_contents(
     shapes: int,
     unassigned: Callable[[int], bool] | None = None,
 ) -> KeyedContents:
-    """Return the keys of files; with ``samples``, which has the names of their parts, of the samples that they are.
+    """Return the keys of files or, if ``samples`` lists part names, of the samples that the files form.
 
-    Without ``normal_fields`` no normal forms are made. An empty ``secret`` blinds nothing. At most so many ``shapes``
-    are told apart. ``unassigned`` as in ``describe_unicode``.
+    If ``normal_fields`` is None, no normal forms are computed. An empty ``secret`` turns blinding off. At most
+    ``shapes`` record shapes are reported. ``unassigned`` is as in ``describe_unicode``.
     """
-    sizes, counts = (array("Q", map(len, some)).tobytes() for some in (contents, samples or ()))
+    sizes, counts = (array("Q", map(len, items)).tobytes() for items in (contents, samples or ()))
     names = "\0".join(chain.from_iterable(samples or ())).encode()
     unicode = b"" if normal_fields is None else describe_unicode(unassigned)
     fields = pack(name.encode(errors="surrogatepass") for name in normal_fields or ())

@@ -1,4 +1,4 @@
-"""The SHA-256 of files, two at a time, and whether they begin as text (K7, D18)."""
+"""Compute the SHA-256 of many small files, and test whether each begins as text (D18)."""
 
 from __future__ import annotations
 
@@ -9,6 +9,6 @@ from glasslog_kernel.boundary import call
 
 
 def describe_files(contents: Sequence[bytes], head_bytes: int) -> tuple[list[bytes], bytes]:
-    """Return the SHA-256 of each file, and a byte for each: 1 where so many of its first bytes are sure to be text."""
+    """Return each file's SHA-256, and a byte per file that is 1 if its first ``head_bytes`` are certainly text."""
     digests, texts = call("describe_files", b"".join(contents), array("Q", map(len, contents)).tobytes(), head_bytes)
     return [digests[at : at + 32] for at in range(0, len(digests), 32)], texts

@@ -1,4 +1,4 @@
-"""What ``glasslog_lab.datasets.folding`` makes of keys and entries."""
+"""Hash the records tree and the order tree, like ``glasslog_lab.datasets.index.tree_hashing``."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ from glasslog_kernel.boundary import Bytes, call
 
 
 def hash_tiles(keys: Bytes, tile: int) -> bytes:
-    """Return the RFC 9162 root over each ``tile`` keys."""
+    """Return the RFC 9162 root of each group of ``tile`` keys."""
     return call("hash_tiles", keys, tile)[0]
 
 
 def fold_entries(entries: Bytes, bits: int) -> bytes:
-    """Return the first key, the number and the hash of the sorted entries of each beginning of ``bits`` bits."""
+    """Return the first key, entry count and subtree hash for each ``bits``-bit prefix among sorted entries."""
     return call("fold_entries", entries, bits)[0]

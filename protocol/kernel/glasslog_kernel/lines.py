@@ -1,4 +1,4 @@
-"""The keys of records that are lines, of text or of JSON (specs/datasets.md, D3)."""
+"""Compute the keys of records that are lines of text or JSON (specs/datasets.md, D3)."""
 
 from __future__ import annotations
 
@@ -10,7 +10,10 @@ from glasslog_kernel.normal import describe_unicode
 
 
 class Wanted(NamedTuple):
-    """What is wanted of records. With an empty ``secret`` keys are not blinded; ``outlines``: how many at most."""
+    """The options for digesting lines.
+
+    An empty ``secret`` turns blinding off; ``outlines`` limits the shapes reported.
+    """
 
     secret: bytes
     normal: bool
@@ -21,7 +24,7 @@ class Wanted(NamedTuple):
 
 
 class Left(NamedTuple):
-    """A line that is left to Python: how many keys and how many lines stand before it, and where it is."""
+    """A line left to Python: the numbers of keys and of lines before it, and its byte range."""
 
     keys: int
     lines: int
@@ -30,10 +33,10 @@ class Left(NamedTuple):
 
 
 class KeyedLines(NamedTuple):
-    """What is made of the lines that are neither blank nor ``left``.
+    """The keys of the lines that are neither blank nor ``left`` to Python.
 
-    ``texts`` are packed, where they are wanted. ``outlines`` has for each shape of a record a small JSON text of that
-    shape, or nothing for a record of bytes.
+    ``texts`` are packed, if requested. ``outlines`` has a small JSON example for each record shape, or an empty string
+    for a record of bytes.
     """
 
     exact: bytes
@@ -45,20 +48,20 @@ class KeyedLines(NamedTuple):
 
 
 def count_lines(data: Bytes) -> tuple[int, int]:
-    """Return how many lines end in some bytes, and of how many a comma is the last that is no white space."""
+    """Return the number of line ends, and the number of lines that end with a comma before any white space."""
     lines, commas = unpack_numbers(call("count_lines", data)[0])
     return lines, commas
 
 
 def key_text_lines(data: Bytes, wanted: Wanted) -> KeyedLines:
-    """Return the keys of lines of text, each of which has its end."""
+    """Return the keys of text lines; every line must have its line end."""
     return _key("key_text_lines", data, wanted)
 
 
 def key_json_lines(data: Bytes, wanted: Wanted, *, field: str | None, above: bytes, commas: bool) -> KeyedLines:
-    """Return the keys of lines of JSON, or of one ``field`` of each.
+    """Return the keys of JSON lines, or of one ``field`` of each.
 
-    ``above`` is a flat JSON object, whose members all objects get that lack them; ``commas``: one may end a line.
+    ``above`` is a flat JSON object of default fields for every record. ``commas`` allows a trailing comma.
     """
     return _key("key_json_lines", data, wanted, _pack_names([] if field is None else [field]), above, commas)
 
@@ -73,4 +76,4 @@ def _key(name: str, data: Bytes, wanted: Wanted, *more: bytes | int) -> KeyedLin
 
 
 def _pack_names(names: Sequence[str]) -> bytes:
-    return pack(name.encode(errors="surrogatepass") for name in names)  # no member that the kernel reads has such a one
+    return pack(name.encode(errors="surrogatepass") for name in names)  # a name with a surrogate matches no field

@@ -1,4 +1,4 @@
-"""Normal forms of texts (specs/datasets.md, D15), by this Python's own tables of Unicode."""
+"""Compute the normal forms of texts (specs/datasets.md, D15), using this Python's Unicode tables."""
 
 from __future__ import annotations
 
@@ -11,22 +11,22 @@ from glasslog_kernel.boundary import call, pack
 
 _PLANES = 17
 _PAGE = 256
-_SPACE = re.compile(r"\s")  # what ``str.split`` parts at
+_SPACE = re.compile(r"\s")  # the characters at which ``str.split`` splits
 
 
 def normalise_texts(texts: Iterable[bytes]) -> list[bytes]:
-    """Return the normal form of each text as canonical JSON; nothing for one that is left to Python."""
+    """Return each text's normal form as canonical JSON; an empty string for a text that is left to Python."""
     return call("normalise_texts", pack(texts), describe_unicode())
 
 
 @cache
 def describe_unicode(unassigned: Callable[[int], bool] | None = None) -> bytes:
-    """Return what ``src/unicode.rs`` has to know of characters, in lines.
+    """Return the Unicode data that ``src/unicode.rs`` needs, as lines of text.
 
-    The first says how many code points are described. The others are a letter and numbers: ``s`` white space, ``c`` a
-    mark and its class, ``d`` a character and all its parts, ``p`` one and the pair that is joined to it, ``x`` one that
-    NFC replaces. Describing a plane takes time, so the last ones, which hardly a text uses, are left to Python, as long
-    as nothing in them is made of parts. Code points that are ``unassigned`` get no traits.
+    The first line is the number of code points covered. Each other line is a letter and numbers: ``s`` white space,
+    ``c`` a combining mark and its class, ``d`` a full decomposition, ``p`` a composed pair, ``x`` a character that NFC
+    replaces. Describing a plane is slow, so the last planes, which have no decompositions, are left to Python.
+    ``unassigned`` code points get no properties.
     """
     planes = [_list_characters(plane) for plane in range(_PLANES)]
     while is_normalized("NFD", planes[-1]):
@@ -53,7 +53,9 @@ def _list_characters(plane: int) -> str:
 
 def _describe_parts(characters: str) -> Iterator[str]:
     for whole in filter(decomposition, characters):
-        if (parts := normalize("NFD", whole)) == whole or "\uac00" <= whole <= "\ud7a3":  # Hangul goes by arithmetic
+        if (
+            parts := normalize("NFD", whole)
+        ) == whole or "\uac00" <= whole <= "\ud7a3":  # Hangul is decomposed arithmetically
             continue
         yield f"d {ord(whole)} {' '.join(str(ord(part)) for part in parts)}"
         if normalize("NFC", whole) != whole:

@@ -1,4 +1,4 @@
-"""From rows of values to their keys, whatever file they come from (specs/datasets.md, D3 and D15)."""
+"""Pack the options and unpack the results of digesting table rows, for CSV and Arrow alike (D3, D15)."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from typing import NamedTuple, TypeAlias
 from glasslog_kernel.boundary import Bytes, pack, unpack_numbers
 from glasslog_kernel.normal import describe_unicode
 
-Source: TypeAlias = int | str | None  # the place of a column, or the value that all rows have
-Form: TypeAlias = Mapping[str, Source] | Source  # an object whose members stand in canonical order, or one value
+Source: TypeAlias = int | str | None  # a column index, or a constant that all rows have
+Form: TypeAlias = Mapping[str, Source] | Source  # an object with its fields in canonical order, or a single value
 
 
 class Wanted(NamedTuple):
-    """What is wanted of rows, and what a record and its normal form are made of. An empty ``secret`` blinds nothing."""
+    """The options for digesting rows: a record's fields, its normal form's, and the ``secret`` (empty for none)."""
 
     secret: bytes
     normal: bool
@@ -23,15 +23,15 @@ class Wanted(NamedTuple):
     unassigned: Callable[[int], bool] | None = None  # as ``describe_unicode`` takes it
 
     def list_arguments(self) -> list[Bytes | int]:
-        """Return it as ``Rows::read`` takes it."""
+        """Return the options as arguments for ``Rows::read``."""
         unicode = describe_unicode(self.unassigned) if self.normal else b""
         return [self.secret, unicode, self.texts, *_pack_form(self.record), *_pack_form(self.meaning)]
 
 
 class KeyedRows(NamedTuple):
-    """What is made of the rows that are not ``left`` to Python; that says for each how many keys stand before it.
+    """The keys of the rows that are not ``left`` to Python; ``left`` maps each such row to the keys before it.
 
-    ``examples`` are a row of each shape. ``texts`` are packed, where they are wanted.
+    ``examples`` has one row of each shape. ``texts`` are packed, if requested.
     """
 
     exact: bytes
@@ -43,7 +43,7 @@ class KeyedRows(NamedTuple):
 
 
 def read_answer(parts: list[bytes]) -> KeyedRows:
-    """Return what ``Rows::finish`` answers."""
+    """Unpack the result of ``Rows::finish``."""
     exact, normal, examples, left, texts, without_text = parts
     pairs = unpack_numbers(left)
     places = dict(zip(pairs[::2], pairs[1::2], strict=True))

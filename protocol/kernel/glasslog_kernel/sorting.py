@@ -1,4 +1,4 @@
-"""What ``glasslog_lab.datasets.sorting`` makes of keys and entries."""
+"""Sort and merge record keys, like ``glasslog_lab.datasets.index.sorting``."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ from glasslog_kernel.boundary import Bytes, call
 
 
 def sort_keys(keys: Bytes) -> bytes:
-    """Return the entries of keys: each key once, in ascending order, with its count."""
+    """Return sorted entries for keys: each distinct key with its count."""
     return call("sort_keys", keys)[0]
 
 
 def merge_entries(entries: Bytes) -> bytes:
-    """Return entries in ascending order, those of one key as one."""
+    """Sort entries, and merge those with the same key."""
     return call("merge_entries", entries)[0]

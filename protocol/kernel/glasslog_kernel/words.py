@@ -1,4 +1,4 @@
-"""The words of texts, and the sequences of them that an index keeps (specs/overlap.md, H1 and H2)."""
+"""Split texts into words, and sample the n-grams for an overlap index (specs/overlap.md, H1 and H2)."""
 
 from __future__ import annotations
 
@@ -6,15 +6,12 @@ from typing import NamedTuple
 
 from glasslog_kernel.boundary import Bytes, call, unpack_numbers
 
-# What a character is; 0: nobody said. Any other value is the length of a word in its script, which has no spaces.
+# Character classes; 0 is unknown. Any other value is the word length in a script without spaces.
 SPACE, NOTHING, LETTER = 1, 2, 3
 
 
 class Sequences(NamedTuple):
-    """Of each sequence that is kept: its number, and the places of its text and its first word. ``seen`` counts all.
-
-    All are numbers of 64 bits, as this machine has them.
-    """
+    """The sampled n-grams as arrays of native 64-bit integers: hash, text index and first word. ``seen`` counts all."""
 
     numbers: bytes
     texts: bytes
@@ -23,11 +20,11 @@ class Sequences(NamedTuple):
 
 
 def list_unfolded(texts: Bytes) -> str:
-    """Return those parts of packed texts in UTF-8 that have to be folded, each on a line."""
+    """Return the parts of packed UTF-8 texts that need case folding, one per line."""
     return call("list_unfolded", texts)[0].decode()
 
 
 def find_sequences(texts: Bytes, folded: str, characters: bytes, epoch: bytes, largest: int) -> Sequences | str:
-    """Return the sequences up to ``largest``; or else the characters for which ``characters`` has a 0."""
+    """Return the n-grams whose hash is at most ``largest``, or else the characters whose class is unknown."""
     unknown, *found = call("find_sequences", texts, folded.encode(), characters, epoch, largest)
     return unknown.decode() or Sequences(found[0], found[1], found[2], unpack_numbers(found[3])[0])

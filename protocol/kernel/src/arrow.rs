@@ -11,7 +11,7 @@ use crate::values::Value;
 
 const DEPTH_MAX: usize = 128;
 const VIEW_BYTES: usize = 16;
-const IN_VIEW_MAX: usize = 12; // bytes that stand in a view itself
+const IN_VIEW_MAX: usize = 12; // bytes stored inline in a view
 
 pub type Members<'a> = Vec<(&'a [u8], Column<'a>)>;
 

@@ -1,7 +1,7 @@
-//! Native code with which glasslog measures data sets faster, to the same bytes (specs/datasets.md).
+//! The native extension that makes glasslog digest datasets faster, with identical results (specs/datasets.md).
 //!
-//! The Python of `glasslog_lab.datasets` is the judge. What a function here is not sure of, it hands back, and so it
-//! does with every fault in the data: refusals are worded in one place. Nothing here reads or writes a file.
+//! The Python in `glasslog_lab.datasets` is the reference. Doubtful or invalid input is handed back to it, so errors
+//! are worded in one place. Nothing here reads or writes a file.
 //!
 //! A new function is a `boundary::Function`, a line in `find`, and a typed wrapper in `glasslog_kernel/`.
 

@@ -28,7 +28,7 @@ impl<'a> Source<'a> {
     }
 }
 
-/// A record, or what it means: one value alone, or an object whose members stand in canonical order.
+/// A record, or what it means: one value alone, or an object whose fields are in canonical order.
 enum Form<'a> {
     Alone(Source<'a>),
     Object(Vec<(&'a [u8], Source<'a>)>),
@@ -58,7 +58,7 @@ pub struct Rows<'a> {
     meaning: Form<'a>,
     openings: Vec<Vec<u8>>, // what stands before each member's value in a record
     writer: Writer,
-    written: Vec<Range<usize>>, // where each column's value stands in the record
+    written: Vec<Range<usize>>, // where each column's value is in the record
     normaliser: Option<Normaliser>,
     normal: Vec<u8>,
     keys: [Keys; 2],
