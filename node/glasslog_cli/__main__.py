@@ -61,9 +61,9 @@ def _print_version(*, as_json: bool) -> None:
     from glasslog_host.installation import NAME, read_version
 
     if as_json:
-        from glasslog_lab.datasets.kernel import describe_kernel
+        from glasslog_lab.datasets.software import describe_native_extension
 
-        print_json({"name": NAME, "version": read_version(), "kernel": describe_kernel()})
+        print_json({"name": NAME, "version": read_version(), "kernel": describe_native_extension()})
     else:
         print_line(f"{NAME} {read_version()}")
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.executors import open_cluster
 from glasslog_host.installation import advise_extra
-from glasslog_lab.datasets.measure import Means
+from glasslog_lab.datasets.measure import ExecutionOptions
 from glasslog_lab.progress import READING_BYTES
 
 _START_SECONDS = 120.0
@@ -30,14 +30,14 @@ class LocalCluster:
     address: str
     workers: list[subprocess.Popen[bytes]]
 
-    def lose_worker(self) -> Means:
+    def lose_worker(self) -> ExecutionOptions:
         """Return options for ``measure_dataset`` that kill the first worker once half of the bytes are read."""
 
         def watch(what: str, done: int, total: int) -> None:
             if what == READING_BYTES and 2 * done >= total and self.workers[0].returncode is None:
                 _kill(self.workers[0])
 
-        return Means(scheduler=self.address, on_steps=watch)
+        return ExecutionOptions(scheduler=self.address, on_steps=watch)
 
 
 @contextmanager

@@ -37,12 +37,25 @@ if TYPE_CHECKING:
     from glasslog_api.verify.model import verify
     from glasslog_api.verify.result import VerificationError, VerifiedModel
     from glasslog_host.errors import OperatingError
-    from glasslog_lab.datasets.options import ReadOptions, Table
+    from glasslog_lab.datasets.options import CsvOptions, ReadOptions
 
 __all__ = [
-    "AssessResult", "AuditResult", "DatasetAttestation", "ModelAttestation", "OperatingError", "Publication",
-    "ReadOptions", "Table", "VerificationError", "VerifiedModel", "assess", "attest_dataset", "attest_model", "audit",
-    "publish", "verify",
+    "AssessResult",
+    "AuditResult",
+    "CsvOptions",
+    "DatasetAttestation",
+    "ModelAttestation",
+    "OperatingError",
+    "Publication",
+    "ReadOptions",
+    "VerificationError",
+    "VerifiedModel",
+    "assess",
+    "attest_dataset",
+    "attest_model",
+    "audit",
+    "publish",
+    "verify",
 ]  # fmt: skip
 
 _MODULES = {

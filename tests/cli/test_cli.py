@@ -24,7 +24,7 @@ from glasslog_cli.app import build_app
 from glasslog_cli.command_table import COMMANDS
 from glasslog_cli.output import EXIT_BROKEN, EXIT_BUG, EXIT_INTERRUPTED, EXIT_UNABLE, EXIT_UNREAD
 from glasslog_host.errors import StoreError
-from glasslog_lab.datasets.kernel import describe_kernel
+from glasslog_lab.datasets.software import describe_native_extension
 from glasslog_node.operations.status import Cause
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
@@ -74,7 +74,7 @@ def test_version_is_one_line_or_one_object_and_loads_no_command_line() -> None:
     ]
     number = version("glasslog")
     assert said[0].stdout == f"glasslog {number}\n"
-    assert json.loads(said[1].stdout) == {"name": "glasslog", "version": number, "kernel": describe_kernel()}
+    assert json.loads(said[1].stdout) == {"name": "glasslog", "version": number, "kernel": describe_native_extension()}
 
 
 @pytest.mark.parametrize("arguments", [["verify", "--help"], ["trust", "show", "--help"]])

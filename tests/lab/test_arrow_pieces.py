@@ -18,11 +18,11 @@ import pytest
 from hypothesis import given, reject, seed, settings
 from hypothesis import strategies as st
 
-from glasslog_lab.datasets import arrow as reader
-from glasslog_lab.datasets import arrow_pieces
-from glasslog_lab.datasets.arrow_rows import Rows
-from glasslog_lab.datasets.options import Notes, ReadOptions
-from glasslog_lab.datasets.pieces import Piece
+from glasslog_lab.datasets.chunks import Chunk
+from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
+from glasslog_lab.datasets.readers import arrow as arrow_pieces
+from glasslog_lab.datasets.readers import arrow as reader
+from glasslog_lab.datasets.readers.arrow_rows import ArrowRowConverter
 from support.chunk_digests import KEYINGS, PLAIN, TEXTS, key_all
 from support.example_counts import few
 from support.native_switch import needs_kernel, without_kernel
@@ -91,10 +91,10 @@ def write(table: Any, what: str, rows: int | None = None) -> bytes:
     return stream.getvalue()
 
 
-def cut(data: bytes, options: ReadOptions | None = None) -> Iterator[Piece]:
+def cut(data: bytes, options: ReadOptions | None = None) -> Iterator[Chunk]:
     file: Any = SimpleNamespace(head=data[:4096], borrow=lambda: io.BytesIO(data))
     read = reader.read_parquet if data.startswith(b"PAR1") else reader.read_arrow
-    return read("t", file, options or ReadOptions(), Notes())
+    return read("t", file, options or ReadOptions(), ReaderNotes())
 
 
 @st.composite
@@ -140,7 +140,7 @@ def test_usual_columns_are_the_kernel_s() -> None:
     data = write(table, "parquet")
     with without_kernel():
         expected = key_all(cut(data), PLAIN)
-    with patch.object(Rows, "read", autospec=True, side_effect=Rows.read) as read:
+    with patch.object(ArrowRowConverter, "read", autospec=True, side_effect=ArrowRowConverter.read) as read:
         assert key_all(cut(data), PLAIN) == expected
     assert 0 < sum(call.args[1].num_rows for call in read.call_args_list) < 20  # one of each shape
 

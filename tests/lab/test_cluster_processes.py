@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 
 from glasslog_host import executors
-from glasslog_lab.datasets import cluster, spreading
-from glasslog_lab.datasets.measure import Means
+from glasslog_lab.datasets.execution import cluster, scheduler
+from glasslog_lab.datasets.measure import ExecutionOptions
 from glasslog_trials.local_cluster import open_local_cluster
 from support.chunked_datasets import blind, measure_all, shrink, write_folder
 from support.native_switch import without_kernel
@@ -23,7 +23,7 @@ from support.native_switch import without_kernel
 @pytest.fixture
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     shrink(monkeypatch)
-    monkeypatch.setattr(spreading, "WORTH_BYTES", 1 << 30)
+    monkeypatch.setattr(scheduler, "WORTH_BYTES", 1 << 30)
     monkeypatch.setattr(cluster, "TASK_BYTES", 16_000)
     return write_folder(tmp_path / "mine")
 
@@ -31,7 +31,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @pytest.mark.filterwarnings("ignore::ResourceWarning")  # distributed leaves sockets to the collector
 def test_two_workers_of_which_one_is_killed_make_the_same_index(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     pytest.importorskip("distributed")
-    expected = measure_all(folder, Means(jobs=1))
+    expected = measure_all(folder, ExecutionOptions(jobs=1))
     with open_local_cluster(2) as local, without_kernel():  # so the workers sort and fold too
         assert measure_all(folder, local.lose_worker()) == expected
         assert [worker.poll() for worker in local.workers] == [-9, None]
@@ -42,10 +42,10 @@ def test_two_workers_of_which_one_is_killed_make_the_same_index(folder: Path, mo
 
         monkeypatch.setattr(executors, "POLL_SECONDS", 0.05)
         monkeypatch.setattr(executors, "NO_WORKERS_SECONDS", 0)
-        refusal = measure_all(folder, Means(scheduler=local.address, on_steps=lose_the_last))
+        refusal = measure_all(folder, ExecutionOptions(scheduler=local.address, on_steps=lose_the_last))
         assert str(refusal).startswith("CLUSTER-02 the cluster is gone, or has no worker left")
         said = list[str]()
-        assert measure_all(folder, Means(jobs=1, report=said.append)) == expected
+        assert measure_all(folder, ExecutionOptions(jobs=1, report=said.append)) == expected
         assert said[0].startswith("going on from an earlier run")
 
 
@@ -73,8 +73,8 @@ class Worker(Executor):
 def test_neither_secret_nor_record_travels(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     worker, said = Worker(monkeypatch), list[str]()
     (folder / "g.jsonl").write_bytes((folder / "b.jsonl").read_bytes().decode().encode("utf-16"))
-    found = measure_all(folder, Means(scheduler="there", report=said.append), secret=7, overlap=True)
-    assert found == measure_all(folder, Means(jobs=1), secret=7, overlap=True)
+    found = measure_all(folder, ExecutionOptions(scheduler="there", report=said.append), secret=7, overlap=True)
+    assert found == measure_all(folder, ExecutionOptions(jobs=1), secret=7, overlap=True)
     assert "'g.jsonl' was keyed on this machine: workers can read no range of it by itself" in said
     wire = b"".join(worker.wire)
     assert wire.count(b"_key_ranges") > 5
@@ -94,7 +94,7 @@ def test_worker_that_sees_another_file_is_noticed(
         other = data[:4] + b"\1" + data[5:] if name.endswith(".gz") else data.replace(b"fox", b"cat", 1)
         theirs.write_bytes(other if how == "other" else data[:50] + b"\0" + data[51:])
     Worker(monkeypatch, lambda task: task.replace(b"mine", b"copy"))
-    refusal = str(measure_all(folder, Means(scheduler="there"), secret=None, normal=False))
+    refusal = str(measure_all(folder, ExecutionOptions(scheduler="there"), secret=None, normal=False))
     assert refusal.startswith("CLUSTER-04")
     assert name in refusal
     assert ("no such file" in refusal) == (how == "absent")
@@ -111,7 +111,7 @@ def test_worker_with_other_software_is_noticed(
     folder: Path, ours: bytes, theirs: bytes, said: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     Worker(monkeypatch, lambda task: task.replace(ours, theirs))
-    assert str(measure_all(folder, Means(scheduler="there"), secret=None)).startswith(f"CLUSTER-03 {said}")
+    assert str(measure_all(folder, ExecutionOptions(scheduler="there"), secret=None)).startswith(f"CLUSTER-03 {said}")
 
 
 def test_task_whose_answer_never_comes_is_given_out_again(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -121,7 +121,9 @@ def test_task_whose_answer_never_comes_is_given_out_again(folder: Path, monkeypa
     monkeypatch.setattr(executors, "POLL_SECONDS", 0.01)
     monkeypatch.setattr(executors, "RESUBMIT_SECONDS", 0)
     path = folder / "a05.jsonl"
-    assert measure_all(path, Means(scheduler="there"), secret=None) == measure_all(path, Means(), secret=None)
+    assert measure_all(path, ExecutionOptions(scheduler="there"), secret=None) == measure_all(
+        path, ExecutionOptions(), secret=None
+    )
     assert not lost
 
 
@@ -134,6 +136,6 @@ def test_first_fault_is_that_of_one_processor(folder: Path, monkeypatch: pytest.
         ("a05.jsonl", b"1\n2\n{\n", "line 3"),
     ]:
         (folder / name).write_bytes(data)
-        refusal = measure_all(folder, Means(scheduler="there"), secret=None, normal=False)
-        assert refusal == measure_all(folder, Means(jobs=1), secret=None, normal=False)
+        refusal = measure_all(folder, ExecutionOptions(scheduler="there"), secret=None, normal=False)
+        assert refusal == measure_all(folder, ExecutionOptions(jobs=1), secret=None, normal=False)
         assert f"'{name}' {said}" in str(refusal)

@@ -12,7 +12,7 @@ import pytest
 
 from glasslog.detection.watermark.scoring import derive_g_values
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets.options import Notes
+from glasslog_lab.datasets.options import ReaderNotes
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.quality import (
     EntropyTotals,
@@ -95,12 +95,12 @@ def test_tasks_are_read_as_people_save_them(tmp_path: Path) -> None:
         {"prompt": "Hé?", "answer": "A", "choices": ["A", "B"]},
     ]
     (tmp_path / "tasks.jsonl").write_bytes("\r\n".join(map(json.dumps, rows)).encode("utf-8-sig"))
-    assert read_tasks(tmp_path / "tasks.jsonl", Notes()) == [
+    assert read_tasks(tmp_path / "tasks.jsonl", ReaderNotes()) == [
         Task("2 + 2?", "4"),
         Task("Hé?", "A", "choice", ("A", "B")),
     ]
     (tmp_path / "tasks.csv").write_text('Prompt, answer\n"Red, or blue?",red\nOne?,two\n')
-    assert read_tasks(tmp_path / "tasks.csv", Notes())[0] == Task("Red, or blue?", "red")
+    assert read_tasks(tmp_path / "tasks.csv", ReaderNotes())[0] == Task("Red, or blue?", "red")
 
 
 @pytest.mark.parametrize(
@@ -117,14 +117,14 @@ def test_tasks_are_read_as_people_save_them(tmp_path: Path) -> None:
 def test_tasks_that_are_none(tmp_path: Path, row: object, fact: str) -> None:
     (tmp_path / "tasks.jsonl").write_text(json.dumps({"prompt": "a", "answer": "b"}) + "\n" + json.dumps(row) + "\n")
     with pytest.raises(OperatingError, match="COINS-12") as caught:
-        read_tasks(tmp_path / "tasks.jsonl", Notes())
+        read_tasks(tmp_path / "tasks.jsonl", ReaderNotes())
     assert fact in caught.value.fact
 
 
 def test_next_step_is_none_of_another_command(tmp_path: Path) -> None:
     (tmp_path / "tasks.jsonl").write_text("// exported\n{}\n")
     with pytest.raises(OperatingError, match="DATA-14") as caught:
-        read_tasks(tmp_path / "tasks.jsonl", Notes())
+        read_tasks(tmp_path / "tasks.jsonl", ReaderNotes())
     assert "--" not in caught.value.next_step
 
 

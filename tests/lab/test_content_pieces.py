@@ -12,14 +12,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets import first_release, planning, stretches, tar
-from glasslog_lab.datasets.contents import Files, Samples
+from glasslog_lab.datasets.chunks import DigestOptions, ParsedChunk
+from glasslog_lab.datasets.execution import tasks
 from glasslog_lab.datasets.measure import measure_dataset
-from glasslog_lab.datasets.options import Notes, ReadOptions
-from glasslog_lab.datasets.pieces import Keying, ReadPiece
+from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
+from glasslog_lab.datasets.readers import format_detection, tar
+from glasslog_lab.datasets.readers import format_detection as first_release
+from glasslog_lab.datasets.readers.magic_bytes import is_text
+from glasslog_lab.datasets.readers.source_files import ByteStream, list_sources
+from glasslog_lab.datasets.readers.whole_files import FilesChunk, SamplesChunk
 from glasslog_lab.datasets.record import read_bytes, read_sample
-from glasslog_lab.datasets.signatures import is_text
-from glasslog_lab.datasets.sources import Expanded, list_sources
 from glasslog_lab.walking import SMALL_BYTES
 from support.chunk_digests import KEYINGS, PLAIN, TEXTS, key_all
 from support.native_switch import needs_kernel
@@ -43,21 +45,23 @@ def pack(*members: tuple[str, bytes]) -> bytes:
 
 
 @given(st.lists(CONTENTS, min_size=1, max_size=6), KEYINGS)
-def test_files_have_the_keys_of_their_records(contents: list[bytes], keying: Keying) -> None:
+def test_files_have_the_keys_of_their_records(contents: list[bytes], keying: DigestOptions) -> None:
     records = [read_bytes([data], texts=True) for data in contents]
-    assert key_all([Files("x", contents, texts=True)], keying) == key_all([ReadPiece("x", records)], keying)
+    assert key_all([FilesChunk("x", contents, texts=True)], keying) == key_all([ParsedChunk("x", records)], keying)
 
 
 @given(st.lists(st.dictionaries(PARTS, CONTENTS, min_size=1, max_size=4), min_size=1, max_size=5), KEYINGS)
-def test_samples_have_the_keys_of_their_records(samples: list[dict[str, bytes]], keying: Keying) -> None:
+def test_samples_have_the_keys_of_their_records(samples: list[dict[str, bytes]], keying: DigestOptions) -> None:
     records = [read_sample({part: read_bytes([data], texts=True) for part, data in one.items()}) for one in samples]
-    assert key_all([Samples("x", samples, texts=True)], keying) == key_all([ReadPiece("x", records)], keying)
+    assert key_all([SamplesChunk("x", samples, texts=True)], keying) == key_all([ParsedChunk("x", records)], keying)
 
 
 @pytest.mark.parametrize("count", [100, 128, 129, 300])
 def test_samples_of_many_shapes_and_parts(count: int) -> None:
-    piece = Samples("x", [{str(at): b"1"} for at in range(count)] + [{str(at): b"\0" for at in range(count)}], False)
-    assert key_all([piece], PLAIN) == key_all([ReadPiece("x", piece.records())], PLAIN)
+    piece = SamplesChunk(
+        "x", [{str(at): b"1"} for at in range(count)] + [{str(at): b"\0" for at in range(count)}], False
+    )
+    assert key_all([piece], PLAIN) == key_all([ParsedChunk("x", piece.records())], PLAIN)
 
 
 @pytest.mark.parametrize("most", [0, 3, 6])
@@ -66,7 +70,7 @@ def test_records_of_an_archive_do_not_depend_on_where_it_is_cut(monkeypatch: pyt
 
     def key() -> list[object]:
         readers = (tar.read_samples, tar.read_members)
-        return [key_all(read("x", Expanded(iter([data])), ReadOptions(), Notes()), PLAIN) for read in readers]
+        return [key_all(read("x", ByteStream(iter([data])), ReadOptions(), ReaderNotes()), PLAIN) for read in readers]
 
     whole = key()
     monkeypatch.setattr(tar, "_PIECE_BYTES", 3_000)
@@ -77,8 +81,8 @@ def test_records_of_an_archive_do_not_depend_on_where_it_is_cut(monkeypatch: pyt
 def test_fault_of_an_earlier_sample_comes_before_that_of_the_archive() -> None:
     data = pack(("0.a", b"1"), ("1.b", b"2"), ("2.b", POINTER))
     for field, code in (("a", "DATA-22"), ("b", "DATA-27")):
-        pieces = tar.read_samples("x", Expanded(iter([data[:1_024] + data[2_048:]])), ReadOptions(), Notes())
-        assert str(key_all(pieces, Keying(blinding=None, normal=True, normal_fields=(field,)))).startswith(code)
+        pieces = tar.read_samples("x", ByteStream(iter([data[:1_024] + data[2_048:]])), ReadOptions(), ReaderNotes())
+        assert str(key_all(pieces, DigestOptions(blinding=None, normal=True, normal_fields=(field,)))).startswith(code)
 
 
 @pytest.mark.parametrize("at", [0, 100, 124, 135, 148, 154, 155, 156, 511])
@@ -86,7 +90,7 @@ def test_every_changed_byte_of_a_header_is_seen(at: int) -> None:
     data = bytearray(pack(("0.a", b"1")))
     data[at] ^= 1
     with pytest.raises(OperatingError, match="DATA-19"):
-        list(tar.read_samples("x", Expanded(iter([bytes(data)])), ReadOptions(), Notes()))
+        list(tar.read_samples("x", ByteStream(iter([bytes(data)])), ReadOptions(), ReaderNotes()))
 
 
 @pytest.mark.parametrize("last", [b"plain", POINTER])
@@ -109,7 +113,7 @@ def test_small_files_are_taken_as_each_would_be(tmp_path: Path, monkeypatch: pyt
 
     together = measure()
     assert str(together).startswith("DATA-22") == (last == POINTER)
-    monkeypatch.setattr(stretches, "read_small_files", lambda *_: [])
+    monkeypatch.setattr(tasks, "read_small_files", lambda *_: [])
     assert measure() == together
 
 
@@ -137,8 +141,8 @@ def test_names_that_say_nothing_are_planned_as_if_each_was_asked(
 
     def plan(reading: int) -> object:
         try:
-            return planning.plan(
-                list_sources(tmp_path), ReadOptions(reading=reading), None, notes := Notes()
+            return format_detection.plan(
+                list_sources(tmp_path), ReadOptions(reading=reading), None, notes := ReaderNotes()
             ), notes.lines()
         except OperatingError as error:
             return str(error)

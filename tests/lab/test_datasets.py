@@ -36,8 +36,8 @@ from glasslog_cli.publish.attest_dataset import attest_dataset
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets.croissant import DigestCheck
 from glasslog_lab.datasets.facts import read_croissant_facts, size_band
-from glasslog_lab.datasets.index import RecordsIndex
-from glasslog_lab.datasets.measure import DatasetMeasured, measure_dataset, open_blinding
+from glasslog_lab.datasets.index.index_file import RecordsIndex
+from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset, open_blinding
 from glasslog_lab.datasets.options import ReadOptions
 
 ROWS: list[dict[str, Any]] = [{"id": number, "text": f"row {number} é"} for number in range(700)]
@@ -61,7 +61,7 @@ def folder_of(path: Path) -> Path:
     return path if path.is_dir() else path.parent
 
 
-def measure(path: Path, **options: Any) -> DatasetMeasured:
+def measure(path: Path, **options: Any) -> DatasetMeasurement:
     blinding = options.pop("blinding", None)
     croissant = options.pop("croissant", None)
     index = folder_of(path).parent / "x.index"

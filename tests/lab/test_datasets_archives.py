@@ -18,9 +18,9 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets import sources, zips
-from glasslog_lab.datasets.measure import DatasetMeasured, measure_dataset
+from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset
 from glasslog_lab.datasets.options import ReadOptions
+from glasslog_lab.datasets.readers import source_files, zip_archive
 from support.example_counts import few
 
 # The library has no types.
@@ -48,7 +48,7 @@ def zipped(*members: tuple[str | zipfile.ZipInfo, bytes], method: int = zipfile.
     return stream.getvalue()
 
 
-def measure(path: Path, data: bytes, **options: Any) -> DatasetMeasured:
+def measure(path: Path, data: bytes, **options: Any) -> DatasetMeasurement:
     path.write_bytes(data)
     index = path.parent / "x.index"
     try:
@@ -175,8 +175,8 @@ def test_damaged_files_are_refused_by_code_or_read(
 
 
 def test_archive_that_expands_too_much_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(zips, "EXPANSION_FREE_BYTES", 1 << 14)
-    monkeypatch.setattr(sources, "EXPANSION_FREE_BYTES", 1 << 14)
+    monkeypatch.setattr(zip_archive, "EXPANSION_FREE_BYTES", 1 << 14)
+    monkeypatch.setattr(source_files, "EXPANSION_FREE_BYTES", 1 << 14)
     rows = b"{}\n" * 20_000
     assert refuse(tmp_path / "a.zip", zipped(("a.jsonl", rows))).startswith("DATA-21 'a.zip' expands to more than 200")
     assert measure(tmp_path / "a.zip", zipped(("a.jsonl", rows)), expansion_max=2_000).records == 20_000

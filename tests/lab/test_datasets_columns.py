@@ -14,12 +14,12 @@ from uuid import UUID
 import pytest
 
 from glasslog.records import record_digest
-from glasslog_lab.datasets.measure import DatasetMeasured, measure_dataset
-from glasslog_lab.datasets.normal import digest_normal
-from glasslog_lab.datasets.options import Notes, ReadOptions
-from glasslog_lab.datasets.reading import read_records
+from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset
+from glasslog_lab.datasets.normal_form import digest_normal
+from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
+from glasslog_lab.datasets.readers.dispatch import read_records
+from glasslog_lab.datasets.readers.source_files import SourceFile, read_source
 from glasslog_lab.datasets.record import Record
-from glasslog_lab.datasets.sources import FoundFile, read_source
 
 # The library has no types.
 arrow: Any = import_module("pyarrow")
@@ -31,11 +31,11 @@ def extended(kind: Any, *values: object) -> Any:
     return arrow.ExtensionArray.from_storage(kind, arrow.array(values, kind.storage_type))
 
 
-def read(path: Path, **options: Any) -> tuple[list[Record], Notes]:
-    notes = Notes()
+def read(path: Path, **options: Any) -> tuple[list[Record], ReaderNotes]:
+    notes = ReaderNotes()
     form: Any = "parquet" if path.suffix == ".parquet" else "arrow"
-    with read_source(FoundFile(path.name, path), lambda _count: None) as reading:
-        records = read_records(FoundFile(path.name, path), form, reading, ReadOptions(**options), notes)
+    with read_source(SourceFile(path.name, path), lambda _count: None) as reading:
+        records = read_records(SourceFile(path.name, path), form, reading, ReadOptions(**options), notes)
         return [one for listed in records for one in listed], notes
 
 
@@ -147,7 +147,7 @@ def test_times_of_int96_are_right_also_where_nanoseconds_do_not_reach(tmp_path: 
             assert not read(tmp_path / "a.parquet")[1].read_otherwise
 
 
-def measure(path: Path, **options: Any) -> DatasetMeasured:
+def measure(path: Path, **options: Any) -> DatasetMeasurement:
     return measure_dataset(path, path.parent / "x.index", options=ReadOptions(**options))
 
 

@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets.folders import FileRole, read_partition, tell_parts
-from glasslog_lab.datasets.measure import DatasetMeasured, measure_dataset
+from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset
 from glasslog_lab.datasets.options import ReadOptions
+from glasslog_lab.datasets.readers.file_roles import FileRole, classify_files, read_partition
 
 # The library has no types.
 arrow: Any = import_module("pyarrow")
@@ -45,7 +45,7 @@ def stream_of(rows: list[dict[str, Any]]) -> bytes:
     return bytes(out.getvalue())
 
 
-def measure(folder: Path, **options: Any) -> DatasetMeasured:
+def measure(folder: Path, **options: Any) -> DatasetMeasurement:
     index = folder.parent / "x.index"
     try:
         return measure_dataset(folder, index, options=ReadOptions(**options))
@@ -59,11 +59,11 @@ def refuse(folder: Path, **options: Any) -> str:
     return str(caught.value)
 
 
-def counted(measured: DatasetMeasured) -> dict[str, int | None]:
+def counted(measured: DatasetMeasurement) -> dict[str, int | None]:
     return {file.name: file.records for file in measured.files}
 
 
-def says_otherwise(measured: DatasetMeasured) -> bool:
+def says_otherwise(measured: DatasetMeasurement) -> bool:
     return any("--reading 1" in note for note in measured.notes)
 
 
@@ -77,7 +77,7 @@ def says_otherwise(measured: DatasetMeasured) -> bool:
     ],
 )  # fmt: skip
 def test_what_programs_leave_is_no_part_of_a_data_set(name: str) -> None:
-    assert tell_parts([name, "cat/2.png", "dog/3.png"]) == [FileRole.LEFT, FileRole.DATA, FileRole.DATA]
+    assert classify_files([name, "cat/2.png", "dog/3.png"]) == [FileRole.LEFT, FileRole.DATA, FileRole.DATA]
 
 
 @pytest.mark.parametrize(
@@ -88,7 +88,7 @@ def test_what_programs_leave_is_no_part_of_a_data_set(name: str) -> None:
     ],
 )  # fmt: skip
 def test_names_that_data_may_have_are_data(name: str) -> None:
-    part = tell_parts([name, "cat/2.png", "dog/3.png"])[0]
+    part = classify_files([name, "cat/2.png", "dog/3.png"])[0]
     assert part is (FileRole.LEFT if name == "._" else FileRole.DATA)
 
 

@@ -20,13 +20,14 @@ from hypothesis import strategies as st
 
 from glasslog.records import record_digest
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets import canonical_json, measure, reading, rows, sources, tables
+from glasslog_lab.datasets import canonical_json, measure
 from glasslog_lab.datasets.canonical_json import JsonError, canonicalize
-from glasslog_lab.datasets.folders import is_left
 from glasslog_lab.datasets.measure import measure_dataset
-from glasslog_lab.datasets.options import Notes, ReadOptions
-from glasslog_lab.datasets.sources import Expanded, find_files, split_compression
-from glasslog_lab.datasets.tar import TarReader, read_members, read_samples
+from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
+from glasslog_lab.datasets.readers import csv_reader, dispatch, lines, source_files
+from glasslog_lab.datasets.readers.file_roles import is_leftover
+from glasslog_lab.datasets.readers.source_files import ByteStream, find_files, split_compression
+from glasslog_lab.datasets.readers.tar import TarReader, read_members, read_samples
 from support.example_counts import few
 
 
@@ -202,7 +203,7 @@ def test_malformed_text_and_streams_are_refused(
 def test_giant_lines_are_refused_without_holding_them(
     tmp_path: Path, data: bytes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for module in (rows, tables):
+    for module in (lines, csv_reader):
         monkeypatch.setattr(module, "RECORD_BYTES_MAX", 2_000)
     assert refuse_bytes(tmp_path, "a.jsonl", data).startswith("DATA-16")
     assert refuse_bytes(tmp_path, "b.csv", b"a\n" + data).startswith("DATA-16")
@@ -210,7 +211,7 @@ def test_giant_lines_are_refused_without_holding_them(
 
 
 def test_gzip_bomb_is_refused_before_it_has_gone_off(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sources, "EXPANSION_FREE_BYTES", 1 << 20)
+    monkeypatch.setattr(source_files, "EXPANSION_FREE_BYTES", 1 << 20)
     bomb = gzip.compress((b'{"a":"' + b"x" * 990 + b'"}\n') * 48_000)
     (tmp_path / "a.jsonl.gz").write_bytes(bomb)
     tracemalloc.start()
@@ -366,7 +367,7 @@ def test_archives_are_read_as_the_standard_library_reads_them(
             yield data[at : at + size]
             at += size
 
-    reader = TarReader("x", Expanded(chunks()))
+    reader = TarReader("x", ByteStream(chunks()))
     found = list[tuple[str, bytes]]()
     for name, size in reader.members():
         content = b""
@@ -379,10 +380,10 @@ def test_archives_are_read_as_the_standard_library_reads_them(
     assert found == expected
     digests = [
         one.digest
-        for piece in read_members("x", Expanded(iter([data])), ReadOptions(), Notes())
+        for piece in read_members("x", ByteStream(iter([data])), ReadOptions(), ReaderNotes())
         for one in piece.records()
     ]
-    assert digests == [record_digest("bytes", content) for name, content in members if not is_left(name)]
+    assert digests == [record_digest("bytes", content) for name, content in members if not is_leftover(name)]
 
 
 @pytest.mark.parametrize("reader", [read_members, read_samples])
@@ -399,7 +400,7 @@ def test_member_of_any_size_is_read_in_pieces(reader: Callable[..., Any]) -> Non
         yield bytes(1024)
 
     tracemalloc.start()
-    assert [len(piece.records()) for piece in reader("x", Expanded(chunks()), ReadOptions(), Notes())] == [1]
+    assert [len(piece.records()) for piece in reader("x", ByteStream(chunks()), ReadOptions(), ReaderNotes())] == [1]
     _, peak = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert peak < 12 << 20
@@ -487,7 +488,7 @@ def test_no_room_for_the_index_or_for_temporary_files_is_said(tmp_path: Path, mo
     (tmp_path / "a.txt").write_text("x\n" * 10)
     with pytest.raises(OperatingError, match=r"FILE-08 cannot write .*: no such file"):
         measure_dataset(tmp_path / "a.txt", tmp_path / "absent" / "index")
-    monkeypatch.setattr("glasslog_lab.datasets.sorting.RUN_KEYS", 2)
+    monkeypatch.setattr("glasslog_lab.datasets.index.sorting.RUN_KEYS", 2)
     said = refuse(tmp_path / "a.txt", tmp=tmp_path / "absent", format="lines")
     assert "FILE-08 cannot write a temporary file" in said
 
@@ -507,7 +508,9 @@ def test_any_bytes_are_records_or_refused_by_code(data: bytes, name: str) -> Non
 
     file: Any = Memory()
     try:
-        for records in reading.read_records(sources.FoundFile(name, Path(name)), form, file, ReadOptions(), Notes()):
+        for records in dispatch.read_records(
+            source_files.SourceFile(name, Path(name)), form, file, ReadOptions(), ReaderNotes()
+        ):
             assert all(len(record.digest) == 32 for record in records)
     except OperatingError as error:
         assert error.code.startswith("DATA-")  # noqa: PT017  either is fine: refused by its code, or read

@@ -17,12 +17,13 @@ from hypothesis import strategies as st
 
 from glasslog.records import record_digest
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets import arrow as arrow_files
-from glasslog_lab.datasets import record, sources
-from glasslog_lab.datasets.arrow import read_parquet
-from glasslog_lab.datasets.measure import DatasetMeasured, measure_dataset
-from glasslog_lab.datasets.one_record import read_text
-from glasslog_lab.datasets.options import Notes, ReadOptions
+from glasslog_lab.datasets import record
+from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset
+from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
+from glasslog_lab.datasets.readers import arrow as arrow_files
+from glasslog_lab.datasets.readers import source_files
+from glasslog_lab.datasets.readers.arrow import read_parquet
+from glasslog_lab.datasets.single_record import read_text
 from support.example_counts import few
 
 # The library has no types.
@@ -60,7 +61,7 @@ def written(table: Any, **how: Any) -> bytes:
 
 def digests(table: Any, field: str | None = None, **how: Any) -> list[bytes]:
     reading: Any = Bytes(written(table, **how))
-    listed = read_parquet("a.parquet", reading, ReadOptions(field=field), Notes())
+    listed = read_parquet("a.parquet", reading, ReadOptions(field=field), ReaderNotes())
     return [one.digest for piece in listed for one in piece.records()]
 
 
@@ -69,7 +70,7 @@ def typed(value: object) -> bytes:
     return record_digest("typed", text.encode())
 
 
-def measure(path: Path, **options: Any) -> DatasetMeasured:
+def measure(path: Path, **options: Any) -> DatasetMeasurement:
     return measure_dataset(path, path.parent / "x.index", options=ReadOptions(**options))
 
 
@@ -200,7 +201,7 @@ def test_damaged_file_is_refused_or_read(at: int, change: int, end: int) -> None
     for damaged in (bytes(data), WHOLE[:end]):
         reading: Any = Bytes(damaged)
         try:
-            for piece in read_parquet("a.parquet", reading, ReadOptions(), Notes()):
+            for piece in read_parquet("a.parquet", reading, ReadOptions(), ReaderNotes()):
                 assert all(len(one.digest) == 32 for one in piece.records())
         except OperatingError as error:
             assert error.code.startswith("DATA-")  # noqa: PT017  either is fine: refused by its code, or read
@@ -246,7 +247,7 @@ def test_large_row_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -
 
 
 def test_file_that_expands_too_much_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sources, "EXPANSION_FREE_BYTES", 1 << 16)
+    monkeypatch.setattr(source_files, "EXPANSION_FREE_BYTES", 1 << 16)
     monkeypatch.setattr(arrow_files, "EXPANSION_FREE_BYTES", 1 << 16)
     table = arrow.table({"a": arrow.array([None] * 3_000_000, arrow.int8())})
     bomb = written(table, compression="zstd")

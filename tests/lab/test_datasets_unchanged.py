@@ -20,10 +20,10 @@ from glasslog_cli.__main__ import run as run_command
 from glasslog_lab import cache as cache_module
 from glasslog_lab import walking
 from glasslog_lab.cache import Cache
-from glasslog_lab.datasets import index as index_module
-from glasslog_lab.datasets import unchanged
-from glasslog_lab.datasets.index import RecordsIndex
-from glasslog_lab.datasets.measure import DatasetMeasured, Means, measure_dataset
+from glasslog_lab.datasets.execution import cache
+from glasslog_lab.datasets.index import index_file as index_module
+from glasslog_lab.datasets.index.index_file import RecordsIndex
+from glasslog_lab.datasets.measure import DatasetMeasurement, ExecutionOptions, measure_dataset
 from glasslog_lab.datasets.options import ReadOptions
 from support.chunked_datasets import blind
 
@@ -32,8 +32,8 @@ from support.chunked_datasets import blind
 def data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A data set that counts as large, and as written long ago."""
     monkeypatch.setattr(cache_module, "SETTLED_NS", 0)
-    monkeypatch.setattr(unchanged, "KEPT_BYTES_MIN", 0)
-    monkeypatch.setattr(unchanged, "list_trusted_devices", lambda: {tmp_path.stat().st_dev})
+    monkeypatch.setattr(cache, "KEPT_BYTES_MIN", 0)
+    monkeypatch.setattr(cache, "list_trusted_devices", lambda: {tmp_path.stat().st_dev})
     folder = tmp_path / "data"
     monkeypatch.setattr(walking, "_BATCH_FILES", 2)
     (folder / "below").mkdir(parents=True)
@@ -43,10 +43,10 @@ def data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return folder
 
 
-def run(data: Path, **how: Any) -> tuple[DatasetMeasured, bool]:
+def run(data: Path, **how: Any) -> tuple[DatasetMeasurement, bool]:
     """Return what is measured with the cache, which must be what is measured without, and whether files were read."""
     counts, said, index = list[int](), list[str](), data.parent / "index"
-    means = Means(cache=Cache(data.parent / "cache"), report=said.append)
+    means = ExecutionOptions(cache=Cache(data.parent / "cache"), report=said.append)
     measured = measure_dataset(data, index, on_read=counts.append, means=means, **how)
     assert replace(measured, files=tuple(measured.files)) == measure_dataset(data, data.parent / "other", **how)
     assert index.read_bytes() == (data.parent / "other").read_bytes()
@@ -56,7 +56,7 @@ def run(data: Path, **how: Any) -> tuple[DatasetMeasured, bool]:
 
 def test_files_on_an_untrusted_file_system_are_always_read(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert [run(data)[1], run(data)[1]] == [True, False]
-    monkeypatch.setattr(unchanged, "list_trusted_devices", set[int])
+    monkeypatch.setattr(cache, "list_trusted_devices", set[int])
     assert [run(data)[1], run(data)[1]] == [True, True]
 
 
@@ -120,7 +120,7 @@ def test_order_in_which_the_system_lists_files_is_no_change(data: Path, monkeypa
     assert run(data)[1]
     scandir = os.scandir
     monkeypatch.setattr(os, "scandir", lambda folder: nullcontext([*scandir(folder)][::-1]))
-    means = Means(cache=Cache(data.parent / "cache"))
+    means = ExecutionOptions(cache=Cache(data.parent / "cache"))
     measure_dataset(data, data.parent / "index", on_read=lambda _count: pytest.fail("a file is read"), means=means)
 
 
@@ -189,7 +189,7 @@ from glasslog_lab import cache
 from glasslog_lab.datasets import unchanged
 cache.SETTLED_NS = unchanged.KEPT_BYTES_MIN = 0
 assert run(["attest", "dataset", "data", "--source", "synthetic"]) == 0
-print("glasslog_lab.datasets.reading" in sys.modules)
+print("glasslog_lab.datasets.readers.dispatch" in sys.modules)
 """
     how: dict[str, Any] = {"cwd": data.parent, "env": os.environ | {"XDG_CACHE_HOME": str(data.parent / "cache")}}
     first, second = (subprocess.check_output([sys.executable, "-c", program], text=True, **how) for _ in range(2))

@@ -10,10 +10,10 @@ import pytest
 
 from glasslog_lab.datasets import canonical_json
 from glasslog_lab.datasets.canonical_json import JsonError
-from glasslog_lab.datasets.json_texts import _JsonReader
+from glasslog_lab.datasets.readers.json_reader import _JsonReader
+from glasslog_lab.datasets.readers.lines import LineReader, _TextReader
 from glasslog_lab.datasets.record import TEXT_BYTES_MAX
-from glasslog_lab.datasets.rows import LineReader, _TextReader
-from glasslog_lab.datasets.shapes import SeenShapes
+from glasslog_lab.datasets.record_schema import ShapeCollector
 from support.unusual_json import draw_line
 
 READERS: list[LineReader] = [
@@ -48,7 +48,7 @@ def test_values_are_written_alike_where_python_has_no_encoder_in_c(monkeypatch: 
 def test_shapes_are_the_same_wherever_a_file_is_cut() -> None:
     records = [READERS[0].read(line) for line in (b"{}", b"1", b'{"a":1}')] + [READERS[2].read(b"text")]
     for some, cut in product(product(records, repeat=3), range(4)):
-        whole, first, second = SeenShapes(), SeenShapes(), SeenShapes()
+        whole, first, second = ShapeCollector(), ShapeCollector(), ShapeCollector()
         whole.add(some)
         first.add(some[:cut])
         second.add(some[cut:])

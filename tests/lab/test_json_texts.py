@@ -10,14 +10,14 @@ from typing import Any
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets.measure import DatasetMeasured, measure_dataset
+from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset
 from glasslog_lab.datasets.options import ReadOptions
 
 ROWS: list[dict[str, Any]] = [{"id": number, "text": f"row {number}, é"} for number in range(3)]
 LINES = "\n".join(map(json.dumps, ROWS))
 
 
-def measure(path: Path, data: str | bytes, **options: Any) -> DatasetMeasured:
+def measure(path: Path, data: str | bytes, **options: Any) -> DatasetMeasurement:
     path.parent.mkdir(exist_ok=True)
     path.write_bytes(data.encode() if isinstance(data, str) else data)
     return measure_dataset(path, path.parent.parent / "index", options=ReadOptions(**options))

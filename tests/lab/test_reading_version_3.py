@@ -21,10 +21,10 @@ from explorer.asking import attest, command
 from glasslog.detection.overlap.ngrams import decode_texts, split_words
 from glasslog.records import record_digest, unicode
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets import arrow
-from glasslog_lab.datasets.index import RecordsIndex
-from glasslog_lab.datasets.measure import DatasetMeasured, measure_dataset
+from glasslog_lab.datasets.index.index_file import RecordsIndex
+from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset
 from glasslog_lab.datasets.options import ReadOptions
+from glasslog_lab.datasets.readers import arrow
 from glasslog_lab.detection.overlap.record_texts import SequenceKeying
 from support.native_switch import needs_kernel
 from support.warc_files import write_warc
@@ -39,7 +39,7 @@ OK = b"HTTP/1.1 200 OK\r\n"
 CRAWL = [("warcinfo", b"software: x\r\n"), ("conversion", b"first page\n"), ("conversion", b"second page\n")]
 
 
-def measure(folder: Path, files: dict[str, bytes], options: ReadOptions | None = None) -> DatasetMeasured:
+def measure(folder: Path, files: dict[str, bytes], options: ReadOptions | None = None) -> DatasetMeasurement:
     (data := folder / "data").mkdir(parents=True, exist_ok=True)
     for name, content in files.items():
         (data / name).write_bytes(content)

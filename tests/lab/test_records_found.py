@@ -18,8 +18,8 @@ from glasslog_cli.publish.attest_dataset import attest_dataset
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets.canonical_json import JsonError, parse
 from glasslog_lab.datasets.croissant import DigestCheck
-from glasslog_lab.datasets.measure import read_measured
-from glasslog_lab.datasets.normal import digest_normal
+from glasslog_lab.datasets.measure import load_measurement
+from glasslog_lab.datasets.normal_form import digest_normal
 from support.example_counts import few
 
 ROWS = [{"id": 1, "text": "Grüße  aus\u00a0Köln", "score": 0.5}, {"id": 2, "text": "yes", "score": 12.0}]
@@ -194,5 +194,5 @@ def test_md5_that_was_not_made_is_not_said_to_be_verified(tmp_path: Path) -> Non
     file = {"@type": "cr:FileObject", "@id": "a", "contentUrl": "a.csv", "md5": "0" * 31 + "1"}
     described = {"@type": "sc:Dataset", "name": "rows", "distribution": [file]}
     (tmp_path / "c.json").write_text(json.dumps(described))
-    measured, _ = read_measured(tmp_path / "index", tmp_path / "none", croissant=tmp_path / "c.json")
+    measured, _ = load_measurement(tmp_path / "index", tmp_path / "none", croissant=tmp_path / "c.json")
     assert [one.checked for one in measured.declared] == [DigestCheck.UNVERIFIED]

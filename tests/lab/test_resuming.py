@@ -15,9 +15,10 @@ from unittest.mock import Mock
 import pytest
 
 from glasslog_host.files import hold_lock
-from glasslog_lab.datasets import resuming, sorting
-from glasslog_lab.datasets.measure import Means, measure_dataset
-from glasslog_lab.datasets.stretches import Stretch
+from glasslog_lab.datasets.execution import resume
+from glasslog_lab.datasets.execution.tasks import TaskResult
+from glasslog_lab.datasets.index import sorting
+from glasslog_lab.datasets.measure import ExecutionOptions, measure_dataset
 from support.chunked_datasets import make_lines, measure_all, shrink, write_folder
 
 _ANEW = "beginning anew, not from an earlier run: "
@@ -29,20 +30,20 @@ class Runs:
     def __init__(self, path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         self.path, self.left = path, path.parent / "index.partial"
         self.keyed, self.said, self.most = 0, list[str](), float("inf")
-        take = resuming.Work.take
+        take = resume.WorkFolder.take
 
-        def count(work: resuming.Work, stretch: Stretch) -> None:
+        def count(work: resume.WorkFolder, stretch: TaskResult) -> None:
             take(work, stretch)
             self.keyed += stretch.records
             if self.keyed >= self.most:
                 raise KeyboardInterrupt
 
-        monkeypatch.setattr(resuming.Work, "take", count)
+        monkeypatch.setattr(resume.WorkFolder, "take", count)
 
     def finish(self, **options: Any) -> object:
         self.keyed, self.said = 0, []
         found = measure_all(
-            self.path, Means(jobs=1, report=self.said.append), **{"secret": None, "normal": False} | options
+            self.path, ExecutionOptions(jobs=1, report=self.said.append), **{"secret": None, "normal": False} | options
         )
         assert not self.left.exists()
         return found
@@ -75,7 +76,9 @@ def test_pass_that_is_stopped_again_and_again_keys_each_record_once(runs: Runs) 
 def test_pass_that_fails_while_it_sorts_keys_nothing_again(runs: Runs, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sorting, "RUN_KEYS", 100)
     expected = runs.finish(order=False)
-    refusal = measure_all(runs.path, Means(jobs=1), secret=None, normal=False, order=False, tmp=runs.path / "absent")
+    refusal = measure_all(
+        runs.path, ExecutionOptions(jobs=1), secret=None, normal=False, order=False, tmp=runs.path / "absent"
+    )
     assert str(refusal).startswith("FILE-08 cannot write a temporary file")
     assert (runs.finish(order=False), runs.keyed) == (expected, 0)
 
@@ -181,7 +184,7 @@ def test_leftovers_that_others_could_write_are_not_taken(runs: Runs) -> None:
 def test_second_command_does_not_touch_the_work_of_the_first(runs: Runs) -> None:
     done = runs.stop(350)
     with hold_lock(runs.left / "lock", wait=False):
-        assert "another command works there" in str(measure_all(runs.path, Means(), secret=None))
+        assert "another command works there" in str(measure_all(runs.path, ExecutionOptions(), secret=None))
     runs.finish()
     assert runs.said == [f"going on from an earlier run, which keyed {done} records"]
 

@@ -15,9 +15,9 @@ import pytest
 from glasslog import merkle
 from glasslog.records import Inclusion, fold, hash_entry
 from glasslog_host.executors import InlineExecutor
-from glasslog_lab.datasets import folding, sorting
-from glasslog_lab.datasets.keys import IndexPart, Keys, KeysWriter
-from glasslog_lab.datasets.sorting import ENTRY_BYTES, Runs, sort_keys
+from glasslog_lab.datasets.index import sorting, tree_hashing
+from glasslog_lab.datasets.index.keys import IndexSection, KeysReader, KeysWriter
+from glasslog_lab.datasets.index.sorting import ENTRY_BYTES, Runs, sort_keys
 from support.native_switch import needs_kernel, without_kernel
 
 
@@ -38,10 +38,10 @@ def make_keys(kind: str, count: int) -> list[bytes]:
     return [chance.randbytes(chance.choice([1, 2, 9, 24, 25, 31])).rjust(32, b"\x00") for _ in range(count)]
 
 
-def write(keys: list[bytes], *, order: bool) -> tuple[bytes, Keys]:
+def write(keys: list[bytes], *, order: bool) -> tuple[bytes, KeysReader]:
     file, told = io.BytesIO(), list[int]()
     roots = KeysWriter(keys_root=None, on_sorted=told.append).write(file, io.BytesIO(b"".join(keys)), order=order)
-    opened = Keys(IndexPart(Path("index"), file, 0, file.tell()))
+    opened = KeysReader(IndexSection(Path("index"), file, 0, file.tell()))
     assert (opened.roots, sum(told)) == (roots, 2 * len(keys))
     return file.getvalue(), opened
 
@@ -64,8 +64,8 @@ def test_any_keys_in_runs_of_any_size_give_one_index(
 
 @pytest.mark.parametrize("count", [0, 1, 7, 4_096, 8_192 + 5])
 def test_order_tree_is_that_of_rfc_9162(count: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert sorting.RUN_KEYS % folding.TILE == 0
-    monkeypatch.setattr(sorting, "RUN_KEYS", folding.TILE)
+    assert sorting.RUN_KEYS % tree_hashing.TILE == 0
+    monkeypatch.setattr(sorting, "RUN_KEYS", tree_hashing.TILE)
     keys = make_keys("spread", count)
     _, index = write(keys, order=True)
     assert index.roots.order_tree == merkle.root(merkle.hash_leaves(keys))

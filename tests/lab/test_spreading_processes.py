@@ -19,8 +19,8 @@ import pytest
 from glasslog_host import process_pool, processors
 from glasslog_host.executors import ThreadExecutor
 from glasslog_lab import progress
-from glasslog_lab.datasets import spreading, stretches
-from glasslog_lab.datasets.measure import Means, measure_dataset, open_blinding
+from glasslog_lab.datasets.execution import scheduler, tasks
+from glasslog_lab.datasets.measure import ExecutionOptions, measure_dataset, open_blinding
 from glasslog_lab.datasets.options import ReadOptions
 from support.chunked_datasets import make_lines, measure_all, shrink, write_folder
 from support.native_switch import needs_kernel, without_kernel
@@ -46,8 +46,8 @@ def list_workers(parent: int) -> list[psutil.Process]:
 
 def test_spawned_processes_make_the_indexes_and_notes_of_one(folder: Path) -> None:
     before, seen = list_children(), set[int]()
-    many = measure_all(folder, Means(jobs=2, on_steps=lambda *_: seen.update(list_children())), secret=None)
-    assert many == measure_all(folder, Means(jobs=1), secret=None)
+    many = measure_all(folder, ExecutionOptions(jobs=2, on_steps=lambda *_: seen.update(list_children())), secret=None)
+    assert many == measure_all(folder, ExecutionOptions(jobs=1), secret=None)
     assert "commas after its records" in repr(many)
     assert (len(seen - before), list_children() - before) == (2, set())
     assert [one.name for one in folder.parent.iterdir()] == ["data"]
@@ -73,26 +73,28 @@ def test_first_fault_is_that_of_one_processor(folder: Path, monkeypatch: pytest.
     ]
     for name, data, said in faults:  # each comes before all that are there already
         (folder / name).write_bytes(data)
-        refusal = measure_all(folder, Means(jobs=4), secret=None, normal=False)
-        assert refusal == measure_all(folder, Means(jobs=1), secret=None, normal=False)
+        refusal = measure_all(folder, ExecutionOptions(jobs=4), secret=None, normal=False)
+        assert refusal == measure_all(folder, ExecutionOptions(jobs=1), secret=None, normal=False)
         assert said in str(refusal)
         assert [one.name for one in folder.parent.iterdir()] == ["data"]
 
 
 def test_batch_of_too_many_keys_is_gone_on_with_piece_by_piece(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    expected = measure_all(folder, Means(jobs=1), secret=None, normal=False)
-    monkeypatch.setattr(spreading, "BATCH_BYTES", 1 << 30)
-    monkeypatch.setattr(stretches, "BATCH_KEYS_BYTES_MAX", 12_000)
-    monkeypatch.setattr(spreading, "cut_file", cut_file := Mock(wraps=stretches.cut_file))
-    assert measure_all(folder, Means(jobs=1), secret=None, normal=False) == expected
+    expected = measure_all(folder, ExecutionOptions(jobs=1), secret=None, normal=False)
+    monkeypatch.setattr(scheduler, "BATCH_BYTES", 1 << 30)
+    monkeypatch.setattr(tasks, "BATCH_KEYS_BYTES_MAX", 12_000)
+    monkeypatch.setattr(scheduler, "split_file", cut_file := Mock(wraps=tasks.split_file))
+    assert measure_all(folder, ExecutionOptions(jobs=1), secret=None, normal=False) == expected
     cut = [(call.args[1].name, call.args[3] is not None) for call in cut_file.call_args_list]
     assert cut[:2] == [("b.jsonl", True), ("c.csv", False)]
 
 
 def test_small_data_set_starts_nobody(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr(process_pool, "open_process_pool")
-    monkeypatch.delattr(spreading, "ThreadExecutor")
-    assert not isinstance(measure_all(write_folder(tmp_path / "data"), Means(jobs=8), secret=None, normal=False), str)
+    monkeypatch.delattr(scheduler, "ThreadExecutor")
+    assert not isinstance(
+        measure_all(write_folder(tmp_path / "data"), ExecutionOptions(jobs=8), secret=None, normal=False), str
+    )
 
 
 @pytest.mark.parametrize(
@@ -125,14 +127,16 @@ def test_killed_worker_is_reported_and_changes_no_index(folder: Path) -> None:
             with suppress(ProcessLookupError):
                 os.kill(worker, signal.SIGKILL)
 
-    measured = measure_all(folder, Means(jobs=2, on_steps=kill_workers, report=lines.append), secret=None)
-    assert measured == measure_all(folder, Means(jobs=1), secret=None)
+    measured = measure_all(folder, ExecutionOptions(jobs=2, on_steps=kill_workers, report=lines.append), secret=None)
+    assert measured == measure_all(folder, ExecutionOptions(jobs=1), secret=None)
     assert lines == ["a worker process died or could not start; continuing in a single process"]
 
 
 def test_work_is_done_here_where_no_process_starts(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(process_pool._SpawnProcess, "start", start := Mock(side_effect=BlockingIOError))
-    assert measure_all(folder, Means(jobs=2), secret=None) == measure_all(folder, Means(jobs=1), secret=None)
+    assert measure_all(folder, ExecutionOptions(jobs=2), secret=None) == measure_all(
+        folder, ExecutionOptions(jobs=1), secret=None
+    )
     assert start.called
 
 
@@ -219,7 +223,7 @@ def test_long_work_shows_how_far_it_is(
     monkeypatch.setenv("TERM", "xterm")
     (tmp_path / "a.jsonl").write_bytes(b"".join(make_lines(10)))
     with progress.show_stages() as on_steps:
-        measure_all(tmp_path / "a.jsonl", Means(on_steps=on_steps), secret=None)
+        measure_all(tmp_path / "a.jsonl", ExecutionOptions(on_steps=on_steps), secret=None)
     shown = capsys.readouterr().err
     assert "reading 0.00 GB" in shown
     assert ("100%" if is_terminal else "sorting: 100 %\n") in shown

@@ -13,13 +13,12 @@ from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab.datasets import columns, tables
-from glasslog_lab.datasets.options import Notes, ReadOptions, Table
-from glasslog_lab.datasets.pieces import Keying, Piece
+from glasslog_lab.datasets.chunks import Chunk, DigestOptions
+from glasslog_lab.datasets.options import CsvOptions, ReaderNotes, ReadOptions
+from glasslog_lab.datasets.readers import csv_columns, csv_reader
+from glasslog_lab.datasets.readers.csv_chunks import RegularRowsChunk, RegularRowSyntax
+from glasslog_lab.datasets.readers.source_files import ByteStream
 from glasslog_lab.datasets.record import read_value
-from glasslog_lab.datasets.regular_rows import Regular
-from glasslog_lab.datasets.sources import Expanded
-from glasslog_lab.datasets.table_pieces import RegularRows
 from support.chunk_digests import KEYINGS, PLAIN, TEXTS, key_all
 from support.example_counts import few
 from support.native_switch import needs_kernel, without_kernel
@@ -68,7 +67,7 @@ def odd_tables(draw: st.DrawFn) -> tuple[bytes, ReadOptions]:
     data = "".join(map(write, rows)).encode()
     for at, damage in draw(st.lists(st.tuples(st.integers(0, len(data)), st.sampled_from(DAMAGE)), max_size=1)):
         data = data[:at] + damage + data[at:]
-    table = Table(
+    table = CsvOptions(
         separator=between if between == "\xa7" else draw(st.sampled_from([None, between])),
         quote=draw(st.sampled_from([None, '"'])) if mark == '"' else mark or "none",
         header=draw(st.sampled_from([True, True, True, None, False])),
@@ -81,16 +80,16 @@ def odd_tables(draw: st.DrawFn) -> tuple[bytes, ReadOptions]:
     return head + (data[: -len(end)] if draw(st.booleans()) else data), options
 
 
-def cut(data: bytes, options: ReadOptions, notes: Notes, run_bytes: int) -> Iterator[Piece]:
+def cut(data: bytes, options: ReadOptions, notes: ReaderNotes, run_bytes: int) -> Iterator[Chunk]:
     """Yield a table's pieces as they arrive in another process; with no bytes for a run, all is read line by line."""
     chunks = iter([data[at : at + 61] for at in range(0, len(data), 61)])
-    with patch.multiple(tables, _RUN_BYTES_MAX=run_bytes, _RUN_BYTES_MIN=1, TEXT_HEAD_BYTES=LOOKED_AT):
-        for piece in tables.read_table("t.csv", Expanded(chunks), ",", options, notes):
+    with patch.multiple(csv_reader, _RUN_BYTES_MAX=run_bytes, _RUN_BYTES_MIN=1, TEXT_HEAD_BYTES=LOOKED_AT):
+        for piece in csv_reader.read_table("t.csv", ByteStream(chunks), ",", options, notes):
             yield pickle.loads(pickle.dumps(piece))
 
 
-def measure(data: bytes, options: ReadOptions, keying: Keying, run_bytes: int) -> object:
-    notes = Notes()
+def measure(data: bytes, options: ReadOptions, keying: DigestOptions, run_bytes: int) -> object:
+    notes = ReaderNotes()
     found = key_all(cut(data, replace(options, normal_fields=keying.normal_fields), notes, run_bytes), keying)
     return found, notes.lines()
 
@@ -99,7 +98,7 @@ def measure(data: bytes, options: ReadOptions, keying: Keying, run_bytes: int) -
 @settings(max_examples=few(150), deadline=None)
 @given(odd_tables(), KEYINGS, st.integers(1, 120))
 def test_pieces_give_what_reading_line_by_line_gives(
-    table: tuple[bytes, ReadOptions], keying: Keying, size: int
+    table: tuple[bytes, ReadOptions], keying: DigestOptions, size: int
 ) -> None:
     with without_kernel():
         expected = measure(*table, keying, 0)
@@ -145,9 +144,9 @@ def test_a_table_is_the_same_wherever_it_is_cut(tail: bytes, told: str) -> None:
     ],
 )
 def test_usual_rows_are_passed_on_unread(head: str, row: str, said: dict[str, Any]) -> None:
-    stream = Expanded(iter([(head + row * 1_500).encode()]))
-    pieces = list(tables.read_table("t.csv", stream, ",", ReadOptions(table=Table(**said)), Notes()))
-    assert sum(len(piece.records()) for piece in pieces if isinstance(piece, RegularRows)) >= 1_499
+    stream = ByteStream(iter([(head + row * 1_500).encode()]))
+    pieces = list(csv_reader.read_table("t.csv", stream, ",", ReadOptions(table=CsvOptions(**said)), ReaderNotes()))
+    assert sum(len(piece.records()) for piece in pieces if isinstance(piece, RegularRowsChunk)) >= 1_499
 
 
 @pytest.mark.parametrize(("row", "code"), [(b"1,a\n", "DATA-20"), (b"1,a,b\n", "DATA-18")])
@@ -158,13 +157,13 @@ def test_a_fault_in_a_row_comes_before_one_of_the_stream_behind_it(row: bytes, c
         refuse("DATA-20", "it is cut off")
 
     with pytest.raises(OperatingError, match=code):
-        list(tables.read_table("t.csv", Expanded(chunks()), ",", ReadOptions(), Notes()))
+        list(csv_reader.read_table("t.csv", ByteStream(chunks()), ",", ReadOptions(), ReaderNotes()))
 
 
 def test_a_row_whose_record_is_too_long_is_refused_by_its_line() -> None:
-    stream = Expanded(iter([b"id,text\n1,a\n2," + b"\x02" * 3_000_000 + b"\n"]))
+    stream = ByteStream(iter([b"id,text\n1,a\n2," + b"\x02" * 3_000_000 + b"\n"]))
     with pytest.raises(OperatingError, match=r"DATA-16 .* line 3 is in a row whose record is of 18000020 bytes"):
-        list(tables.read_table("t.csv", stream, ",", ReadOptions(), Notes()))
+        list(csv_reader.read_table("t.csv", stream, ",", ReadOptions(), ReaderNotes()))
 
 
 @needs_kernel
@@ -173,7 +172,7 @@ def test_a_row_whose_record_is_too_long_is_refused_by_its_line() -> None:
 @given(
     st.lists(st.sampled_from([*DAMAGE, b"a", b"a,b\n", b'"a",', b'""', b"\xc3\xa9" * 9, b'  "'])).map(b"".join),
     st.builds(
-        Regular,
+        RegularRowSyntax,
         separator=st.sampled_from(",,; "),
         mark=st.sampled_from(['"', '"', "'", ""]),
         line_end=st.sampled_from("\n\n\r"),
@@ -182,7 +181,7 @@ def test_a_row_whose_record_is_too_long_is_refused_by_its_line() -> None:
         unspaced=st.booleans(),
     ),
 )
-def test_the_kernel_cuts_where_python_does(data: bytes, regular: Regular) -> None:
+def test_the_kernel_cuts_where_python_does(data: bytes, regular: RegularRowSyntax) -> None:
     with without_kernel():
         expected = [regular.find_run(data, start, len(data)) for start in range(len(data))]
     assert [regular.find_run(data, start, len(data)) for start in range(len(data))] == expected
@@ -204,8 +203,8 @@ def test_usual_rows_are_the_kernel_s() -> None:
         "\u0661,5",
     ]
     rows = "".join(f'{at};"say ""{at}""";{numbers[at % 11]}\r\n' for at in range(110))
-    data, options = f";text;price\r\n{rows}".encode(), ReadOptions(table=Table(decimal=","))
+    data, options = f";text;price\r\n{rows}".encode(), ReadOptions(table=CsvOptions(decimal=","))
     expected = measure(data, options, PLAIN, 0)
-    with patch.object(columns, "read_value", side_effect=read_value) as made:
+    with patch.object(csv_columns, "read_value", side_effect=read_value) as made:
         assert measure(data, options, PLAIN, 1 << 20) == expected
     assert 20 < made.call_count < 30  # those with other digits or spaces than ASCII's, and the first

@@ -11,10 +11,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets.options import Notes, ReadOptions, Table
+from glasslog_lab.datasets.options import CsvOptions, ReaderNotes, ReadOptions
+from glasslog_lab.datasets.readers.csv_reader import read_table
+from glasslog_lab.datasets.readers.source_files import ByteStream
 from glasslog_lab.datasets.record import Record
-from glasslog_lab.datasets.sources import Expanded
-from glasslog_lab.datasets.tables import read_table
 from support.example_counts import few
 
 MEANT = [{"id": "1", "text": "Grüße, alle"}, {"id": "2", "text": "ok"}]
@@ -22,12 +22,12 @@ TABLE = ("separator", "quote", "header", "skip", "decimal")
 MANY = 700  # rows that are more than what is looked at before reading
 
 
-def read(data: str | bytes, **said: Any) -> tuple[list[Record], Notes]:
-    notes, usual = Notes(), said.pop("usual", ",")
-    table = Table(**{name: said.pop(name) for name in TABLE if name in said})
+def read(data: str | bytes, **said: Any) -> tuple[list[Record], ReaderNotes]:
+    notes, usual = ReaderNotes(), said.pop("usual", ",")
+    table = CsvOptions(**{name: said.pop(name) for name in TABLE if name in said})
     whole = data.encode() if isinstance(data, str) else data
     chunks = iter([whole[at : at + 999] for at in range(0, len(whole), 999)])
-    found = read_table("t.csv", Expanded(chunks), usual, ReadOptions(table=table, **said), notes)
+    found = read_table("t.csv", ByteStream(chunks), usual, ReadOptions(table=table, **said), notes)
     return [record for piece in found for record in piece.records()], notes
 
 

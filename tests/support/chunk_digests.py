@@ -9,10 +9,10 @@ from hypothesis import strategies as st
 
 from glasslog.records import Blinding
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets.pieces import Keying, Piece, join_keyed
+from glasslog_lab.datasets.chunks import Chunk, DigestOptions, join_digests
 from glasslog_lab.detection.overlap.record_texts import SequenceKeying
 
-PLAIN = Keying(blinding=None, normal=True, normal_fields=())
+PLAIN = DigestOptions(blinding=None, normal=True, normal_fields=())
 _BLINDING = Blinding(bytes(range(32)))
 _WORDS = (
     "the", "Quick", "FOX", " ", " ", " ", "\n", "\t", "\xa0", "\u3000", "\ufeff", "\x1f", "\x85", '"', "\\", "\x7f",
@@ -24,7 +24,7 @@ TEXTS = st.one_of(
     st.lists(st.sampled_from(_WORDS), max_size=6).map("".join), st.text(st.characters(codec="utf-8", min_codepoint=1))
 )
 KEYINGS = st.builds(
-    Keying,
+    DigestOptions,
     blinding=st.sampled_from([None, _BLINDING]),
     normal=st.sampled_from([True, True, False]),
     normal_fields=st.sampled_from([(), (), (), (), ("text",), ("text", "id", "year"), ("year",)]),
@@ -32,10 +32,10 @@ KEYINGS = st.builds(
 )
 
 
-def key_all(pieces: Iterable[Piece], keying: Keying) -> object:
+def key_all(pieces: Iterable[Chunk], keying: DigestOptions) -> object:
     """Return all that an index gets of some pieces, or the first refusal."""
     try:
-        keyed = join_keyed([piece.keys(keying) for piece in pieces])
+        keyed = join_digests([piece.keys(keying) for piece in pieces])
     except OperatingError as error:
         return str(error)
     if (sequences := keyed.sequences) is not None:  # an index sorts them

@@ -13,9 +13,10 @@ import pytest
 
 from glasslog.records import Blinding
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets import resuming, sources, spreading
-from glasslog_lab.datasets.measure import Means, measure_dataset
+from glasslog_lab.datasets.execution import resume, scheduler
+from glasslog_lab.datasets.measure import ExecutionOptions, measure_dataset
 from glasslog_lab.datasets.options import ReadOptions
+from glasslog_lab.datasets.readers import source_files
 from glasslog_lab.detection.overlap.ngram_index import IndexMaker
 
 _WORDS = ["the", "quick", "brown", "fox", "jumps", "over", "a", "lazy", "dog", "while", "größer", "東京", "sleeps"]
@@ -29,12 +30,14 @@ def blind(number: int = 0) -> Blinding:
 
 def shrink(monkeypatch: pytest.MonkeyPatch) -> None:
     """Make pieces and batches a few kilobytes, any data set worth all processors, and each stretch a line."""
-    read = sources.Reading.read
-    monkeypatch.setattr(sources.Reading, "read", lambda self, size=PIECE_BYTES: read(self, min(size, PIECE_BYTES)))
-    monkeypatch.setattr(spreading, "WORTH_BYTES", 1)
-    monkeypatch.setattr(spreading, "BATCH_BYTES", 16_000)
+    read = source_files.HashingReader.read
+    monkeypatch.setattr(
+        source_files.HashingReader, "read", lambda self, size=PIECE_BYTES: read(self, min(size, PIECE_BYTES))
+    )
+    monkeypatch.setattr(scheduler, "WORTH_BYTES", 1)
+    monkeypatch.setattr(scheduler, "BATCH_BYTES", 16_000)
     monkeypatch.setattr("os.fsync", lambda _file: None)  # which waits for all that other tests write
-    monkeypatch.setattr(resuming, "SAVE_SECONDS", 0)
+    monkeypatch.setattr(resume, "SAVE_SECONDS", 0)
 
 
 def make_lines(count: int, seed: int = 0) -> list[bytes]:
@@ -58,7 +61,9 @@ def write_folder(folder: Path) -> Path:
     return folder
 
 
-def measure_all(path: Path, means: Means, *, secret: int | None = 0, overlap: bool = False, **options: Any) -> object:
+def measure_all(
+    path: Path, means: ExecutionOptions, *, secret: int | None = 0, overlap: bool = False, **options: Any
+) -> object:
     """Return all that comes of a data set: what is measured and its indexes, or the refusal."""
     index, blinding = path.parent / "index", None if secret is None else blind(secret)
     beside = path.parent / "index.overlap"

@@ -9,9 +9,9 @@ from unittest.mock import patch
 
 import pytest
 
-from glasslog_lab.datasets.kernel import SWITCH, has_kernel, why_no_kernel
+from glasslog_lab.datasets.software import SWITCH, has_native_extension, why_no_native_extension
 
-needs_kernel = pytest.mark.skipif(not has_kernel(), reason=f"needs the kernel: {why_no_kernel()}")
+needs_kernel = pytest.mark.skipif(not has_native_extension(), reason=f"needs the kernel: {why_no_native_extension()}")
 
 
 @contextmanager

@@ -32,14 +32,19 @@ from glasslog_host.commands import spell_command
 from glasslog_host.errors import as_operating, refuse
 from glasslog_lab.cache import Cache, find_cache_folder
 from glasslog_lab.collecting import collecting_seldom
+from glasslog_lab.datasets.attestation import build_statement, check_facts, needs_manifest
 from glasslog_lab.datasets.croissant import open_croissant
 from glasslog_lab.datasets.facts import Facts, read_croissant_facts, read_facts, read_size
-from glasslog_lab.datasets.index import find_folder
-from glasslog_lab.datasets.kernel import describe_kernel
-from glasslog_lab.datasets.manifest import keep_manifest
-from glasslog_lab.datasets.measure import DatasetMeasured, Means, measure_dataset, open_blinding, read_measured
+from glasslog_lab.datasets.index.index_file import find_work_folder, keep_manifest
+from glasslog_lab.datasets.measure import (
+    DatasetMeasurement,
+    ExecutionOptions,
+    load_measurement,
+    measure_dataset,
+    open_blinding,
+)
 from glasslog_lab.datasets.options import ReadOptions
-from glasslog_lab.datasets.statements import build_statement, check_facts, needs_manifest
+from glasslog_lab.datasets.software import describe_native_extension
 from glasslog_lab.detection.overlap.ngram_index import ENOUGH, ONE_IN, IndexMaker, IndexSummary, list_indexes
 from glasslog_lab.locations import Location, as_location, is_url
 
@@ -75,7 +80,7 @@ class DatasetAttestation(Attestation):
 class IndexedDataset:
     """A measured dataset with its index file. ``secret`` is None for a plain root."""
 
-    measured: DatasetMeasured = field(repr=False)
+    measured: DatasetMeasurement = field(repr=False)
     index: Path
     secret: Path | None
     blinding: Blinding | None = field(repr=False)
@@ -206,7 +211,7 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
     is_local = not is_url(location.text)
     index = index or Path(f"{Path(location.text).resolve().name if is_local else location.name}.records")
     secret = None if plain else secret or _default_secret(index)
-    means = Means(
+    means = ExecutionOptions(
         jobs=jobs,
         scheduler=scheduler,
         cache=Cache(find_cache_folder()) if cache else None,
@@ -239,7 +244,7 @@ def _open_index(index: Path, secret: Path | None, croissant: Path | None, *, has
     if has_reading:
         refuse("DATA-34", "--from-index reads no data, but a dataset or reading options are also given")
     secret = secret or _default_secret(index)
-    measured, blinding = read_measured(index, secret, croissant=croissant)
+    measured, blinding = load_measurement(index, secret, croissant=croissant)
     return IndexedDataset(measured, index, None if blinding is None else secret, blinding)
 
 
@@ -301,7 +306,7 @@ def _finish_index(indexed: IndexedDataset, remarks: Sequence[str], named_secret:
     for line in (*measured.notes, *remarks, *checks):
         note(line)
     if measured.records >= _MANY_RECORDS:
-        note(f"the native extension, which hashes faster, is {describe_kernel()}")
+        note(f"the native extension, which hashes faster, is {describe_native_extension()}")
     if needs_manifest(measured):
         manifest = Path(f"{indexed.index}.files")
         keep_manifest(manifest, measured.manifest, measured.files, indexed.blinding)
@@ -351,7 +356,7 @@ def _removing_on_failure(created: Sequence[Path], index: Path) -> Generator[None
     try:
         yield
     except BaseException:
-        if not find_folder(index).is_dir():
+        if not find_work_folder(index).is_dir():
             for file in created:
                 file.unlink(missing_ok=True)
         raise

@@ -250,7 +250,7 @@ def _is_weights_file(path: Path) -> bool:
 
 def _read_index(path: Path) -> bytes | None:
     """Return the records root of a dataset index, or None if the file is not one."""
-    from glasslog_lab.datasets.index import RecordsIndex
+    from glasslog_lab.datasets.index.index_file import RecordsIndex
 
     with path.open("rb") as file:
         if file.read(len(_INDEX)) != _INDEX:

@@ -20,7 +20,7 @@ from glasslog_api.publish.project_file import PROJECT_NAME, Project
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.datasets.facts import read_facts
-from glasslog_lab.datasets.measure import read_measured
+from glasslog_lab.datasets.measure import load_measurement
 from glasslog_lab.recorder.inputs import DatasetInput
 from glasslog_reader.searching.query import Entry
 
@@ -92,7 +92,7 @@ class ReleaseDatasets:
         """Return the name under which a dataset would be attested."""
         assert dataset.index is not None, "it was just indexed"
         assert dataset.secret is not None, "it was just indexed"
-        return self._list_declared(dataset).get("name") or read_measured(dataset.index, dataset.secret)[0].name
+        return self._list_declared(dataset).get("name") or load_measurement(dataset.index, dataset.secret)[0].name
 
     def _find_logged(self, dataset: DatasetInput) -> str | None:
         entries = self.find_own([dataset.root], [Dataset])

@@ -40,17 +40,28 @@ from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small, write_whole
 from glasslog_host.text_files import in_utf8
-from glasslog_lab.datasets.asked_text import digest_text
 from glasslog_lab.datasets.canonical_json import JsonError
-from glasslog_lab.datasets.content_kinds import choose_field, classify_lines, classify_values
-from glasslog_lab.datasets.index import MeasuredAs, RecordsIndex
+from glasslog_lab.datasets.index.index_file import IndexMetadata, RecordsIndex
 from glasslog_lab.datasets.measure import open_blinding
-from glasslog_lab.datasets.narrow_floats import list_roundings
-from glasslog_lab.datasets.normal import digest_asked
-from glasslog_lab.datasets.one_record import KINDS_BY_HAND, classify_record_file, parse_digest, read_files, read_text
+from glasslog_lab.datasets.normal_form import digest_asked
 from glasslog_lab.datasets.options import READING
+from glasslog_lab.datasets.readers.content_kinds import choose_field, classify_lines, classify_values
 from glasslog_lab.datasets.record import Record
-from glasslog_lab.datasets.verdicts import Reach, find_indexed_reach, find_stated_reach, judge_answer
+from glasslog_lab.datasets.single_record import (
+    KINDS_BY_HAND,
+    classify_record_file,
+    list_roundings,
+    parse_digest,
+    read_files,
+    read_text,
+)
+from glasslog_lab.datasets.text_lookup import (
+    LookupScope,
+    digest_text,
+    find_attested_scope,
+    find_indexed_scope,
+    interpret_answer,
+)
 from glasslog_lab.locations import is_url, mask_credentials
 
 _WITH_TYPES = ("parquet:", "arrow:")
@@ -93,7 +104,7 @@ def answer_question(index: Path, path: Path, secret: Path | None, output: Path |
         }
         normal_root = None if opened.normal is None else opened.normal.roots.records
         files = opened.files() if about is not None and not about.contents else []
-    reach = None if about is None else find_indexed_reach(about, files, roots.total, normal=normal_root is not None)
+    reach = None if about is None else find_indexed_scope(about, files, roots.total, normal=normal_root is not None)
     fields = about.normal_fields if about is not None and normal_root is not None else None
     textless = about is not None and about.shapes.lack_text(fields or ())
     textless |= reach is not None and not reach.contents.isdisjoint({"binary", "tokens"})  # for older verifiers
@@ -147,7 +158,7 @@ def print_verdict(answer: TextAnswer, statement: Path, content: Path, *, json: b
     text = digest_text(read_small(content, FILE_BYTES_MAX))
     if text is None or (answer.proofs and text.digests.isdisjoint(answer.proofs)):
         refuse("DATA-07", f"the answer is not about {content}", "give the text that the question was made from")
-    verdict = judge_answer(answer, text, dataset)
+    verdict = interpret_answer(answer, text, dataset)
     status = EXIT_UNCONFIRMED if verdict.outcome == "undecided" else 0
     if json:
         fields = {"verdict": verdict.outcome, "says": verdict.says, "more": verdict.more}
@@ -179,7 +190,7 @@ class _RecordQuery:
             rounded = map(self._digest, list_roundings(self.record, in_strings=self.normal))
             yield from (digest for digest in rounded if digest != own)
 
-    def explain_exclusion(self, reach: Reach, *, may_round: bool) -> str | None:
+    def explain_exclusion(self, reach: LookupScope, *, may_round: bool) -> str | None:
         """Return why an exclusion proof would not show that the content is absent, or None (D1, D29)."""
         if isinstance(self.record, bytes):
             return None
@@ -278,7 +289,7 @@ def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
         print_line(f"Next: {spell_command('verify', output, *files, **options)}")
 
 
-def _check_form(index: Path, query: Record, about: MeasuredAs, *, normal: bool) -> None:
+def _check_form(index: Path, query: Record, about: IndexMetadata, *, normal: bool) -> None:
     """Refuse an exclusion proof for a record whose form could never be in the dataset (D1)."""
     if normal and about.normal_fields and (isinstance(query.meaning, dict) or len(about.normal_fields) == 1):
         return  # a row with those fields, or the value of the single field
@@ -286,20 +297,20 @@ def _check_form(index: Path, query: Record, about: MeasuredAs, *, normal: bool) 
         refuse("DATA-33", f"{index} cannot have this record: {why}")
 
 
-def _check_contents(index: Path, query: _RecordQuery, opened: RecordsIndex, about: MeasuredAs) -> None:
+def _check_contents(index: Path, query: _RecordQuery, opened: RecordsIndex, about: IndexMetadata) -> None:
     """Refuse an exclusion proof for content that could be inside the dataset's records in another form (D29)."""
     files = [] if about.contents else opened.files()
-    reach = find_indexed_reach(about, files, opened.exact.roots.total, normal=query.normal)
+    reach = find_indexed_scope(about, files, opened.exact.roots.total, normal=query.normal)
     if (why := query.explain_exclusion(reach, may_round=_may_round(about))) is not None:
         step = "add --any-form for a proof about exactly these bytes, which `glasslog verify` reports as undecided"
         refuse("DATA-33", f"{index} cannot show that this is missing. {why.rstrip('.')}", step)
 
 
-def _may_round(about: MeasuredAs | Dataset | None) -> bool:
+def _may_round(about: IndexMetadata | Dataset | None) -> bool:
     """Return whether a dataset has 32- or 16-bit float columns, or may have them without declaring it."""
     if about is None:
         return False
-    contents = about.contents if isinstance(about, MeasuredAs) else about.record_contents
+    contents = about.contents if isinstance(about, IndexMetadata) else about.record_contents
     return "float32" in contents if contents else any(form in (about.record_form or "") for form in _WITH_TYPES)
 
 
@@ -344,7 +355,7 @@ def verify_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an ar
         raise OperatingError(error.code, error.fact, error.next_step) from error
     why = None
     if dataset is not None and isinstance(read, Exclusion):
-        reach = find_stated_reach(dataset, query.fields if normal else None)
+        reach = find_attested_scope(dataset, query.fields if normal else None)
         why = query.explain_exclusion(reach, may_round=_may_round(dataset))
     _print_result(read, found, trusted, query, why=why, json=json)
     if why is not None:

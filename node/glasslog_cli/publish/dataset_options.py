@@ -11,8 +11,8 @@ import typer
 
 from glasslog_cli.option_groups import with_headings, with_options
 from glasslog_host.errors import refuse
-from glasslog_lab.datasets.options import FORMATS, READING, ReadOptions, RecordFormat, Table
-from glasslog_lab.datasets.sources import EXPANSION_MAX
+from glasslog_lab.datasets.options import FORMATS, READING, CsvOptions, ReadOptions, RecordFormat
+from glasslog_lab.datasets.readers.source_files import EXPANSION_MAX
 
 Secret = Annotated[
     Path | None, typer.Option("--secret", help="The file with the dataset's secret. Default: INDEX.secret.")
@@ -59,7 +59,7 @@ class DataOptions:
         return ReadOptions(
             format=check_format(self.format), field=self.field, encoding=self.encoding, reading=self.reading,
             tmp=self.tmp, expansion_max=self.expansion,
-            table=Table(
+            table=CsvOptions(
                 separator=self.separator, quote=self.quote, header=self.header, skip=self.skip_lines,
                 decimal=self.decimal,
             ),

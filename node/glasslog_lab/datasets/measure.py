@@ -15,28 +15,34 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import HAS_MODES, read_small, write_whole
 from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab.cache import Cache
+from glasslog_lab.datasets.chunks import DigestOptions, Job
 from glasslog_lab.datasets.croissant import Croissant, DeclaredFile, DigestCheck, open_croissant
-from glasslog_lab.datasets.folding import hash_bucket_keys
-from glasslog_lab.datasets.index import DatasetFile, MeasuredAs, RecordsIndex, list_leftovers, write_index
-from glasslog_lab.datasets.keys import KeysWriter
-from glasslog_lab.datasets.manifest import total_files
-from glasslog_lab.datasets.options import Notes, Planned, ReadOptions
-from glasslog_lab.datasets.pieces import Job, Keying
-from glasslog_lab.datasets.sources import OnRead, find_files, find_objects, name_sources
-from glasslog_lab.datasets.unchanged import Indexed, LastPass
+from glasslog_lab.datasets.execution.cache import IndexCache, IndexContents
+from glasslog_lab.datasets.index.index_file import (
+    DatasetFile,
+    IndexMetadata,
+    RecordsIndex,
+    list_leftovers,
+    total_files,
+    write_index,
+)
+from glasslog_lab.datasets.index.keys import KeysWriter
+from glasslog_lab.datasets.index.tree_hashing import hash_bucket_keys
+from glasslog_lab.datasets.options import ReaderNotes, ReadOptions, ReadPlan
+from glasslog_lab.datasets.readers.source_files import OnRead, find_files, find_objects, name_sources
 from glasslog_lab.locations import Location, Where, as_location
 from glasslog_lab.progress import READING_BYTES, Steps, count_steps, tell_nobody
 
 if TYPE_CHECKING:
-    from glasslog_lab.datasets.resuming import Found, Work
-    from glasslog_lab.datasets.spreading import OnRecords, Pass
+    from glasslog_lab.datasets.execution.resume import RunSummary, WorkFolder
+    from glasslog_lab.datasets.execution.scheduler import OnRecords, Scheduler
     from glasslog_lab.detection.overlap.record_texts import SequenceKeying
 
 _SECRET_FILE_BYTES_MAX = 4_096
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class DatasetMeasured:
+class DatasetMeasurement:
     """The result of measuring a dataset. ``record_form`` says what a record is and how it is serialised (D3).
 
     ``normal_root`` covers the records' normal forms (D15), if they were computed. ``reading`` is the reading version
@@ -68,7 +74,7 @@ class DatasetMeasured:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Means:
+class ExecutionOptions:
     """Parallelism, caching and progress options for measuring a dataset. None of them changes the result (D24).
 
     ``jobs`` is the number of local processors, by default all. ``scheduler`` is the address of a Dask cluster (D26).
@@ -82,7 +88,7 @@ class Means:
     report: Callable[[str], object] = lambda _line: None
 
 
-class SequenceTaker(Protocol):
+class NgramConsumer(Protocol):
     """A consumer of the n-grams found while a dataset is measured, such as the overlap index."""
 
     @property
@@ -90,7 +96,7 @@ class SequenceTaker(Protocol):
         """The selection of n-grams to digest."""
         ...
 
-    def take(self, records_root: bytes, keys: BinaryIO, found: Found, writer: KeysWriter) -> None:
+    def take(self, records_root: bytes, keys: BinaryIO, found: RunSummary, writer: KeysWriter) -> None:
         """Receive the n-grams' keys, after the dataset's own index is written."""
         ...
 
@@ -105,9 +111,9 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
     apart: Sequence[Path] = (),
     on_read: OnRead = lambda _count: None,
     on_records: OnRecords | None = None,
-    sequences: SequenceTaker | None = None,
-    means: Means | None = None,
-) -> DatasetMeasured:
+    sequences: NgramConsumer | None = None,
+    means: ExecutionOptions | None = None,
+) -> DatasetMeasurement:
     """Read a dataset and write its index, resuming an interrupted identical call (D25).
 
     ``croissant`` selects the files next to it and declares digests to check. Files in ``apart``, such as the secret,
@@ -118,7 +124,7 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
         OperatingError: DATA-nn, which leaves no index behind; CLUSTER-nn; LOCATION-nn.
     """
     path = as_location(path, "dataset")
-    options, means, notes = options or ReadOptions(), _adapt_execution(means or Means(), path), Notes()
+    options, means, notes = options or ReadOptions(), _adapt_execution(means or ExecutionOptions(), path), ReaderNotes()
     described = None if croissant is None else open_croissant(croissant)
     others = [index, *list_leftovers(index), *apart, *([] if croissant is None else [croissant])]
     storage = path.storage
@@ -130,17 +136,17 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
     job, name, last = _make_job(options, blinding, described, sequences), path.name, None
     is_cacheable = on_records is None and sequences is None and not job.wants_md5
     if means.cache is not None and is_cacheable and not isinstance(files, list):
-        last = LastPass(means.cache, index, files, job, (name, None if described is None else described.data))
+        last = IndexCache(means.cache, index, files, job, (name, None if described is None else described.data))
         if (known := last.find()) is not None:
             means.report(f"no file has changed since {index} was written, so none was read; --no-cache reads them")
             return _describe(known, _check_declared(described, known.files, {}), described)
         last.prepare()
-    from glasslog_lab.datasets.planning import plan  # imported late: a cache hit needs no reader
-    from glasslog_lab.datasets.resuming import open_work
+    from glasslog_lab.datasets.execution.resume import open_work_folder
+    from glasslog_lab.datasets.readers.format_detection import plan  # imported late: a cache hit needs no reader
 
     planned = plan(files if isinstance(files, list) else name_sources(files), options, described, notes)
     opened = _open_pass(job, planned, means, on_records, None if last is None else last.list_sizes(planned))
-    with opened as reader, open_work(index, job, planned, means.report) as work:
+    with opened as reader, open_work_folder(index, job, planned, means.report) as work:
         keys_root = reader.machine.keying.start(_hash_bucket_keys, job)  # in parallel, and never on a cluster
         found = _read(reader, work, means, on_read)
         if not found.records and not options.empty and options.reading != 1:
@@ -160,13 +166,13 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
             sequences.take(exact.records, work.keys[2], found, writer)
         notes.merge(found.notes)
         totals = total_files(found.files, blinding)
-        indexed = Indexed(about, tuple(found.files), totals, exact, normal, tuple(notes.lines()))
+        indexed = IndexContents(about, tuple(found.files), totals, exact, normal, tuple(notes.lines()))
         if last is not None:
             last.keep(indexed)
     return _describe(indexed, declared, described)
 
 
-def _adapt_execution(means: Means, location: Location) -> Means:
+def _adapt_execution(means: ExecutionOptions, location: Location) -> ExecutionOptions:
     """Adapt the options to a location: a store that allows one connection is read by one process."""
     if means.scheduler is not None:
         location.require_path("the workers of --scheduler read a shared file system")
@@ -174,10 +180,10 @@ def _adapt_execution(means: Means, location: Location) -> Means:
 
 
 def _make_job(
-    options: ReadOptions, blinding: Blinding | None, described: Croissant | None, sequences: SequenceTaker | None
+    options: ReadOptions, blinding: Blinding | None, described: Croissant | None, sequences: NgramConsumer | None
 ) -> Job:
     selection = None if sequences is None else sequences.keying
-    keying = Keying(
+    keying = DigestOptions(
         blinding=blinding, normal=options.normal, normal_fields=options.normal_fields, sequences=selection,
         reading=options.reading,
     )  # fmt: skip
@@ -185,8 +191,8 @@ def _make_job(
     return Job(options, keying, frozenset() if described is None else described.wants_md5)
 
 
-def _make_metadata(name: str, options: ReadOptions, planned: Planned, found: Found) -> MeasuredAs:
-    from glasslog_lab.datasets.planning import name_forms
+def _make_metadata(name: str, options: ReadOptions, planned: ReadPlan, found: RunSummary) -> IndexMetadata:
+    from glasslog_lab.datasets.readers.format_detection import name_forms
 
     shapes = found.shapes.result(one_line=all(form in {None, "lines"} for _, form in planned))
     contents = found.notes.contents
@@ -194,7 +200,7 @@ def _make_metadata(name: str, options: ReadOptions, planned: Planned, found: Fou
         contents = contents | shapes.list_contents(options.normal_fields, is_field=options.field is not None)
     if contents == {"text"} and found.records == 1 and name_forms(planned) in {"file:bytes", "zip:bytes", "tar:bytes"}:
         contents = {"collection"}  # a corpus in one file
-    return MeasuredAs(
+    return IndexMetadata(
         name=name,
         reading=options.reading,
         record_form=name_forms(planned) + (f" field {options.field}" if options.field is not None else ""),
@@ -209,18 +215,18 @@ def _hash_bucket_keys(job: Job) -> bytes | None:
 
 
 def _open_pass(
-    job: Job, planned: Planned, means: Means, on_records: OnRecords | None, sizes: Sequence[int] | None
-) -> AbstractContextManager[Pass]:
+    job: Job, planned: ReadPlan, means: ExecutionOptions, on_records: OnRecords | None, sizes: Sequence[int] | None
+) -> AbstractContextManager[Scheduler]:
     if means.scheduler is None or on_records is not None:
-        from glasslog_lab.datasets.spreading import open_pass
+        from glasslog_lab.datasets.execution.scheduler import open_scheduler
 
-        return open_pass(job, planned, means.jobs, on_records, sizes, means.report)
-    from glasslog_lab.datasets.cluster import open_cluster_pass
+        return open_scheduler(job, planned, means.jobs, on_records, sizes, means.report)
+    from glasslog_lab.datasets.execution.cluster import open_cluster_scheduler
 
-    return open_cluster_pass(job, planned, means.jobs, means.scheduler, means.report)
+    return open_cluster_scheduler(job, planned, means.jobs, means.scheduler, means.report)
 
 
-def _read(reader: Pass, work: Work, means: Means, on_read: OnRead) -> Found:
+def _read(reader: Scheduler, work: WorkFolder, means: ExecutionOptions, on_read: OnRead) -> RunSummary:
     """Read the files that are not done yet, and return the summary of all files."""
     total = sum(reader.sizes)
     on_checked = count_steps(means.on_steps, "checking what is done", total)
@@ -239,9 +245,9 @@ def _read(reader: Pass, work: Work, means: Means, on_read: OnRead) -> Found:
     return work.found
 
 
-def read_measured(
+def load_measurement(
     index: Path, secret: Path, *, croissant: Path | None = None
-) -> tuple[DatasetMeasured, Blinding | None]:
+) -> tuple[DatasetMeasurement, Blinding | None]:
     """Load a measurement from its index, with the secret that it was blinded with.
 
     Raises:
@@ -258,13 +264,15 @@ def read_measured(
             refuse("DATA-26", f"{index} was written by release 0.1.0, and has no list of the files")
         files = tuple(opened.files())
         normal = None if opened.normal is None else opened.normal.roots
-        indexed = Indexed(opened.about, files, total_files(files, blinding), roots, normal)
+        indexed = IndexContents(opened.about, files, total_files(files, blinding), roots, normal)
         return _describe(indexed, _check_declared(described, files, {}), described), blinding
 
 
-def _describe(found: Indexed, declared: tuple[DeclaredFile, ...], croissant: Croissant | None) -> DatasetMeasured:
+def _describe(
+    found: IndexContents, declared: tuple[DeclaredFile, ...], croissant: Croissant | None
+) -> DatasetMeasurement:
     about, files, totals, exact, normal, notes = found
-    return DatasetMeasured(
+    return DatasetMeasurement(
         name=about.name,
         reading=about.reading,
         record_form=about.record_form,

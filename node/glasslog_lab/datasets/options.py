@@ -10,7 +10,7 @@ from typing import Literal, TypeAlias
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
-from glasslog_lab.datasets.sources import EXPANSION_MAX, FoundFile
+from glasslog_lab.datasets.readers.source_files import EXPANSION_MAX, SourceFile
 
 READING = 3  # the current reading version (D16); release 0.1.0 had 1, and 0.2.0 had 2
 
@@ -30,8 +30,8 @@ BY_SUFFIX: Mapping[str, RecordFormat] = {
     ".arrow": "arrow", ".arrows": "arrow", ".feather": "arrow",
 }  # fmt: skip
 
-Planned: TypeAlias = list[tuple[FoundFile, RecordFormat | None]]  # each file's format; None if it has no records
-Above: TypeAlias = tuple[tuple[str, str | None], ...]  # partition columns, as (name, value)
+ReadPlan: TypeAlias = list[tuple[SourceFile, RecordFormat | None]]  # each file's format; None if it has no records
+PartitionColumns: TypeAlias = tuple[tuple[str, str | None], ...]  # partition columns, as (name, value)
 _LINES_MAX = 30  # of notes
 SEPARATORS = {
     "\\t": "\t", "comma": ",", "semicolon": ";", "tab": "\t", "pipe": "|", "colon": ":", "space": " ", "tilde": "~",
@@ -41,7 +41,7 @@ QUOTES = ('"', "'", '\\"', "none")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Table:
+class CsvOptions:
     """The dialect of a CSV or TSV file. An option left at None is detected; an ambiguous file is refused.
 
     Args:
@@ -107,7 +107,7 @@ class ReadOptions:
     format: RecordFormat = "auto"
     reading: int = READING
     field: str | None = None
-    table: Table = Table()
+    table: CsvOptions = CsvOptions()
     encoding: str | None = None
     order: bool = True
     normal: bool = True
@@ -116,7 +116,7 @@ class ReadOptions:
     texts: bool = False
     tmp: Path | None = None
     expansion_max: int = EXPANSION_MAX
-    above: Above = ()
+    above: PartitionColumns = ()
 
     def __post_init__(self) -> None:
         if self.encoding is not None and not _is_encoding(self.encoding):
@@ -132,7 +132,7 @@ def _is_encoding(name: str) -> bool:
         return False
 
 
-class Notes:
+class ReaderNotes:
     """Notes for the user on how files were read.
 
     ``read_otherwise`` is true if reading version 1 would give a different root (D16), and ``new`` if it would refuse
@@ -150,16 +150,16 @@ class Notes:
         self._files.setdefault(fact, {})[name] = None
         self.read_otherwise |= read_otherwise
 
-    def merge(self, later: Notes) -> None:
+    def merge(self, later: ReaderNotes) -> None:
         """Append the notes of a later part of the dataset."""
         for fact, names in later._files.items():
             self._files.setdefault(fact, {}).update(names)
         self.read_otherwise |= later.read_otherwise
         self.contents |= later.contents
 
-    def take(self) -> Notes:
+    def take(self) -> ReaderNotes:
         """Return the notes so far, and clear them."""
-        taken = Notes()
+        taken = ReaderNotes()
         taken._files, taken.read_otherwise, self._files = self._files, self.read_otherwise, {}
         taken.contents = set(self.contents)
         return taken
@@ -169,7 +169,7 @@ class Notes:
         return self._files, self.read_otherwise, sorted(self.contents)
 
     @classmethod
-    def from_plain(cls, plain: tuple[dict[str, dict[str, None]], bool, list[str]]) -> Notes:
+    def from_plain(cls, plain: tuple[dict[str, dict[str, None]], bool, list[str]]) -> ReaderNotes:
         """Restore notes from the result of ``as_plain``."""
         notes = cls()
         notes._files, notes.read_otherwise, notes.contents = plain[0], plain[1], set(plain[2])

@@ -16,8 +16,8 @@ from glasslog.predicates.evaluation import Evaluation, EvaluationBar
 from glasslog.predicates.release import Release
 from glasslog.predicates.values import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Commitment, File, Resource
 from glasslog.statement import Statement
-from glasslog_lab.datasets.measure import DatasetMeasured
-from glasslog_lab.datasets.normal import NORMAL_FORM
+from glasslog_lab.datasets.measure import DatasetMeasurement
+from glasslog_lab.datasets.normal_form import NORMAL_FORM
 from glasslog_lab.recorder.journal import Journal
 from glasslog_lab.recorder.statements import PUBLISHABLE, RunDetails, run_statement, segment_statement
 from glasslog_lab.weights.measuring import measure
@@ -46,7 +46,7 @@ class Attestation:
         return Resource(digest={STATEMENT: statement_id(self.statement)})
 
 
-def attest_dataset(measured: DatasetMeasured, part: str, description: str) -> Attestation:
+def attest_dataset(measured: DatasetMeasurement, part: str, description: str) -> Attestation:
     """Attest a table of digits."""
     digest = {RECORDS: measured.records_root}
     name = f"handwritten digits, {part}"

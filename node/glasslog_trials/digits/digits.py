@@ -21,7 +21,7 @@ import typer
 from glasslog.statement import to_json
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_write
-from glasslog_lab.datasets.measure import DatasetMeasured, measure_dataset
+from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset
 from glasslog_lab.recorder.journal import Journal, read_journal
 from glasslog_lab.recorder.replay import replay_run
 from glasslog_lab.recorder.statements import replay_statement
@@ -112,7 +112,7 @@ class Pipeline:
         shown = _show(to_test, answers)
         self.emit({"event": "done", "right": right, "test": len(to_test), "model": str(path), "shown": shown})
 
-    def _state_data(self, digits: list[Digit], name: str, description: str) -> tuple[Attestation, DatasetMeasured]:
+    def _state_data(self, digits: list[Digit], name: str, description: str) -> tuple[Attestation, DatasetMeasurement]:
         path = self.folder / f"{name}.csv"
         write_digits(digits, path)
         measured = measure_dataset(path, self.folder / f"{name}.index")

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from glasslog.custody import EventKind, Record
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets.measure import DatasetMeasured
+from glasslog_lab.datasets.measure import DatasetMeasurement
 from glasslog_lab.recorder import Level, Recorder
 from glasslog_lab.recorder.digests import batch_digest, content_root
 from glasslog_lab.recorder.journal import Journal
@@ -53,7 +53,7 @@ class Training:
         """Return the batch for a step, counted from 1."""
         return [self.digits[place % len(self.digits)] for place in range((step - 1) * BATCH, step * BATCH)]
 
-    def recorder(self, folder: Path, dataset: DatasetMeasured, every: int) -> Recorder:
+    def recorder(self, folder: Path, dataset: DatasetMeasurement, every: int) -> Recorder:
         """Start the run's recorder. Each segment has ``every`` steps and a checkpoint."""
         hyperparameters = {
             "architecture": f"64-{HIDDEN}-10, ReLU", "batch": str(BATCH), "learning-rate": str(LEARNING_RATE),

@@ -1,4 +1,4 @@
-"""Hash the records tree and the order tree, like ``glasslog_lab.datasets.index.tree_hashing``."""
+"""Hash the records tree and the order tree, like ``glasslog_lab.datasets.index.index_file.tree_hashing``."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Sort and merge record keys, like ``glasslog_lab.datasets.index.sorting``."""
+"""Sort and merge record keys, like ``glasslog_lab.datasets.index.index_file.sorting``."""
 
 from __future__ import annotations
 

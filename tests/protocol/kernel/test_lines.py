@@ -15,12 +15,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from glasslog.records import Blinding
-from glasslog_lab.datasets.json_texts import _JsonReader, read_json
-from glasslog_lab.datasets.options import Notes, ReadOptions
-from glasslog_lab.datasets.pieces import Keying, Piece
+from glasslog_lab.datasets.chunks import Chunk, DigestOptions
+from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
+from glasslog_lab.datasets.readers.json_reader import _JsonReader, read_json
+from glasslog_lab.datasets.readers.lines import LineReader, LinesChunk, _TextReader, _want, read_text_lines
+from glasslog_lab.datasets.readers.source_files import ByteStream
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX, TEXT_BYTES_MAX
-from glasslog_lab.datasets.rows import LineReader, Lines, _TextReader, _want, read_text_lines
-from glasslog_lab.datasets.sources import Expanded
 from support.chunk_digests import KEYINGS, PLAIN, TEXTS, key_all
 from support.native_switch import needs_kernel, without_kernel
 from support.unusual_json import draw_line, draw_number
@@ -30,7 +30,7 @@ pytestmark = needs_kernel
 EXACT = replace(PLAIN, normal=False)
 JSON = _JsonReader(None, (), strict=False)
 ABOVE = (("year", "2024"), ("\U00010000", None), ('a"', 'e\u0301 "'))
-WAYS: dict[str, tuple[LineReader, Keying]] = {
+WAYS: dict[str, tuple[LineReader, DigestOptions]] = {
     "whole": (JSON, replace(PLAIN, blinding=Blinding(bytes(32)))),
     "first release": (replace(JSON, strict=True), EXACT),
     "field": (replace(JSON, field="text"), PLAIN),
@@ -43,11 +43,11 @@ WAYS: dict[str, tuple[LineReader, Keying]] = {
 }
 
 
-def make_piece(lines: Sequence[bytes], reader: LineReader = JSON) -> Lines:
-    return Lines("a.jsonl", 7, b"".join(line + b"\n" for line in lines), reader)
+def make_piece(lines: Sequence[bytes], reader: LineReader = JSON) -> LinesChunk:
+    return LinesChunk("a.jsonl", 7, b"".join(line + b"\n" for line in lines), reader)
 
 
-def compare(piece: Lines, keying: Keying = PLAIN) -> Any:
+def compare(piece: LinesChunk, keying: DigestOptions = PLAIN) -> Any:
     """What Python makes of a piece, which the kernel has to make too."""
     with without_kernel():
         plain = key_all([piece], keying)
@@ -55,7 +55,7 @@ def compare(piece: Lines, keying: Keying = PLAIN) -> Any:
     return plain
 
 
-def count_left(piece: Lines, keying: Keying = PLAIN) -> int:
+def count_left(piece: LinesChunk, keying: DigestOptions = PLAIN) -> int:
     made = piece.reader.key_natively(piece.data, _want(keying))
     assert made is not None
     return len(made.left)
@@ -85,7 +85,9 @@ VALUES = st.recursive(
 
 @settings(max_examples=100)
 @given(st.lists(VALUES, max_size=4), st.booleans(), st.sampled_from([reader for reader, _ in WAYS.values()]), KEYINGS)
-def test_any_values_under_any_keying(values: list[Any], escaped: bool, reader: LineReader, keying: Keying) -> None:
+def test_any_values_under_any_keying(
+    values: list[Any], escaped: bool, reader: LineReader, keying: DigestOptions
+) -> None:
     compare(make_piece([json.dumps(value, ensure_ascii=escaped).encode() for value in values], reader), keying)
 
 
@@ -138,9 +140,9 @@ def test_shapes_of_lines_that_are_left_count_too(lines: list[bytes]) -> None:
     compare(make_piece(lines))
 
 
-def cut(data: bytes, size: int, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
+def cut(data: bytes, size: int, options: ReadOptions, notes: ReaderNotes) -> Iterator[Chunk]:
     """The pieces of a file as another process gets them."""
-    chunks = Expanded(data[at : at + size] for at in range(0, len(data), size))
+    chunks = ByteStream(data[at : at + size] for at in range(0, len(data), size))
     pieces = (read_text_lines if options.format == "lines" else read_json)("a.jsonl", chunks, options, notes)
     return (pickle.loads(pickle.dumps(piece)) for piece in pieces)
 
@@ -149,7 +151,7 @@ def cut(data: bytes, size: int, options: ReadOptions, notes: Notes) -> Iterator[
 @pytest.mark.parametrize("options", [ReadOptions(), ReadOptions(reading=1), ReadOptions(format="lines")])
 def test_file_is_cut_alike(end: bytes, options: ReadOptions) -> None:
     data = b'{"a":"%s,"}\r\n\n' % (b"a" * 1000) * 70 + b'{"b":2}' + end
-    notes, plain_notes = Notes(), Notes()
+    notes, plain_notes = ReaderNotes(), ReaderNotes()
     made = key_all(cut(data, 777, options, notes), EXACT)
     with without_kernel():
         assert made == key_all(cut(data, 1 << 20, options, plain_notes), EXACT)

@@ -16,7 +16,7 @@ from glasslog_cli.output import (
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import refuse
 from glasslog_host.files import write_whole
-from glasslog_lab.datasets.options import Notes
+from glasslog_lab.datasets.options import ReaderNotes
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.plan import INPUTS
 
@@ -52,7 +52,7 @@ def apply(
     from glasslog_lab.detection.watermark.candidate_selection import answer_inputs, list_choices, pick_versions
     from glasslog_lab.locations import as_location
 
-    pair, notes = [as_location(version, "dataset") for version in versions or []], Notes()
+    pair, notes = [as_location(version, "dataset") for version in versions or []], ReaderNotes()
     if len(pair) not in {0, 2}:
         refuse(
             "COINS-11", f"{len(pair)} dataset version(s) given instead of 2", "give both versions, or none for labels"
@@ -129,7 +129,7 @@ def evaluate(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argumen
     from glasslog_lab.detection.watermark.quality import measure_quality, read_tasks
     from glasslog_lab.detection.watermark.quality_models import LoadedModel, ServedModel
 
-    serving_key, notes = ServingKey.read(key), Notes()
+    serving_key, notes = ServingKey.read(key), ReaderNotes()
     serving_key.require("text")
     task_list = read_tasks(tasks, notes)
     _print_notes(notes)
@@ -163,7 +163,7 @@ def evaluate(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argumen
         raise typer.Exit(EXIT_UNKNOWN)
 
 
-def _print_notes(notes: Notes) -> None:
+def _print_notes(notes: ReaderNotes) -> None:
     """Print the reader's guesses about the files' formats."""
     notes.new = True  # these files were never read with reading version 1
     for line in notes.lines():

@@ -19,11 +19,11 @@ from glasslog.detection.overlap.challenge import (
 )
 from glasslog.records import Blinding, encode_proof
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab.datasets.index import RecordsIndex
-from glasslog_lab.datasets.measure import Means, measure_dataset
+from glasslog_lab.datasets.execution.scheduler import OnRecords
+from glasslog_lab.datasets.index.index_file import RecordsIndex
+from glasslog_lab.datasets.measure import ExecutionOptions, measure_dataset
 from glasslog_lab.datasets.options import ReadOptions
 from glasslog_lab.datasets.record import Record
-from glasslog_lab.datasets.spreading import OnRecords
 from glasslog_lab.detection.overlap.record_texts import (
     NgramPosition,
     SequenceReader,
@@ -59,7 +59,7 @@ class DataFiles:
         options = replace(self.options, texts=True, order=False, normal=False)
         measured = measure_dataset(
             self.path, index, options=options, blinding=self.blinding, croissant=self.croissant, apart=self.apart,
-            on_records=on_records, means=Means(on_steps=self.on_steps),
+            on_records=on_records, means=ExecutionOptions(on_steps=self.on_steps),
         )  # fmt: skip
         return measured.records_root
 

@@ -25,7 +25,7 @@ from glasslog.detection.overlap.ngrams import (
 from glasslog.records.unicode import PINNED_READING
 from glasslog_host.errors import OperatingError
 from glasslog_host.installation import advise_extra
-from glasslog_lab.datasets.kernel import has_kernel
+from glasslog_lab.datasets.software import has_native_extension
 
 if TYPE_CHECKING:
     import numpy as np
@@ -77,7 +77,7 @@ class Hasher:
         """Hash one batch of texts, whose first has the index ``first``."""
         import numpy as np
 
-        if has_kernel():
+        if has_native_extension():
             found = find_packed(_pack(texts), self._epoch, int(self._largest), self._reading)
             self.sequences += found.seen
             places, firsts = np.frombuffer(found.texts, np.int64), np.frombuffer(found.words, np.int64)

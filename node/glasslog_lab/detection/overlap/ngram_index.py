@@ -24,11 +24,11 @@ from glasslog.records.unicode import PINNED_READING
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_read, cannot_write
 from glasslog_lab.datasets.facts import Facts
-from glasslog_lab.datasets.folding import hash_bucket_keys
-from glasslog_lab.datasets.keys import IndexPart, Keys, KeysWriter
+from glasslog_lab.datasets.index.keys import IndexSection, KeysReader, KeysWriter
+from glasslog_lab.datasets.index.tree_hashing import hash_bucket_keys
 
 if TYPE_CHECKING:
-    from glasslog_lab.datasets.resuming import Found
+    from glasslog_lab.datasets.execution.resume import RunSummary
 
 MAGIC = b"glasslog-overlap-index/v1\n"
 _DOMAIN = "glasslog/overlap-index/v1"
@@ -82,7 +82,7 @@ class IndexMaker:
         self.keying.key_records([])
         self.made: IndexSummary | None = None
 
-    def take(self, records_root: bytes, keys: BinaryIO, found: Found, writer: KeysWriter) -> None:
+    def take(self, records_root: bytes, keys: BinaryIO, found: RunSummary, writer: KeysWriter) -> None:
         """Write the index of the dataset with this records root.
 
         Raises:
@@ -114,7 +114,7 @@ class IndexMaker:
         )
 
 
-def _explain_nothing(found: Found, one_in: int) -> OperatingError:
+def _explain_nothing(found: RunSummary, one_in: int) -> OperatingError:
     if not (sequences := found.sequences):
         fact = "the dataset has no text of at least eight words, so it has no n-grams to index"
         fact += f": {found.without_text} of its {found.records} records gave no text" if found.without_text else ""
@@ -140,14 +140,14 @@ class OverlapIndex:
         except OSError as error:
             raise cannot_read(path, error) from error
         try:
-            whole = IndexPart(path, self._file, 0, self._file.seek(0, os.SEEK_END))
+            whole = IndexSection(path, self._file, 0, self._file.seek(0, os.SEEK_END))
             r, end = whole.read_footer(MAGIC, _DOMAIN)
             self.epoch, self.one_in = r.bytes("epoch", exactly=32), r.uint("one in")
             self.records_root = r.bytes("records root", exactly=32)
             about = [r.uint(name) for name in ("reading", "records", "without text")] if r.left else [2, 0, 0]
             self.reading, self.records, self.without_text = about
             r.end()
-            self._keys = Keys(whole._replace(start=len(MAGIC), size=end - len(MAGIC)))
+            self._keys = KeysReader(whole._replace(start=len(MAGIC), size=end - len(MAGIC)))
         except (DecodeError, OperatingError) as error:
             self._file.close()
             step = "name the file that `attest dataset --overlap` wrote: it ends in .overlap"

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from glasslog_host.errors import refuse
 from glasslog_host.files import write_whole
 from glasslog_lab.datasets.canonical_json import Json, write
-from glasslog_lab.datasets.options import Notes
+from glasslog_lab.datasets.options import ReaderNotes
 from glasslog_lab.detection.watermark.input_files import read_values
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.plan import FILE_BYTES_MAX, INPUTS, Choice, read_plan
@@ -37,7 +37,7 @@ def answer_inputs(key: ServingKey, folder: Path) -> Iterator[bytes]:
         yield _encode_line({"input": choice.input, "answer": pick_candidate(key, number, choice.candidates)})
 
 
-def list_choices(first: Path | Location, second: Path | Location, folder: Path, notes: Notes) -> PickCounts:
+def list_choices(first: Path | Location, second: Path | Location, folder: Path, notes: ReaderNotes) -> PickCounts:
     """Write the differing text of two dataset versions into a plan's folder, as its candidates.
 
     Raises:
@@ -66,7 +66,7 @@ def list_choices(first: Path | Location, second: Path | Location, folder: Path, 
 
 
 def pick_versions(
-    key: ServingKey, first: Path | Location, second: Path | Location, folder: Path, output: Path, notes: Notes
+    key: ServingKey, first: Path | Location, second: Path | Location, folder: Path, output: Path, notes: ReaderNotes
 ) -> PickCounts:
     """Write the version of each record that the key picks, as JSON Lines or, for a ``.txt`` file, as plain lines.
 
@@ -112,7 +112,7 @@ def _read_choices(folder: Path) -> Sequence[Choice]:
     return inputs
 
 
-def _read_versions(first: Path | Location, second: Path | Location, notes: Notes) -> Iterator[tuple[Json, Json]]:
+def _read_versions(first: Path | Location, second: Path | Location, notes: ReaderNotes) -> Iterator[tuple[Json, Json]]:
     ended = object()
     for number, (version, other) in enumerate(
         zip_longest(read_values(first, notes), read_values(second, notes), fillvalue=ended)

@@ -11,11 +11,11 @@ from typing import TypeAlias, cast
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.datasets.canonical_json import Json, Literal
-from glasslog_lab.datasets.options import Notes, ReadOptions, Table
-from glasslog_lab.datasets.planning import plan
-from glasslog_lab.datasets.reading import read_records
+from glasslog_lab.datasets.options import CsvOptions, ReaderNotes, ReadOptions
+from glasslog_lab.datasets.readers.dispatch import read_records
+from glasslog_lab.datasets.readers.format_detection import plan
+from glasslog_lab.datasets.readers.source_files import find_suffix, list_sources, read_source
 from glasslog_lab.datasets.record import Record
-from glasslog_lab.datasets.sources import find_suffix, list_sources, read_source
 from glasslog_lab.locations import Location
 
 Row: TypeAlias = Mapping[str, Json]
@@ -36,13 +36,13 @@ def read_rows(path: Path, *, as_meant: bool = False) -> Rows:
     Raises:
         OperatingError: FILE-01 if it is missing; DATA-nn if it is unreadable; COINS-22 if its rows have no field names.
     """
-    notes, rows = Notes(), list[Row]()
+    notes, rows = ReaderNotes(), list[Row]()
     [source] = list_sources(path)
     form = plan([source], ReadOptions(), None, notes)[0][1]
     if form is None or form in {"files", "lines", "samples", "members"}:
         step = "use a .jsonl file with one JSON object per line, or a .csv file with a header"
         refuse("COINS-22", f"{quote(str(path))} contains neither a table nor JSON objects", step)
-    table = Table(header=True if form in {"csv", "tsv"} else None)  # even if the column names are numbers
+    table = CsvOptions(header=True if form in {"csv", "tsv"} else None)  # even if the column names are numbers
     options = ReadOptions(table=table)
     with _advising(), read_source(source) as reading:
         for records in read_records(source, form, reading, options, notes):
@@ -55,7 +55,7 @@ def read_rows(path: Path, *, as_meant: bool = False) -> Rows:
     return Rows(rows, reading.digests()["sha256"], notes.lines())
 
 
-def read_values(path: Path | Location, notes: Notes) -> Iterator[Json]:
+def read_values(path: Path | Location, notes: ReaderNotes) -> Iterator[Json]:
     """Yield a dataset's records as `glasslog attest dataset` reads them, except that a ``.txt`` file is read by line.
 
     ``notes`` receives how the files were parsed. Raises the same errors as that command.

@@ -16,7 +16,7 @@ from glasslog.detection.watermark.score_table import make_table
 from glasslog.detection.watermark.scoring import correlate
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.datasets.options import Notes
+from glasslog_lab.datasets.options import ReaderNotes
 from glasslog_lab.detection.watermark.input_files import read_values
 from glasslog_lab.detection.watermark.key_file import ServingKey
 
@@ -148,7 +148,7 @@ class Quality:
         }  # fmt: skip
 
 
-def read_tasks(path: Path, notes: Notes) -> list[Task]:
+def read_tasks(path: Path, notes: ReaderNotes) -> list[Task]:
     """Read tasks from a file in any dataset format. ``notes`` receives how it was parsed.
 
     Raises:
@@ -164,7 +164,7 @@ def read_tasks(path: Path, notes: Notes) -> list[Task]:
     return tasks
 
 
-def _read_tasks(path: Path, notes: Notes) -> Iterator[Task]:
+def _read_tasks(path: Path, notes: ReaderNotes) -> Iterator[Task]:
     for number, value in enumerate(read_values(path, notes), 1):
         fields = cast("Mapping[str, Any]", value if isinstance(value, dict) else {})
         row = {_plain(name): item for name, item in fields.items()}

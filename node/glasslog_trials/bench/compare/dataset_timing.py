@@ -8,7 +8,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from glasslog_host.installation import advise_packages
-from glasslog_lab.datasets.kernel import SWITCH, why_no_kernel
+from glasslog_lab.datasets.software import SWITCH, why_no_native_extension
 from glasslog_trials.bench.compare import baselines
 from glasslog_trials.bench.compare.process_cost import Cost, run
 from glasslog_trials.bench.compare.rows import BenchSettings, MissingPrerequisiteError
@@ -24,7 +24,7 @@ def need(*packages: str, kernel: bool = False) -> None:
     for package in packages:
         if find_spec(package) is None:
             raise MissingPrerequisiteError(f"{package} is not installed: {advise_packages(package)}")
-    if kernel and (why := why_no_kernel()) is not None:
+    if kernel and (why := why_no_native_extension()) is not None:
         raise MissingPrerequisiteError(f"no native extension: {why}")
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from statistics import median
 
 from glasslog_host.processors import count_processors
-from glasslog_lab.datasets.kernel import why_no_kernel
+from glasslog_lab.datasets.software import why_no_native_extension
 from glasslog_trials.bench.compare.dataset_timing import EXACT, attest, need, time_baseline, warm_up
 from glasslog_trials.bench.compare.rows import (
     FLAT,
@@ -79,7 +79,7 @@ def _measure_growth(setting: BenchSettings) -> list[Outcome]:
     warm_up(setting, "jsonl")
     pairs = setting.in_turn(partial(attest, setting, many, watch=True), partial(attest, setting, few, watch=True))
     note = "with the normal root; " + (
-        "with the native extension" if why_no_kernel() is None else "without the native extension"
+        "with the native extension" if why_no_native_extension() is None else "without the native extension"
     )
     peaks = [
         (large.peak_bytes / 2**20, small.peak_bytes / 2**20)

@@ -27,12 +27,12 @@ from glasslog.records import (
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets.canonical_json import JsonError, canonicalize
 from glasslog_lab.datasets.croissant import read_croissant
-from glasslog_lab.datasets.index import DatasetFile, MeasuredAs, RecordsIndex, write_index
-from glasslog_lab.datasets.keys import KeysWriter
-from glasslog_lab.datasets.options import Notes, ReadOptions
-from glasslog_lab.datasets.sources import Expanded
-from glasslog_lab.datasets.tables import read_table
-from glasslog_lab.datasets.tar import read_samples
+from glasslog_lab.datasets.index.index_file import DatasetFile, IndexMetadata, RecordsIndex, write_index
+from glasslog_lab.datasets.index.keys import KeysWriter
+from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
+from glasslog_lab.datasets.readers.csv_reader import read_table
+from glasslog_lab.datasets.readers.source_files import ByteStream
+from glasslog_lab.datasets.readers.tar import read_samples
 from system.fuzz.mutators import mutate_cbor, mutate_json
 from system.fuzz.target import Target, accepted
 
@@ -77,12 +77,12 @@ def run_json(data: bytes) -> None:
 
 
 def run_csv(data: bytes) -> None:
-    for piece in read_table("x", Expanded(iter([data])), ",", ReadOptions(), Notes()):
+    for piece in read_table("x", ByteStream(iter([data])), ",", ReadOptions(), ReaderNotes()):
         assert all(len(record.digest) == 32 for record in piece.records())
 
 
 def run_tar(data: bytes) -> None:
-    for piece in read_samples("x", Expanded(iter([data])), ReadOptions(), Notes()):
+    for piece in read_samples("x", ByteStream(iter([data])), ReadOptions(), ReaderNotes()):
         assert {record.kind for record in piece.records()} == {"sample"}
 
 
@@ -107,7 +107,7 @@ def run_index(data: bytes) -> None:
 
 @lru_cache(1)
 def _index() -> bytes:
-    file, about = io.BytesIO(), MeasuredAs(name="x", reading=2, record_form="file:bytes")
+    file, about = io.BytesIO(), IndexMetadata(name="x", reading=2, record_form="file:bytes")
     keys, files = io.BytesIO(b"".join(_DIGESTS)), [DatasetFile("x", 1, bytes(32), 9)]
     write_index(file, KeysWriter(keys_root=None), keys, None, about, files, order=True)
     return file.getvalue()
