@@ -25,7 +25,7 @@ ACCUSING = "taken", "stolen", "distilled from"
 
 
 def work_out(folder: Path, table: Path) -> tuple[float, float]:
-    """Return z and log10 of p by the page's formulas (specs/coins.md, B1, B17 and B18), without the product's code."""
+    """Return z and log10 of p by the page's formulas (watermark.md, B1, B17 and B18), without the product's code."""
     key = bytes.fromhex(json.loads((folder / "coins.key").read_bytes())["key"])
     lean = squares = 0
     for number, _, value in struct.iter_unpack(">IIi", table.read_bytes().split(b"\n", 2)[2]):

@@ -1,4 +1,4 @@
-/** Evaluate a fingerprint match after excluding matrices that unrelated models share (specs/imprints.md, F6 to F9). */
+/** Evaluate a fingerprint match after excluding matrices that unrelated models share (fingerprint.md, F6 to F9). */
 
 import { equal } from "../verifier/bytes.ts";
 import { Formulas } from "./formula-matrices.ts";

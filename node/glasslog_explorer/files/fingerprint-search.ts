@@ -1,4 +1,4 @@
-/** Compare a local model with the log's weight fingerprints. The result is at most a lead (specs/imprints.md, F12). */
+/** Compare a local model with the log's weight fingerprints. The result is at most a lead (fingerprint.md, F12). */
 
 import type { Finder } from "../search/types.ts";
 import { type Said, say } from "../sentences.ts";

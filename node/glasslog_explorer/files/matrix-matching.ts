@@ -1,4 +1,4 @@
-/** Compare each fingerprinted matrix with every local matrix of the same size (specs/imprints.md, F4, F12). */
+/** Compare each fingerprinted matrix with every local matrix of the same size (specs/fingerprint.md, F4, F12). */
 
 import { PACKINGS, Rows } from "./dtypes.ts";
 import { attempt, readBytes, Unfit } from "./file-reader.ts";

@@ -35,7 +35,7 @@ export interface Signs {
   bits: Uint8Array;
 }
 
-/** A matrix by the signs of its chosen rows and of its chosen columns (specs/imprints.md, F3). */
+/** A matrix by the signs of its chosen rows and of its chosen columns (specs/fingerprint.md, F3). */
 export interface MatrixSigns {
   rows: number;
   columns: number;

@@ -1,4 +1,4 @@
-"""The weight fingerprint predicate: SimHash sign bits that identify modified copies of a model (specs/imprints.md)."""
+"""The weight fingerprint predicate: SimHash sign bits that identify modified copies of a model (fingerprint.md)."""
 
 from __future__ import annotations
 

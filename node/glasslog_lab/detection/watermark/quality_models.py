@@ -1,4 +1,4 @@
-"""Generate from a local or served model with and without the watermark, to evaluate quality (specs/coins.md, B9)."""
+"""Generate from a local or served model with and without the watermark, to evaluate quality (watermark.md, B9)."""
 
 from __future__ import annotations
 

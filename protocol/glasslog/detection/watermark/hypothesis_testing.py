@@ -177,7 +177,7 @@ def _is_about(entry: Entry, digests: Mapping[str, bytes]) -> bool:
 def _check_logged(
     digest: bytes, case: OpenedCase, entries: Sequence[Entry], counted: LogCounts | None
 ) -> tuple[Entry | None, TestedRule]:
-    """Find the commitment to the table and check that it precedes the reveal (specs/coins.md, B14).
+    """Find the commitment to the table and check that it precedes the reveal (specs/watermark.md, B14).
 
     A later table could be forged with the key. Each commitment covers one table for one secret, or an examiner could
     commit to many and pick the best once the key is known.
@@ -235,7 +235,7 @@ def _check_age(case: OpenedCase, entries: Sequence[Entry], since: str | None, ac
 
 
 def _check_reveal(case: OpenedCase, entries: Sequence[Entry], counted: LogCounts | None) -> TestedRule:
-    """Check that the suspect was logged before the secret was first revealed (specs/coins.md, B15)."""
+    """Check that the suspect was logged before the secret was first revealed (specs/watermark.md, B15)."""
     if counted is None:
         return _rule("COINS-04", "unknown", say("finding.coins.rule.opening-unseen"))
     if not entries:
