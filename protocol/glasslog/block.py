@@ -88,9 +88,6 @@ def ref_of(header: Header, leaf: bytes) -> Ref:
     return Ref(header.author, header.seq, sha256(leaf).digest())
 
 
-# --- headers --------------------------------------------------------------------------------------
-
-
 def encode_header_leaf(sign1: bytes) -> bytes:
     """Return the leaf of a header's COSE_Sign1."""
     return HEADER_START + codec.encode(sign1)
@@ -172,9 +169,6 @@ def verify_header(
     if not verify(key, cose.to_be_signed(payload, term.rules), signature):
         raise SignatureError("BLOCK-05", f"block {header.seq} of {header.author} is not signed by its key")
     return header
-
-
-# --- blocks ---------------------------------------------------------------------------------------
 
 
 def build_block(  # noqa: PLR0913 - a header has that many fields

@@ -94,9 +94,6 @@ class Checkpoint:
         verify_inclusion(index, self.size, hash_leaf(leaf), path, self.root)
 
 
-# --- signed messages ------------------------------------------------------------------------------
-
-
 def cosignature_v1_message(time: int, text: str) -> bytes:
     """Return the message that a 0x04 cosignature signs (C2SP tlog-cosignature, "Ed25519 signed message")."""
     return f"cosignature/v1\ntime {time}\n{text}".encode()
@@ -140,9 +137,6 @@ def check_line(key: VerifierKey, text: str, signature: bytes) -> bool:
             return False
         return verify_mldsa44(key.key, subtree_v1_message(key.name, time, checkpoint), raw)
     return False
-
-
-# --- one validator's three lines ------------------------------------------------------------------
 
 
 class Cosigner(NamedTuple):

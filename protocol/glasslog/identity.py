@@ -114,9 +114,6 @@ class MlDsa44Key:
         return f"MlDsa44Key(public={self.public[:8].hex()}...)"
 
 
-# --- C2SP verifier keys ---------------------------------------------------------------------------
-
-
 @lru_cache(maxsize=512)  # every checkpoint has the same few names
 def is_key_name(name: str) -> bool:
     """Return whether ``name`` can name a key: no space, control character or ``+``, 1..255 UTF-8 bytes."""

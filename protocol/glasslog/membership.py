@@ -119,7 +119,7 @@ class Membership:
         return self._by_name.get(name)
 
     def index_of(self, name: str) -> int | None:
-        """Return the validator index of *name*, or None when it is no validator."""
+        """Return the validator index of *name*, or None if it is not a validator."""
         return self._indices.get(name)
 
     def vote_key(self, index: int) -> bytes:

@@ -38,8 +38,6 @@ _SURROGATE = re.compile("[\ud800-\udfff]")
 _INTEGER_DIGITS_MAX = 20  # of 2**64 - 1; longer ones need not be converted to be refused
 _FLOAT_DIGITS_MAX = 17  # enough to identify any double (RFC 8259 section 6)
 
-# --- CBOR -----------------------------------------------------------------------------------------
-
 
 def encode_statement(statement: Statement, rules: Rules = FIRST) -> bytes:
     """Return the canonical CBOR of a statement, for a log that has these rules.
@@ -159,9 +157,6 @@ def _show(path: _Path | None) -> str:
         path, key = path
         names.append(f"[{key}]" if isinstance(key, int) else f".{key!s}")
     return "".join(reversed(names)).lstrip(".")
-
-
-# --- JSON -----------------------------------------------------------------------------------------
 
 
 def from_json(text: str | bytes) -> Statement:

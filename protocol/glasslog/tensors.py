@@ -154,7 +154,7 @@ def decode_list(data: bytes) -> list[Tensor]:
     """Decode a tensor list, in the order of the content tree.
 
     Raises:
-        DecodeError: CBOR-nn; WEIGHTS-03 it is no list of tensors, or not in order.
+        DecodeError: CBOR-nn; WEIGHTS-03 if it is not a sorted tensor list.
     """
     match codec.decode(data, size_max=LIST_BYTES_MAX):
         case [str(label), list(listed)] if label == LIST_LABEL:

@@ -57,6 +57,15 @@ class Edge:
         """Return the edge of the tree without leaves."""
         return cls(0, ())
 
+    @classmethod
+    def read(cls, size: int, read: TileRead) -> Edge:
+        """Return the edge of a tree of ``size`` leaves, calling ``read`` for each partial tile."""
+        partials: list[bytes] = []
+        for level in range((size.bit_length() + 7) // _TILE_BITS):
+            index, width = divmod(size >> _TILE_BITS * level, TILE_WIDTH)
+            partials.append(read(level, index, width) if width else b"")
+        return cls(size, tuple(partials))
+
     def extend(self, leaf_hashes: bytes) -> tuple[Edge, tuple[Tile, ...]]:
         """Return the edge after appending leaves, and the tiles this completed: each once, lower levels first.
 
@@ -204,9 +213,6 @@ class HashReader:
         return tile
 
 
-# --- paths ----------------------------------------------------------------------------------------
-
-
 @dataclass(frozen=True, slots=True)
 class TilePath:
     """A parsed tlog-tiles path: a tile or, if ``level`` is None, an entry bundle."""
@@ -253,8 +259,6 @@ def _index_path(index: int, width: int) -> str:
         groups = f"x{index % 1000:03}/{groups}"
     return groups if width == TILE_WIDTH else f"{groups}.p/{width}"
 
-
-# --- entry bundles --------------------------------------------------------------------------------
 
 _LENGTH = Struct(">H")
 

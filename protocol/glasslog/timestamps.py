@@ -118,7 +118,7 @@ class ClockRuleTracker:
         self.changes: list[tuple[int, ClockDeclaration | Voting]] = []  # enough to rebuild this state
         self._validators = frozenset(validators)
         self._counts = dict.fromkeys(validators, 0)  # of changes
-        self._standing: dict[str, tuple[int, bytes]] = {}  # by validator: leaf index and attestation id
+        self._current: dict[str, tuple[int, bytes]] = {}  # by validator: leaf index and attestation id
         self._turns: list[int] = []  # leaves after which a quorum is gained or lost, alternately
 
     def take(self, index: int, leaf: bytes) -> None:
@@ -139,15 +139,15 @@ class ClockRuleTracker:
             self._turn(index)
             return
         count = self._counts.get(declaration.author, CHANGES_MAX)
-        is_current = self._standing.get(declaration.author, (0, b""))[1] == declaration.statement
+        is_current = self._current.get(declaration.author, (0, b""))[1] == declaration.statement
         if count == CHANGES_MAX or is_current == declaration.follows:
             return
         self.changes.append((index, declaration))
         self._counts[declaration.author] = count + 1
         if declaration.follows and count + 1 < CHANGES_MAX:
-            self._standing[declaration.author] = index, declaration.statement
+            self._current[declaration.author] = index, declaration.statement
         else:
-            self._standing.pop(declaration.author, None)
+            self._current.pop(declaration.author, None)
         self._turn(index)
 
     def _turn(self, index: int) -> None:
@@ -157,7 +157,7 @@ class ClockRuleTracker:
     @property
     def standing(self) -> Mapping[str, int]:
         """The validators that currently follow the clock rule, each with the index of its declaration."""
-        found = {name: index for name, (index, _) in self._standing.items() if name in self._validators}
+        found = {name: index for name, (index, _) in self._current.items() if name in self._validators}
         return MappingProxyType(found)
 
     @property
@@ -173,9 +173,6 @@ class ClockRuleTracker:
     def date(self, first: int, time: int) -> Date:
         """Return the date of the entries of the height that begins at leaf ``first`` and ends with this time."""
         return Date(time, self.is_bounded(first))
-
-
-# --- formatting times -----------------------------------------------------------------------------
 
 
 def format_timestamp(milliseconds: int) -> str:

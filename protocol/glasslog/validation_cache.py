@@ -186,9 +186,6 @@ def _matches(shape: _PrefixedShape, value: int, seq: int) -> bool:
     return in_ranges and value & shape.mask == shape.pattern + seq * shape.unit
 
 
-# --- learning -------------------------------------------------------------------------------------
-
-
 @dataclass(slots=True)
 class _ShapeBuilder:
     """A shape builder. All bytes start as exact, and variable fields are then freed."""

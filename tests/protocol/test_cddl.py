@@ -42,6 +42,7 @@ from glasslog.reconfiguration.messages import (
     Stopped,
     approval_bytes,
     candidate_bytes,
+    decode_decision,
 )
 from glasslog.rule_versions import KNOWN, NEWEST, Rules
 from glasslog.statement import STATEMENT_TYPE, encode_statement

@@ -218,5 +218,5 @@ def test_checkpoint_note_of_the_largest_network_fits_stock_clients() -> None:
 
 
 def test_checkpoint_note_without_signatures_is_our_bug() -> None:
-    with pytest.raises(ValueError, match="without a signature"):
+    with pytest.raises(ValueError, match="at least one signature"):
         format_checkpoint(CHECKPOINT, [])

@@ -103,7 +103,7 @@ def test_membership_judges_headers_by_the_rules_of_its_epoch() -> None:
         )  # fmt: skip
         block = build(term=members.term)
         assert members.read_header(block.leaf, verify_ed25519) == block.header
-        with pytest.raises(ProtocolError, match="BLOCK-02 a block header by version"):
+        with pytest.raises(ProtocolError, match="BLOCK-02 the block header uses version"):
             (second if members is first else first).read_header(block.leaf, verify_ed25519)
 
 

@@ -181,7 +181,7 @@ def test_decode_statement_judges_as_encode_does() -> None:
 )  # fmt: skip
 def test_only_version_2_of_the_rules_takes_whatever_in_toto_allows(edit: Callable[[dict[str, Any]], object]) -> None:
     statement = _change(edit)
-    with pytest.raises(DecodeError, match=r"\(a network with version 2 of the rules takes it\)"):
+    with pytest.raises(DecodeError, match=r"\(a network with version 2 of the rules accepts it\)"):
         encode_statement(statement)
     data = encode_statement(statement, NEWEST)
     assert decode_statement(data) == from_json(to_json(statement)) == statement

@@ -174,9 +174,6 @@ def _name_view(membership: Membership, view: int) -> str:
     return f"view {view}" if membership.epoch == 1 else f"view {view} of epoch {membership.epoch}"
 
 
-# --- archives -----------------------------------------------------------------------------------------
-
-
 def _certificates(side: Voters, epoch: int, start: int) -> Iterator[Certificate]:
     for encoded in side.archive.certificates(epoch, start - 1, None):
         try:
@@ -248,9 +245,6 @@ def _makes_final(encoded: bytes, proposal: Proposal, tally: Tally) -> bool:
     except ProtocolError:
         return False
     return (certificate.epoch, certificate.view) == (proposal.epoch, proposal.view)
-
-
-# --- votes --------------------------------------------------------------------------------------------
 
 
 def _contradict(first: Certificate, second: Certificate) -> bool:

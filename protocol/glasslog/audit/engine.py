@@ -109,17 +109,17 @@ class _AuditRun:
         checkpoint = self.published.checkpoint
         marked = 0 if checkpoint is None else checkpoint.size
         membership_hashes = list_membership_hashes(self.epoch_history or (EpochMembership(founders),))
-        errand = RangeTask(founding, marked, listener, self.epoch_history)
-        stretches = ahead.stretches(errand)  # audited while signatures are verified here
+        task = RangeTask(founding, marked, listener, self.epoch_history)
+        ranges = ahead.stretches(task)  # audited while signatures are verified here
         self.feed([LeafRun(0, join_entries(founding))])
         self.walk.conclude_founding()
         founded = self._current_state()
         assert founded is not None, "its leaves have just been read"
-        for last, stretch in stretches:
+        for last, result in ranges:
             if last <= self.walk.index:
                 continue  # the previous height already reached that far
-            if stretch is not None and self._continues(stretch):
-                self._adopt(stretch)
+            if result is not None and self._continues(result):
+                self._adopt(result)
             else:
                 self.feed(runs_until(self.source, self.walk.index, last, membership_hashes))
             if self.report.findings.count:
@@ -132,34 +132,34 @@ class _AuditRun:
     def _current_state(self) -> AuditState | None:
         return self.walk.current_state(None if self.finality is None else self.finality.final)
 
-    def _continues(self, stretch: RangeResult) -> bool:
+    def _continues(self, result: RangeResult) -> bool:
         """Return whether a range's assumed start state, authors' tips included, equals the audit's current state."""
         assert self.walk.membership is not None, "founded"
         unbegun = Tip(0, self.walk.membership.genesis_hash, 0)
-        tips = [(self.walk.frontier.get(author, unbegun), tip) for author, tip in stretch.supposed.items()]
-        return self._current_state() == stretch.start and all(here == supposed for here, supposed in tips)
+        tips = [(self.walk.frontier.get(author, unbegun), tip) for author, tip in result.supposed.items()]
+        return self._current_state() == result.start and all(here == supposed for here, supposed in tips)
 
-    def _adopt(self, stretch: RangeResult) -> None:
+    def _adopt(self, result: RangeResult) -> None:
         """Advance to the end of a pre-audited range, and pass its results to the listeners."""
-        self.walk.skip(stretch.end, stretch.epoch_history, stretch.tips, stretch.blocks, stretch.entries)
-        self.walk.keep_evidence(stretch.evidence)
-        self.walk.evidence_left += stretch.evidence_left
-        self.report.certificates += stretch.certificates
-        if stretch.certified[0]:
-            self.report.certified, self.report.certified_height = stretch.certified
-        for epoch_info in stretch.epoch_history:
+        self.walk.skip(result.end, result.epoch_history, result.tips, result.blocks, result.entries)
+        self.walk.keep_evidence(result.evidence)
+        self.walk.evidence_left += result.evidence_left
+        self.report.certificates += result.certificates
+        if result.certified[0]:
+            self.report.certified, self.report.certified_height = result.certified
+        for epoch_info in result.epoch_history:
             for listener in filter(None, (self.finality, self._listener)):
                 listener.enter_epoch(epoch_info)
-        if self.finality is not None and stretch.end.final is not None:
-            self.finality.final = stretch.end.final
+        if self.finality is not None and result.end.final is not None:
+            self.finality.final = result.end.final
         if self.descent is not None:
-            self.descent.join(stretch.heights)
-            self.descent.final = stretch.tip or self.descent.final
-        self.clocks.join(stretch.clocks)
-        if stretch.marked is not None:
-            self.published.close_height(stretch.marked)
-        if stretch.part is not None:
-            cast("SplittableListener", self._listener).join(stretch.part)
+            self.descent.join(result.heights)
+            self.descent.final = result.tip or self.descent.final
+        self.clocks.join(result.clocks)
+        if result.marked is not None:
+            self.published.close_height(result.marked)
+        if result.part is not None:
+            cast("SplittableListener", self._listener).join(result.part)
         if self._progress is not None:
             self._progress(self.walk.index)
 

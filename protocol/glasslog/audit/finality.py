@@ -24,7 +24,7 @@ class FinalityCheck(Listener):
         self._report = report
         self._findings = report.findings
         self._membership: Membership | None = None
-        self._tenures: EpochHistory = ()
+        self._epoch_history: EpochHistory = ()
         self._tally: Tally | None = None
         # View and digest of the last height's proposal, which is the next one's parent. The digest is empty if unknown.
         self.final = (0, b"")
@@ -37,13 +37,13 @@ class FinalityCheck(Listener):
 
     def resume(self, epoch_history: EpochHistory, final: tuple[int, bytes]) -> None:
         """Continue after the height with this view and digest, in the last of these epochs."""
-        self._tenures, self._membership = epoch_history, epoch_history[-1].members
+        self._epoch_history, self._membership = epoch_history, epoch_history[-1].members
         self._tally = Tally(self._membership, verify_ed25519, -1)
         self.final = final
 
     def enter_epoch(self, epoch_info: EpochMembership) -> None:
         """Switch to the new epoch's validators. Views restart at the reconfiguration's height (Y8)."""
-        self.resume((*self._tenures, epoch_info), (0, self.final[1]))
+        self.resume((*self._epoch_history, epoch_info), (0, self.final[1]))
 
     def close_height(self, closed: ClosedHeight) -> None:
         """Check the proposal of a height, and the certificates of the views that led to it."""
@@ -78,7 +78,7 @@ class FinalityCheck(Listener):
             self._check_certificate(encoded, "above the last height")
         for number, encoded in enumerate(self._archive.evidence()):
             try:
-                check_evidence(decode_evidence(encoded), self._tenures)
+                check_evidence(decode_evidence(encoded), self._epoch_history)
             except ProtocolError as error:
                 self._findings.add("AUDIT-20", f"evidence {number}", str(error))
 

@@ -157,9 +157,6 @@ def _best_pair(in_smaller: Sequence[SignedLine], in_larger: Sequence[SignedLine]
     return same[0] if same else (in_smaller[0], in_larger[0])
 
 
-# --- consistency of two trees ---------------------------------------------------------------------
-
-
 def read_tiles(source: Source) -> HashReader:
     """Return a reader of subtree hashes from a copy's tiles. A missing tile raises as one of the wrong length."""
     return HashReader(source.size, lambda level, index, width: source.tile(level, index, width) or b"")

@@ -113,13 +113,13 @@ class LeafScan:
 
     # --- resuming ---------------------------------------------------------------------------------
 
-    def resume(self, standing: AuditState, genesis: Genesis, epoch_history: EpochHistory) -> None:
+    def resume(self, state: AuditState, genesis: Genesis, epoch_history: EpochHistory) -> None:
         """Resume at the end of a height, in the last of these epochs. The tree must already be at that size.
 
         The authors' tips are unknown, so ``supposed`` records the tip that each author's first block implies.
         """
         self.genesis, self.membership, self.epoch_history = genesis, epoch_history[-1].members, epoch_history
-        self.index, self.height, self.last_ending = standing.edge.size, standing.height, standing.ending
+        self.index, self.height, self.last_ending = state.edge.size, state.height, state.ending
         self._is_resumed = True
 
     def current_state(self, final: tuple[int, bytes] | None) -> AuditState | None:
@@ -263,7 +263,7 @@ class LeafScan:
     def _blame_founding(self, leaves: list[bytes], error: ProtocolError) -> None:
         culprits = self._find_altered(0, leaves)
         for index in culprits:
-            self._findings.at_leaf("AUDIT-02", index, f"not the leaf that the tiles hold; {error}")
+            self._findings.at_leaf("AUDIT-02", index, f"the leaf differs from the stored tiles; {error}")
         if not culprits:
             at = max(0, len(self._founding) - 1)
             if (other := _name_format(leaves[0])) is not None:
@@ -432,7 +432,7 @@ class LeafScan:
         except ProtocolError:
             return  # reported later, at the height-end leaf
 
-    def _read_tenure(self) -> EpochMembership | None:
+    def _read_next_epoch(self) -> EpochMembership | None:
         """Return the epoch that begins after the open height, or None if that height is not a reconfiguration.
 
         Raises:
@@ -448,7 +448,7 @@ class LeafScan:
         except ProtocolError as error:
             culprits = self._find_altered(first, self._change)
             for index in culprits:
-                self._findings.at_leaf("AUDIT-25", index, f"not the leaf that the tiles hold; {error}")
+                self._findings.at_leaf("AUDIT-25", index, f"the leaf differs from the stored tiles; {error}")
             if not culprits:
                 self._findings.at_leaf("AUDIT-25", first, str(error))
             raise ScanAbortedError(_UNKNOWN_MEMBERS) from error
@@ -466,7 +466,7 @@ class LeafScan:
         self._height_blocks = 0
 
     def _take_ending(self, leaf: bytes, leaf_hash: bytes) -> None:
-        index, epoch_info = self.index, self._read_tenure()
+        index, epoch_info = self.index, self._read_next_epoch()
         if self._pending:
             first = index - len(self._pending)
             self._findings.at_leaf("AUDIT-03", first, f"leaves {first} to {index - 1} are in no block")

@@ -41,7 +41,7 @@ class RangeTask:
     """The inputs that a worker needs, besides the log, to audit a range.
 
     ``founding`` are the genesis and membership leaves. ``marked`` is the checkpoint's size, at which the root is
-    needed. ``listener`` is split for each range. ``epoch_history`` are the log's estimated epochs, empty in the first epoch.
+    needed. ``listener`` is split for each range. ``epoch_history`` is estimated, and empty in the first epoch.
     """
 
     founding: tuple[bytes, ...]
@@ -96,7 +96,7 @@ def summarise_range(
 class RangeProvider(Protocol):
     """A supplier of pre-audited ranges, such as a pool of workers or a saved audit."""
 
-    def stretches(self, errand: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
+    def stretches(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
         """Start the work, and yield in order each range's end size with its result, or None if it has none."""
         ...
 
@@ -122,26 +122,26 @@ def list_membership_hashes(epoch_history: EpochHistory) -> tuple[bytes, ...]:
     return tuple([epoch_info.members.membership_hash for epoch_info in epoch_history])
 
 
-def runs_until(source: Source, start: int, last: int, marks: Sequence[bytes]) -> Iterator[LeafRun]:
+def runs_until(source: Source, start: int, last: int, membership_hashes: Sequence[bytes]) -> Iterator[LeafRun]:
     """Yield the leaves from ``start`` to the end of the first height that ends at size ``last`` or above.
 
-    ``marks`` are the membership hashes of the log's epochs.
+    ``membership_hashes`` are those of the log's epochs.
     """
     previous: LeafRun | None = None
     for run in runs_from(source, start):
         if previous is not None:
-            cut = _cut(previous, last, marks) if run.first_index >= last else None
+            cut = _cut(previous, last, membership_hashes) if run.first_index >= last else None
             yield cut or previous
             if cut is not None:
                 return
         previous = run
     if previous is not None:
-        yield _cut(previous, last, marks) or previous
+        yield _cut(previous, last, membership_hashes) or previous
 
 
-def _cut(run: LeafRun, last: int, marks: Sequence[bytes]) -> LeafRun | None:
+def _cut(run: LeafRun, last: int, membership_hashes: Sequence[bytes]) -> LeafRun | None:
     """Return a run up to its first height-end leaf at size ``last`` or above, or None if it has none."""
-    if not any(mark in run.bundle for mark in marks):
+    if not any(value in run.bundle for value in membership_hashes):
         return None
     try:
         leaves = split_entries(run.bundle)
@@ -153,18 +153,18 @@ def _cut(run: LeafRun, last: int, marks: Sequence[bytes]) -> LeafRun | None:
     return None
 
 
-def audit_range(source: Source, errand: RangeTask, first: int, last: int) -> RangeResult | None:
+def audit_range(source: Source, task: RangeTask, first: int, last: int) -> RangeResult | None:
     """Audit from the first height end at or after size ``first`` to the first at or after size ``last``.
 
     Return None on any problem, which the main audit then finds and reports.
     """
     try:
-        genesis, founded = _read_genesis(errand.founding)
-        epoch_history = errand.epoch_history or (EpochMembership(founded),)
-        start = _assume_state(source, errand, range(first, last), epoch_history)
+        genesis, founded = _read_genesis(task.founding)
+        epoch_history = task.epoch_history or (EpochMembership(founded),)
+        start = _assume_state(source, task, range(first, last), epoch_history)
         if start is None:
             return None
-        report, mark = Report(""), _HeightAtSize(errand.marked)
+        report, at_checkpoint = Report(""), _HeightAtSize(task.marked)
         tree = Tree(source, report.findings, start.edge)
         walk = LeafScan(tree, report.findings)
         known = epoch_history[: start.epoch]
@@ -176,8 +176,8 @@ def audit_range(source: Source, errand: RangeTask, first: int, last: int) -> Ran
             walk.subscribe(finality)
         clocks = ClockReader([validator.name for validator in known[-1].members.validators])
         heights = HeightRecorder() if start.edge.size < epoch_history[-1].begins else None
-        part = None if errand.listener is None else errand.listener.part()
-        walk.subscribe(mark, clocks, *[listener for listener in (part, heights) if listener is not None])
+        part = None if task.listener is None else task.listener.part()
+        walk.subscribe(at_checkpoint, clocks, *[listener for listener in (part, heights) if listener is not None])
         for run in runs_until(source, start.edge.size, last, list_membership_hashes(epoch_history)):
             walk.feed(run)
     except (ProtocolError, ScanAbortedError):
@@ -186,7 +186,7 @@ def audit_range(source: Source, errand: RangeTask, first: int, last: int) -> Ran
     if report.findings.count or end is None or end.edge.size < last:
         return None
     events = () if heights is None else heights.events
-    return replace(summarise_range(start, end, walk, report, clocks, mark.closed), part=part, heights=events)
+    return replace(summarise_range(start, end, walk, report, clocks, at_checkpoint.closed), part=part, heights=events)
 
 
 def is_prefix_of(source: Source, result: RangeResult) -> bool:
@@ -207,15 +207,15 @@ def is_prefix_of(source: Source, result: RangeResult) -> bool:
     return is_founded_alike and end.size <= source.size and _read_edge(source, end.size) == end
 
 
-def _assume_state(source: Source, errand: RangeTask, sizes: range, epoch_history: EpochHistory) -> AuditState | None:
+def _assume_state(source: Source, task: RangeTask, sizes: range, epoch_history: EpochHistory) -> AuditState | None:
     """Return the assumed audit state at the first height end in ``sizes``, from leaves, tiles and archive."""
-    if sizes.start <= len(errand.founding):
-        return _state_at_genesis(source, errand.founding, epoch_history[0].members)
-    marks = list_membership_hashes(epoch_history)
+    if sizes.start <= len(task.founding):
+        return _state_at_genesis(source, task.founding, epoch_history[0].members)
+    membership_hashes = list_membership_hashes(epoch_history)
     for run in source.runs(sizes.start - 1):
         if run.first_index >= sizes.stop:
             return None
-        if not any(mark in run.bundle for mark in marks):
+        if not any(value in run.bundle for value in membership_hashes):
             continue
         for size, leaf in enumerate(split_entries(run.bundle), run.first_index + 1):
             if leaf[:2] == ENDING_START and size in sizes:

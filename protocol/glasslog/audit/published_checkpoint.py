@@ -29,7 +29,7 @@ class CheckpointCheck(Listener):
         report: Report,
         epoch_history: EpochHistory | None = (),
     ) -> None:
-        self._tenures = epoch_history
+        self._epoch_history = epoch_history
         self._policy = policy
         self._tree = tree
         self._report = report
@@ -85,9 +85,9 @@ class CheckpointCheck(Listener):
         """
         assert self._note is not None
         assert self.checkpoint is not None
-        if self._tenures is None:
+        if self._epoch_history is None:
             return None, 0
-        signing = list_signing(self._tenures or (EpochMembership(founded),), self.checkpoint.size) or (
+        signing = list_signing(self._epoch_history or (EpochMembership(founded),), self.checkpoint.size) or (
             EpochMembership(founded),
         )
         policies = [
@@ -102,7 +102,7 @@ class CheckpointCheck(Listener):
     def _describe_unknown_signers(self, genesis: Genesis, own: Policy, epoch: int) -> str | None:
         """Explain why the trust policy does not know some signers, or return None if it knows all."""
         assert self._policy is not None
-        for epoch_info in self._tenures or ():
+        for epoch_info in self._epoch_history or ():
             other = make_policy(genesis.origin, genesis.network, epoch_info.members)
             if own.bft().keys != self._policy.bft().keys == other.bft().keys:
                 self._report.outdated = epoch_info.epoch < epoch

@@ -33,11 +33,7 @@ class TrustedTiles:
     def __init__(self, size: int, root: bytes, read: ReadTile) -> None:
         self.size = size
         self._read = read
-        partials: list[bytes] = []
-        for level in range((size.bit_length() + 7) // 8):
-            width = (size >> 8 * level) % TILE_WIDTH
-            partials.append(self._fetch(level, size >> 8 * (level + 1), width) if width else b"")
-        self.edge = Edge(size, tuple(partials))
+        self.edge = Edge.read(size, self._fetch)
         if self.edge.root() != root:
             raise ProofError("MIRROR-01", f"the tiles at the end of the log do not make the root at size {size}")
         self._upper = lru_cache(_KEPT)(self._check)
@@ -62,11 +58,7 @@ class TrustedTiles:
         Raises:
             ProofError: MIRROR-01.
         """
-        partials: list[bytes] = []
-        for level in range((size.bit_length() + 7) // 8):
-            width = (size >> 8 * level) % TILE_WIDTH
-            partials.append(self.tile(level, size >> 8 * (level + 1))[: width * HASH_BYTES] if width else b"")
-        return Edge(size, tuple(partials))
+        return Edge.read(size, lambda level, index, width: self.tile(level, index)[: width * HASH_BYTES])
 
     def _check(self, level: int, index: int) -> bytes:
         found = self._fetch(level, index, TILE_WIDTH)

@@ -113,7 +113,7 @@ class DatedBundles:
 
     def __init__(self, reader: DatedReader) -> None:
         self._reader = reader
-        self._tenures = cache(partial(read_epoch_history, reader))
+        self._epoch_history = cache(partial(read_epoch_history, reader))
         self._rules: dict[int, list[int]] = {}  # by the first index of a height
         self._builders: dict[bytes, _BundleBuilder] = {}  # by signed checkpoint
 
@@ -124,7 +124,7 @@ class DatedBundles:
         size, height = _size_of(note), reader.height_of(index)
         if height is None or height.stop > size:
             raise ProofError("BUNDLE-09", f"this copy lacks part of the height of leaf {index}")
-        epoch_history = self._tenures(size)
+        epoch_history = self._epoch_history(size)
         epoch_info = epoch_at(epoch_history, index) if epoch_history else None
         is_past = epoch_info is not None and epoch_info is not epoch_history[-1]
         if (rules := self._rules.get(height.start)) is None:
@@ -146,7 +146,7 @@ class _BundleBuilder:
 
     def __init__(self, reader: LedgerReader, note: bytes, epoch_history: EpochHistory) -> None:
         self._reader = reader
-        self._tenures = epoch_history
+        self._epoch_history = epoch_history
         self._note = note
         self._hashes = HashReader(_size_of(note), lambda level, at, width: reader.tile(level, at, width) or b"")
         self._subtree_hash = cache(self._hashes.subtree_hash)
@@ -163,7 +163,7 @@ class _BundleBuilder:
         count, position = place.leaves - 1, index - place.first_index
         header = self.placed(place.first_index + count)
         in_block = merkle.inclusion_proof(position, count, self._block_tree(place.first_index, count))
-        author, epoch_history = decode_header_leaf(header.leaf)[0].author, self._tenures
+        author, epoch_history = decode_header_leaf(header.leaf)[0].author, self._epoch_history
         member = self.placed(
             _place_member(epoch_at(epoch_history, index), author)
             if epoch_history

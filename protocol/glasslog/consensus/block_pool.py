@@ -80,8 +80,6 @@ class BlockPool:
         author = self._active[block.ref.author] = self._author(block.ref.author)
         author.blocks[block.ref.hash] = block
 
-    # --- chains -----------------------------------------------------------------------------------
-
     def chain_of(self, tip: Tip, ref: Ref) -> list[BlockSummary] | None:
         """Return the blocks from just above *tip* to *ref*, oldest first, or None while one is missing.
 
@@ -164,8 +162,6 @@ class BlockPool:
 
     def _prune_idle_authors(self) -> None:
         self._active = {name: author for name, author in self._active.items() if author.blocks or author.haves}
-
-    # --- Haves ------------------------------------------------------------------------------------
 
     def have(self, voter: int, ref: Ref, now: int) -> bool:
         """Record that a validator stores *ref* and its ancestors. Return whether the rules must run again."""

@@ -3,8 +3,6 @@
 A vote is never a cosignature: a finalize vote can be for a view that is later abandoned, but a cosignature is
 irrevocable. So a validator cosigns a height only after finalizing and executing it. It cosigns every such height, not
 on a timer, because validators that chose their own moments would sign different sizes and never form a quorum.
-
-
 """
 
 from __future__ import annotations

@@ -68,9 +68,8 @@ class Timing:
 class ReplicaConfig:
     """A replica's identity and cryptographic functions in one epoch. ``sign_vote`` is None if it does not vote.
 
-    ``cosigners_before`` are the previous epoch's, if any, which sign the epoch transition (epochs.md, Y11). ``detects_rollback``
-    turns on rollback detection (A20, A21). Nodes set it; tests also run without it, because safety must not depend on
-    it.
+    ``cosigners_before`` are the previous epoch's, if any, which sign the epoch transition (epochs.md, Y11).
+    ``detects_rollback`` turns on A20 and A21. Nodes set it; tests also run without it, as safety must not depend on it.
     """
 
     name: str

@@ -1,7 +1,7 @@
 """A replica's durable state: the pure fold of every record that it has persisted.
 
-``DurableState.apply`` defines what each record means. The simulator uses it as its disk, and a test checks that the LMDB
-store loads exactly the same state.
+``DurableState.apply`` defines what each record means. The simulator uses it as its disk, and a test checks that the
+LMDB store loads exactly the same state.
 """
 
 from __future__ import annotations

@@ -4,8 +4,6 @@ The operator asks the replica to drain. It stops appending blocks, and closes th
 it signs nothing more in the epoch. Later it learns the reconfiguration that a quorum approved, from the operator or
 from a peer in the next epoch. It finalizes the epoch's last height, appends the reconfiguration and stops. The next
 epoch has a new replica.
-
-
 """
 
 from __future__ import annotations

@@ -75,8 +75,6 @@ class ChangeFile:
         """
         return decide_members(self.present, self.candidates, self.drop, self.version)
 
-    # --- joining ----------------------------------------------------------------------------------
-
     def ask(self, *candidates: Candidate, drop: Sequence[str] = (), version: int = 0) -> ChangeFile:
         """Return the file with these candidates and removals added. Any difference discards an earlier decision."""
         by_name = {candidate.member.name: candidate for candidate in (*self.candidates, *candidates)}
@@ -111,8 +109,6 @@ class ChangeFile:
             closings=tuple([closings[key] for key in sorted(closings)]),
             approvals=tuple([approvals[name] for name in sorted(approvals)]) if joined.change else (),
         )
-
-    # --- deciding ---------------------------------------------------------------------------------
 
     def decide(self, run: tuple[Proposal, ...]) -> ChangeFile:
         """Return the file with the reconfiguration that its closing statements determine; *run* ends in the tip (Y6).
@@ -151,8 +147,6 @@ class ChangeFile:
         if self.decide(self.run).change != self.change:
             raise AdmissionError("CHANGE-08", "it was altered since it was decided")
         return self.change
-
-    # --- bytes and text ---------------------------------------------------------------------------
 
     def encode(self) -> bytes:
         """Return the canonical bytes."""

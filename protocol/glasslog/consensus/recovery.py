@@ -63,8 +63,6 @@ class Recovery:
         self._askers: dict[int, RecoveryThrottle] = {}
         self._is_tip_reported = False
 
-    # --- peers' requests --------------------------------------------------------------------------
-
     def answer(self, peer: str, request: RecoveryRequest) -> bool:
         """Answer a recovery request. Return True if the requester needs views to pass, which may be new work."""
         r = self._r
@@ -99,8 +97,6 @@ class Recovery:
     def is_awaited(self) -> bool:
         """Whether a validator waits for the current view to pass."""
         return any(self._r.view <= asker.until for asker in self._askers.values())
-
-    # --- local state loss -------------------------------------------------------------------------
 
     def question(self) -> RecoveryRequest:
         """Return this member's recovery request."""

@@ -501,10 +501,10 @@ class Replica(ReplicaState):
         floor, state = self.branches.floor, self.branches.state
         return Status(
             self.membership.epoch, self.view, floor.view, floor.height, state.size, self.publication.published_size,
-            clock=self.now.wall, standing=self._standing(),
+            clock=self.now.wall, standing=self._participation(),
         )  # fmt: skip
 
-    def _standing(self) -> Participation:
+    def _participation(self) -> Participation:
         if self.halted is not None or not self.transition.is_open:
             return Participation.CLOSED
         if self.recovery is not None:

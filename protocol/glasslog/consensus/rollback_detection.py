@@ -33,8 +33,6 @@ class RollbackDetector:
         self.is_listening = r.config.detects_rollback and r.may_sign
         self._listens_until = r.now.mono + r.config.timing.inactive
 
-    # --- votes ------------------------------------------------------------------------------------
-
     def signed(self, vote: Vote) -> None:
         """Record a vote that this validator has just signed."""
         self._voted_until = max(self._voted_until, vote.view)
@@ -68,8 +66,6 @@ class RollbackDetector:
     def highest_of(self, voter: int) -> Vote | None:
         """Return the vote to send to a validator when it connects."""
         return self._highest.get(voter) if self._r.config.detects_rollback else None
-
-    # --- rules ------------------------------------------------------------------------------------
 
     def heard(self, voter: int) -> bool:
         """Record that a validator has sent its status, which follows its vote report. Return whether that is new."""

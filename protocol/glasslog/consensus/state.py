@@ -1,7 +1,7 @@
 """The state and output buffer that all components of a consensus replica share.
 
 ``Replica`` extends ``ReplicaState`` with the voting rules. Its components, such as sync, recovery and checkpoint
-publishing, depend only on this module, so that imports run one way.
+publishing, depend on this class instead of ``Replica``, so that imports run one way.
 """
 
 from __future__ import annotations
@@ -13,22 +13,8 @@ from glasslog.consensus.block_pool import BlockPool, Support
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.cosigning import CosignaturePool
 from glasslog.consensus.durable_state import DurableState
-from glasslog.consensus.effects import (
-    Audience,
-    Broadcast,
-    Effect,
-    FinalHeight,
-    Halt,
-    Now,
-    Persist,
-    Record,
-    Send,
-)
-from glasslog.consensus.messages import (
-    Certificate,
-    Message,
-    Status,
-)
+from glasslog.consensus.effects import Audience, Broadcast, Effect, FinalHeight, Halt, Now, Persist, Record, Send
+from glasslog.consensus.messages import Certificate, Message, Status
 from glasslog.consensus.peer_state import Clocks, PeerTracker, Presence, RecoveryReplies
 from glasslog.consensus.proposal_tree import ProposalTree
 from glasslog.consensus.vote_tally import Tally

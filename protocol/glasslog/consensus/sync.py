@@ -124,8 +124,6 @@ class SyncClient:
         r.wake_at(wake)
         self._ask_chain()
 
-    # --- single views -----------------------------------------------------------------------------------
-
     def ask_views(self, views: list[int], peer: str) -> None:
         """Request the certificates and proposals of these views, which are needed to validate a proposal."""
         if not views:
@@ -153,8 +151,6 @@ class SyncClient:
             r.send(peer, CertificateRequest(r.membership.epoch, (view,)))
         r.wake_at(wake)
 
-    # --- runs: upwards from the last finalized height ---------------------------------------------
-
     def ask_run(self, peer: str) -> None:
         """Ask a peer for the finalized heights that follow this replica's."""
         self._r.send(peer, RunRequest(self._r.branches.floor.height + 1))
@@ -174,8 +170,6 @@ class SyncClient:
             r.branches.add(digest, proposal)
         r.learn_certificate(run.certificate)
         return True
-
-    # --- chains: downwards from a certificate -------------------------------------------------------------
 
     def take_chain(self, chain: Chain) -> None:
         """Store backfilled heights, which a much later finalize certificate proves final.

@@ -120,8 +120,6 @@ class Tally:
         self.floor_view = floor_view
         self.rounds = {view: round_ for view, round_ in self.rounds.items() if view > floor_view}
 
-    # --- votes ------------------------------------------------------------------------------------
-
     def is_relevant(self, vote: Vote, view: int) -> bool:
         """Return whether a vote is of this epoch, for an unfinalized view, and not too far ahead of *view*."""
         return vote.epoch == self._membership.epoch and self.floor_view < vote.view <= view + VIEWS_AHEAD_MAX
@@ -162,8 +160,6 @@ class Tally:
         if other is None or fault is None:
             return None
         return of_votes(fault, self._membership.validators[vote.voter].name, other, vote)
-
-    # --- certificates -----------------------------------------------------------------------------
 
     def verify_certificate(self, certificate: Certificate) -> None:
         """Check that a quorum of distinct validators signed.

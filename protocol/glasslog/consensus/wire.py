@@ -207,7 +207,7 @@ def _read_message(type_: int, r: ArrayReader, link: int) -> Message:  # noqa: C9
             epoch, view, floor_view, height = r.uint("epoch"), r.uint("view"), r.uint("floor"), r.uint("height")
             size, published = r.uint("size"), r.uint("published")
             clock = None if link == 1 or r.skip_null() else r.uint("clock")
-            standing = Participation.VOTES if link == 1 else _read_standing(r)
+            standing = Participation.VOTES if link == 1 else _read_participation(r)
             return Status(epoch, view, floor_view, height, size, published, clock, standing)
         case 12:
             epoch = r.uint("epoch") if link > 1 else 1
@@ -264,7 +264,7 @@ def _read_run(proposals: tuple[Proposal, ...], proof: ArrayReader, link: int) ->
     return FinalizedRun(proposals, read_certificate(proof))
 
 
-def _read_standing(r: ArrayReader) -> Participation:
+def _read_participation(r: ArrayReader) -> Participation:
     value = r.uint("standing")
     if value > max(Participation):
         raise DecodeError("WIRE-08", f"unknown standing {value}")

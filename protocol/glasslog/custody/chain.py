@@ -79,7 +79,7 @@ def verify_step(proof: StepProof, steps_root: bytes) -> Record:
 
     Raises:
         ProofError: PROOF-01 to PROOF-03, it does not lead there.
-        DecodeError: CBOR-nn, STEP-01, what it proves is no record.
+        DecodeError: CBOR-nn or STEP-01 if the proved leaf is not a record.
     """
     merkle.verify_inclusion(proof.index, proof.size, merkle.hash_leaf(proof.record), proof.path, steps_root)
     return Record.decode(proof.record)

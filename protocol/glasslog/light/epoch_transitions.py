@@ -152,7 +152,7 @@ class EpochTransitionProof:
             LightError: LIGHT-09.
         """
         try:
-            r = ArrayReader.parse(data, "hand-over", size_max=HANDOVER_BYTES_MAX, domain=HANDOVER_DOMAIN)
+            r = ArrayReader.parse(data, "epoch transition proof", size_max=HANDOVER_BYTES_MAX, domain=HANDOVER_DOMAIN)
             closing, opening = (
                 r.bytes(name, most=NOTE_BYTES_MAX) for name in ("closing checkpoint", "opening checkpoint")
             )
@@ -299,9 +299,9 @@ def follow_policy(
         return [Epoch(0, policy)], 0
 
 
-def _follow_transitions(policy: Policy, lead: TransitionChain) -> tuple[list[Epoch], int]:
-    epochs, ended = [Epoch(lead.number if lead.hand_overs else 0, policy)], 0
-    for data in lead.hand_overs:
+def _follow_transitions(policy: Policy, chain: TransitionChain) -> tuple[list[Epoch], int]:
+    epochs, ended = [Epoch(chain.number if chain.hand_overs else 0, policy)], 0
+    for data in chain.hand_overs:
         closing, following = EpochTransitionProof.decode(data).follow(epochs[-1], b"")
         epochs.append(following)
         ended = ended or closing.time

@@ -1,8 +1,6 @@
 """The signed messages of a reconfiguration: candidacies, the reconfiguration itself and approvals (Y2, Y6, Y7).
 
 All are deterministic CBOR (specs/wire.cddl). ``validation`` verifies them.
-
-
 """
 
 from __future__ import annotations
@@ -35,9 +33,6 @@ class Stopped(IntEnum):
     SWITCHED_OFF = 2  # no machine runs with its keys until it has applied the reconfiguration
 
 
-# --- candidates -----------------------------------------------------------------------------------
-
-
 @dataclass(frozen=True, slots=True)
 class Candidate:
     """A member's proposed record for the next epoch, with a proof of possession for each new key, in key order."""
@@ -61,9 +56,6 @@ def read_candidate(r: ArrayReader) -> Candidate:
     found = tuple([proofs.bytes("proof", most=MLDSA44_SIGNATURE_BYTES) for _ in range(proofs.left)])
     r.end()
     return Candidate(member, found)
-
-
-# --- changes --------------------------------------------------------------------------------------
 
 
 @dataclass(frozen=True)
@@ -134,9 +126,6 @@ def check_order(names: Sequence[str], what: str) -> None:
     """Check that names are unique and ascending; raise ``DecodeError`` CHANGE-01 otherwise."""
     if any(a >= b for a, b in pairwise(names)):
         raise DecodeError("CHANGE-01", f"the {what} are not sorted by name, or a name appears twice")
-
-
-# --- approvals ------------------------------------------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True)

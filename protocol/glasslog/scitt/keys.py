@@ -173,8 +173,6 @@ def _coordinate(value: int) -> bytes:
     return value.to_bytes(_COORDINATE_BYTES)
 
 
-# --- key ownership --------------------------------------------------------------------------------
-
 KEYRING_BYTES_MAX = 1 << 20
 DOMAIN = "glasslog/receipt-key/v1"
 TYPES = (DeclaredReceiptKey.type_uri(), CompromiseNotice.type_uri())
@@ -238,9 +236,6 @@ def read_receipt_keys(stated: Iterable[tuple[str, Statement]], origin: str) -> d
         for name, member_keys in keys.items()
     }
     return {name: member_keys for name, member_keys in sorted(trusted.items()) if member_keys}
-
-
-# --- files ----------------------------------------------------------------------------------------
 
 
 def format_keyring(keys: Mapping[str, Sequence[ReceiptKey]]) -> bytes:

@@ -81,7 +81,7 @@ class CoseReceipt:
 
         Raises:
             ProofError: PROOF-01 to PROOF-03, or RECEIPT-04, the tree is not the signed checkpoint's.
-            SignatureError: RECEIPT-05, another key, or the signature does not hold.
+            SignatureError: RECEIPT-05 for another key or an invalid signature.
         """
         size, index = self.numbers
         self._check_kind(INCLUSION, size)
@@ -158,9 +158,6 @@ def _read_proof(unprotected: Value) -> tuple[int, tuple[int, int], tuple[bytes, 
     return kind, (first, second), path
 
 
-# --- making ---------------------------------------------------------------------------------------
-
-
 def sign_root(checkpoint: Checkpoint, issuer: str, signer: ReceiptSigner) -> CoseReceipt:
     """Sign the root of ``checkpoint``, once for all of its entries; ``with_proof`` adds a path (R2).
 
@@ -186,9 +183,6 @@ def sign_root(checkpoint: Checkpoint, issuer: str, signer: ReceiptSigner) -> Cos
 def with_proof(signed: CoseReceipt, kind: int, numbers: tuple[int, int], path: Sequence[bytes]) -> CoseReceipt:
     """Return ``signed`` with this path: the signature covers the root, not the path to it."""
     return replace(signed, kind=kind, numbers=numbers, path=tuple(path))
-
-
-# --- counting -------------------------------------------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True)

@@ -74,7 +74,7 @@ def seal_item(item: bytes, genesis_hash: bytes, author: str, number: int) -> byt
     """Return the commitment of a sealed item under its entry number.
 
     Raises:
-        DecodeError: SEAL-01, it is no sealed item.
+        DecodeError: SEAL-01 if the item is malformed.
     """
     salt, content_root = decode_item(item)
     return compute_commitment(genesis_hash, author, number, salt, content_root)

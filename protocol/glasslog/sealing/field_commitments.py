@@ -37,9 +37,6 @@ PADDING = "padding:"
 MEMBER_DOMAIN = "glasslog/period-member/v1"
 
 
-# --- statement and fields -------------------------------------------------------------------------
-
-
 def list_fields(statement: Statement) -> dict[str, Value]:
     """Flatten a statement into fields by name; the inverse of ``join_fields``. Empty maps and lists are values.
 
@@ -116,9 +113,6 @@ def _build(node: object) -> Value:
         return [_build(children[str(place)]) for place in range(len(children))]
     mapping: Map = {name: _build(child) for name, child in children.items()}
     return mapping
-
-
-# --- sealing --------------------------------------------------------------------------------------
 
 
 def derive_salt(secret: bytes) -> bytes:
@@ -206,9 +200,6 @@ def seal_statement(statement: Statement, secret: bytes, *, whole: bool = False) 
         raise ValueError("the secret is not 32 bytes")
     encoded = encode_statement(statement)
     return WholeContent(secret, encoded) if whole else FieldContent(secret, list_fields(statement))
-
-
-# --- periods --------------------------------------------------------------------------------------
 
 
 def commit_member(salt: bytes, content_root: bytes) -> bytes:

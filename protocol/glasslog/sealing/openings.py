@@ -117,9 +117,6 @@ def _fields_if_any(statement: Statement) -> Mapping[str, Value]:
         return {}
 
 
-# --- files ----------------------------------------------------------------------------------------
-
-
 def encode_openings(openings: Sequence[Opening]) -> bytes:
     """Return openings of one entry as a file."""
     return codec.encode([OPENINGS_DOMAIN, *[opening_value(opening) for opening in openings]])

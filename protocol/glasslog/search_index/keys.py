@@ -2,8 +2,6 @@
 
 The derivation ignores predicate types and must never change. Characters are given by code point, so that no Unicode
 version changes an index.
-
-
 """
 
 from __future__ import annotations

@@ -138,7 +138,7 @@ class IndexHead:
 
 
 def read_index_attestation(index: int, leaf: bytes) -> IndexAttestation | None:
-    """Return the list that a leaf attests, whoever its author is; None for any other leaf."""
+    """Return the index attestation in a leaf, by any author, or None for any other leaf."""
     match read_entry(leaf) if leaf.startswith(STATEMENT_START) else None:
         case (
             author,

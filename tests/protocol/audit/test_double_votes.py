@@ -79,7 +79,7 @@ def test_two_ledgers_of_one_genesis_are_a_fork_that_names_who_made_both() -> Non
     assert voters_named(report) == {"double-notarize": names({1, 2}), "double-finalize": names({1, 2})}
     first = next(index for index, leaf in enumerate(one.leaves) if leaf != other.leaves[index])
     assert report.findings.kept[0].leaf == first
-    assert "Two histories of ledger.example/audited were finalized" in report.sentence
+    assert "The log ledger.example/audited has forked" in report.sentence
 
 
 @settings(max_examples=few(25))
@@ -310,7 +310,7 @@ def test_vote_key_that_its_owner_never_vouched_for_names_nobody(monkeypatch: pyt
     report = judge(one, other)
     assert voters_named(report) == {"double-notarize": names({1}), "double-finalize": names({1})}
     assert {culprit.name for culprit in report.culprits} == names({1, 2, 3})
-    assert any(f"under the name of {honest}" in notice for notice in report.notices), report.notices
+    assert any(f"listed for {honest}" in notice for notice in report.notices), report.notices
 
 
 def test_certificates_without_a_quorum_that_vouches_break_nothing() -> None:
@@ -355,4 +355,4 @@ def test_intact_replica_with_an_undecided_comparison_is_unable() -> None:
     assert report.status == 0
     audit_against(report, source, [Side("later.note", later.note)], world.policy)
     assert (report.verdict, report.status) == (Verdict.UNABLE, 3)
-    assert "Whether it is the only one cannot be said here" in report.sentence
+    assert "the check for a split view was inconclusive" in report.sentence

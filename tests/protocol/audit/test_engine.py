@@ -91,7 +91,7 @@ def test_honest_ledger_is_intact(runs: str, validators: int) -> None:
     assert (report.published, report.certified) == (world.state.size, world.state.size)
     assert report.entries == sum(tip.next_entry for tip in world.tips.values())
     assert len(report.finalized_by) == world.membership.quorum
-    assert report.sentence.endswith("No audit shows that a statement is true.")
+    assert report.sentence.endswith("No audit shows that an attestation is true.")
 
 
 def test_audit_without_policy_does_not_confirm_the_origin() -> None:
@@ -370,7 +370,7 @@ def test_entered_evidence_is_judged_and_breaks_nothing(convicts: bool) -> None:
     world.publish()
     report = judge(world.source(), world)
     assert report.status == 0
-    said = f"convicts {accused} of double-finalize" if convicts else "convicts nobody"
+    said = f"convicts {accused} of double-finalize" if convicts else "proves no misbehaviour"
     assert [notice for notice in report.notices if f"leaf {MEMBERS}" in notice and said in notice]
 
 

@@ -194,7 +194,7 @@ def test_two_keys_of_one_member_convict_it() -> None:
 def test_side_without_quorum_is_undecided_and_its_double_signer_still_named() -> None:
     comparison = compare_sides(make_side("a", [b"x"], (0, 1, 2)), make_side("b", [b"y"], (2, 3)))
     assert (comparison.relation, comparison.contradicts) == (Relation.FORK, False)
-    assert "no quorum stands under the checkpoint of b: 2 of the policy's" in comparison.undecided
+    assert "the checkpoint of b has no quorum: 2 of the policy's" in comparison.undecided
     assert names_of(comparison) == ["institute-2"]
 
 
@@ -226,7 +226,7 @@ def test_larger_note_alone_leaves_it_undecided() -> None:
     large = make_side("large", entries_of("other", 9), (0, 1, 2), alone=True)
     comparison = compare_sides(small, large)
     assert (comparison.relation, names_of(comparison)) == (Relation.UNDECIDED, [])
-    assert "nobody here has the log that large states at size 9" in comparison.undecided
+    assert "no given copy has the log of large at size 9" in comparison.undecided
 
 
 def test_unpublished_leaves_of_the_smaller_side_decide_where_they_make_the_larger_root() -> None:

@@ -128,7 +128,7 @@ def test_policy_of_an_earlier_epoch_confirms_nothing_and_the_next_step_renews_it
     report = audit(world().source(), world().policies[1])
     assert (report.status, report.shows) == (3, FindingKind.UNCONFIRMED)
     assert "validators of epoch 3 signed it, and the policy is that of epoch 1" in report.sentence
-    assert "glasslog trust update" in str(report.next_step)
+    assert "glasslog log policy update" in str(report.next_step)
 
 
 # --- changes that no honest node appended -----------------------------------------------------------
@@ -147,10 +147,10 @@ def alter_change(alter: Callable[[Change], Change]) -> MemorySource:
 @pytest.mark.parametrize(
     ("alter", "fact"),
     [
-        (lambda change: replace(change, tip=bytes(32)), "approved on another height than the one before it"),
+        (lambda change: replace(change, tip=bytes(32)), "approved for another height than the one before it"),
         (lambda change: replace(change, members_after=bytes(32)), "it leads to other members"),
         (lambda change: replace(change, ends=2), "a leaf among the members is not a membership leaf of epoch 3"),
-        (lambda change: replace(change, by_copies=True), "institute-2.example would cosign with a key of before"),
+        (lambda change: replace(change, by_copies=True), "institute-2.example has not rotated its cosigning keys"),
     ],
 )
 def test_change_of_something_else_is_found(alter: Callable[[Change], Change], fact: str) -> None:
@@ -173,8 +173,8 @@ def test_what_only_newer_software_reads_is_never_called_broken(newer: str) -> No
         rebuild_tiles(source)
     report = audit(source)
     assert (report.status, rules_of(report)) == (2, {"AUDIT-25"})
-    assert "that your glasslog is the newest" in str(report.next_step)
-    assert any("who is a member there is not known" in what for what in report.unchecked)
+    assert "that your glasslog is up to date" in str(report.next_step)
+    assert any("the members after it are unknown" in what for what in report.unchecked)
 
 
 def test_block_in_a_changes_height_is_found() -> None:
@@ -202,7 +202,7 @@ def test_approvals_that_are_not_there_are_not_known_and_nothing_is_wrong() -> No
     source.changes = {}
     report = audit(source, world().policy)
     assert report.verdict is Verdict.INTACT
-    assert "who approved it is not known here" in report.epochs[0].sentence
+    assert "this copy does not store the approvals" in report.epochs[0].sentence
 
 
 def approvals(alter: Callable[[Decision], Decision]) -> Report:

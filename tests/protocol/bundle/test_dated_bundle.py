@@ -142,9 +142,11 @@ def test_only_validators_that_had_said_so_bound_a_date() -> None:
     world = dated()
     last = entries(world)[-1]
     lab, *said = (world.place(index) for index in (last, *told(world)))
-    assert "says nothing of votes" in refuse(last, lambda date: replace(date, rules=(*date.rules[:2], lab)))
+    assert "is not a clock-rule declaration" in refuse(last, lambda date: replace(date, rules=(*date.rules[:2], lab)))
     assert "each once" in refuse(last, lambda date: replace(date, rules=date.rules[:1] * 3))
-    assert "a second statement" in refuse(last, lambda date: replace(date, rules=(said[0], said[1], said[4])))
+    assert "a second clock-rule declaration" in refuse(
+        last, lambda date: replace(date, rules=(said[0], said[1], said[4]))
+    )
     assert "where 3 are enough" in refuse(last, lambda date: replace(date, rules=tuple(said[:4])))
     third = seals(world)[1] + 1  # of height 3, in which the fourth says so
     assert "not in a height before" in refuse(third, lambda date: replace(date, rules=(*said[:2], said[3])))

@@ -128,9 +128,9 @@ def test_leaves_alone_convict_the_guilty_and_nobody_else(case: Case) -> None:
     assert not report.findings.kept  # a false accusation is a statement like any other
     (notice,) = (notice for notice in report.notices if notice.startswith(f"leaf {leaf}: "))
     if case.convicts:
-        assert notice == f"leaf {leaf}: evidence convicts {case.accused} of {case.fault.value}"
+        assert notice == f"leaf {leaf}: evidence proves {case.fault.value} by {case.accused}"
     else:
-        assert "convicts nobody" in notice
+        assert "proves no misbehaviour" in notice
 
     (found,) = read_accusations(world.leaves, verify_ed25519)
     assert (found.index, found.accused, found.fault, found.convicts) == (
@@ -164,5 +164,5 @@ def test_flood_of_false_accusations_does_not_hide_the_true_one() -> None:
     notices = audit(source).notices
     assert [notice for notice in notices if f"convicts {true.accused} of {true.fault.value}" in notice]
     assert [notice for notice in notices if "more evidence entries" in notice] == [
-        f"{1_100 - EVIDENCE_MAX} more evidence entries were not judged: {EVIDENCE_MAX} of each author are"
+        f"{1_100 - EVIDENCE_MAX} more evidence entries were not checked: the limit is {EVIDENCE_MAX} per author"
     ]

@@ -194,12 +194,12 @@ def test_log_that_begins_with_another_logs_genesis_is_refused() -> None:
         leaves = [first, *world().leaves[1:]]
         note = world().sign_note(Checkpoint(ORIGIN, len(leaves), root(hash_leaves(leaves))))
         caught = refused(lambda leaves=leaves, note=note: begun().follow(Served(leaves, note)))  # type: ignore[misc]  # bound now
-        assert caught.fact == f"leaf 0 does not found the log {ORIGIN}"
+        assert caught.fact == f"leaf 0 is not the genesis of the log {ORIGIN}"
 
 
 def test_checkpoint_that_ends_at_no_height_is_refused() -> None:
     caught = refused(lambda: begun().follow(serve(world(), sizes()[1] - 1)))
-    assert (caught.code, caught.fact) == ("LIGHT-07", "the checkpoint ends at no height")
+    assert (caught.code, caught.fact) == ("LIGHT-07", "the checkpoint does not end at the end of a height")
 
 
 # --- epochs -----------------------------------------------------------------------------------------
@@ -249,7 +249,7 @@ def test_hand_over_to_members_that_the_seal_does_not_name_is_refused() -> None:
     opening = sign_by(stolen, Checkpoint.parse(Note.parse(good.closing).text))
     forged = replace(good, members=stolen.leaves(), opening=opening)
     caught = refused(lambda: founded().follow(serve(second()), [forged.encode()]))
-    assert caught.fact.endswith("the members are not those that the ending commits to")
+    assert caught.fact.endswith("the members are not those that the height-end leaf commits to")
 
 
 def test_hand_over_that_leaves_an_epoch_out_is_refused() -> None:

@@ -95,11 +95,11 @@ def test_quorum_of_governance_keys_approves() -> None:
     other = replace(change, by_copies=True)
     cases: list[tuple[list[Approval], str]] = [
         (approve(change, names[:2]), "CHANGE-06 2 of 4 validators approve, and 3 must"),
-        (approve(other, names[:3]), "CHANGE-06 the approval by v0 is not of this change"),
+        (approve(other, names[:3]), "CHANGE-06 the approval by v0 is not for this reconfiguration"),
         ([*approve(change, names[:3]), *approve(other, names[3:])], "CHANGE-06 the approval by v3"),
         (approve(change, [names[0], *names[:2]]), "CHANGE-01"),
         ([replace(one, stopped=Stopped.SWITCHED_OFF) for one in approve(change, names[:3])], "CHANGE-06"),
-        (approve(change, [*names[:3], "v9"]), "CHANGE-06 v9 approves, and was no validator"),
+        (approve(change, [*names[:3], "v9"]), "CHANGE-06 v9 approves, but was not a validator"),
     ]
     for approvals, refusal in cases:
         with pytest.raises(ProtocolError, match=refusal):

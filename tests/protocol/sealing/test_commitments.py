@@ -459,7 +459,8 @@ def test_unopened_bars_are_counted() -> None:
     log.append(LoggedAttestation(13, LAB, "2027-01-30", {**sealed_bar(3)[1], "subject": announced[0]["subject"]}))
     log.append(LoggedAttestation(14, LAB, "2027-01-30", sample()))
     expected = [
-        (0, ThresholdState.OPENED, 10), (1, ThresholdState.LATE, 11), (2, ThresholdState.OVERDUE, None), (3, ThresholdState.OVERDUE, None),
+        (0, ThresholdState.OPENED, 10), (1, ThresholdState.LATE, 11),
+        (2, ThresholdState.OVERDUE, None), (3, ThresholdState.OVERDUE, None),
     ]  # fmt: skip
     assert states(log) == expected
     assert [state for _, state, _ in states(log, "2027-01-30")][2:] == [ThresholdState.UNOPENED] * 2

@@ -22,7 +22,7 @@ class Restless(Replica):
     def step_all(self, now: Now, events: Sequence[Event]) -> list[Effect]:
         effects, deadline = super().step_all(now, events), self._deadline
         self._drive()
-        Restless.missed += self._take()
+        Restless.missed += self._flush_effects()
         self._deadline = deadline
         Restless.steps += 1
         return effects

@@ -149,7 +149,7 @@ ESCROWS = (
               lambda shares: [shares[0], replace(shares[1], share=bytes(32))]),
     SharesRow("a share of another escrow is brought", "SEAL-11", "share 2",
               lambda shares: [shares[0], split("other")[1]]),
-    SharesRow("one custodian brings its share twice", "SEAL-11", "a share stands twice",
+    SharesRow("one custodian brings its share twice", "SEAL-11", "a share was given twice",
               lambda shares: [shares[0], shares[0]]),
 )  # fmt: skip
 

@@ -79,9 +79,9 @@ JOURNALS = (
                edit_frames(lambda made: made.__setitem__(1, other_tokens(made[1], reframe=False)))),
     JournalRow("a number in a record is changed and its checksum mended", "RECORD-04", "record 1",
                edit_frames(lambda made: made.__setitem__(1, other_tokens(made[1], reframe=True)))),
-    JournalRow("a record is taken out", "RECORD-04", "record 1 stands where record 0 should",
+    JournalRow("a record is taken out", "RECORD-04", "record 1 where record 0 was expected",
                edit_frames(lambda made: made.pop(1))),
-    JournalRow("a record stands twice", "RECORD-04", "record 0 stands where record 1 should",
+    JournalRow("a record stands twice", "RECORD-04", "record 0 where record 1 was expected",
                edit_frames(lambda made: made.insert(1, made[1]))),
     JournalRow("the end of a segment is taken out", "RECORD-03", "behind record 5",
                edit_frames(lambda made: made.pop(4))),
@@ -124,11 +124,11 @@ def other_run(segments: Segments) -> None:
 
 SegmentsRow = Tampering[Segments]
 SEGMENTS = (
-    SegmentsRow("a segment is taken out", "STEP-03", "record 6 stands where record 3 should",
+    SegmentsRow("a segment is taken out", "STEP-03", "record 6 where record 3 was expected",
                 edit_segments(lambda one: one.pop(1)), ("STEP-11",)),
-    SegmentsRow("two segments change places", "STEP-03", "record 6 stands where record 3 should",
+    SegmentsRow("two segments change places", "STEP-03", "record 6 where record 3 was expected",
                 edit_segments(swap), ("STEP-11",)),
-    SegmentsRow("a segment stands twice", "STEP-03", "record 3 stands where record 6 should",
+    SegmentsRow("a segment stands twice", "STEP-03", "record 3 where record 6 was expected",
                 edit_segments(lambda one: one.insert(1, one[1])), ("STEP-11",)),
     SegmentsRow("a segment states more steps than its records have", "STEP-10", "segment 0", edit_segments(overstate)),
     SegmentsRow("a segment is that of another run", "STEP-02", "record 0 and segment 0", edit_segments(other_run)),

@@ -6,7 +6,9 @@ from system.mutants import liars
 from system.mutants.mutant import Edit, Mutant
 from system.mutants.worlds import FORKED, LOSSY, WITHHELD, lying
 
-REPLICA, SHELF, LEADER, WANTS = (f"agreement/{name}.py" for name in ("replica", "shelf", "leader", "wants"))
+REPLICA, BLOCK_POOL, LEADER, FETCHER = (
+    f"consensus/{name}.py" for name in ("replica", "block_pool", "leader", "block_fetcher")
+)
 
 NEEDS_TEST = "it costs memory or time, never order: the simulation bounds neither"
 
@@ -35,7 +37,7 @@ MUTANTS = (
         "A9",
         (
             Edit(
-                SHELF,
+                BLOCK_POOL,
                 "        while tip in children:\n            chain.append(children[tip])\n"
                 "            tip = chain[-1].tip\n        return chain",
                 "        return sorted(children.values(), key=lambda block: block.ref.seq)",
@@ -46,21 +48,27 @@ MUTANTS = (
     Mutant(
         "refuses a branch because it holds the other side of a fork",
         "A9",
-        (Edit(SHELF, "return named or len(self.siblings(ref)) < FORK_SIBLINGS_MAX", "return not self.siblings(ref)"),),
+        (
+            Edit(
+                BLOCK_POOL,
+                "return named or len(self.siblings(ref)) < FORK_SIBLINGS_MAX",
+                "return not self.siblings(ref)",
+            ),
+        ),
         ("LIVENESS",),
         FORKED,
     ),
     Mutant(
         "refuses a third side of a fork even when it is named",
         "A9",
-        (Edit(SHELF, "return named or len(self.siblings(ref))", "return len(self.siblings(ref))"),),
+        (Edit(BLOCK_POOL, "return named or len(self.siblings(ref))", "return len(self.siblings(ref))"),),
         ("LIVENESS",),
         FORKED,
     ),
     Mutant(
         "holds every side of a fork",
         "A9",
-        (Edit(SHELF, "return named or len(self.siblings(ref)) < FORK_SIBLINGS_MAX", "return True"),),
+        (Edit(BLOCK_POOL, "return named or len(self.siblings(ref)) < FORK_SIBLINGS_MAX", "return True"),),
         ("failed",),
         test="tests/protocol/consensus/test_block_pool.py::test_window_and_fork_limits_hold_but_not_for_what_is_named",
         needs=NEEDS_TEST,
@@ -76,7 +84,7 @@ MUTANTS = (
     Mutant(
         "fetches nothing",
         "A9",
-        (Edit(WANTS, "requests.append((sources[want.asked % len(sources)], want.request))", "pass"),),
+        (Edit(FETCHER, "requests.append((sources[want.asked % len(sources)], want.request))", "pass"),),
         ("LIVENESS",),
         LOSSY,
         needs="only what is lost has to be fetched",
@@ -84,7 +92,7 @@ MUTANTS = (
     Mutant(
         "asks one source for ever",
         "A9",
-        (Edit(WANTS, "sources[want.asked % len(sources)]", "sources[0]"),),
+        (Edit(FETCHER, "sources[want.asked % len(sources)]", "sources[0]"),),
         ("LIVENESS",),
         WITHHELD,
         needs="a source that gives nothing",
@@ -94,7 +102,7 @@ MUTANTS = (
         "A9",
         (
             Edit(
-                SHELF,
+                BLOCK_POOL,
                 "by_some = reach[self._support.some - 1] if len(reach) >= self._support.some else -1",
                 "by_some = reach[0] if reach else -1",
             ),
@@ -106,7 +114,7 @@ MUTANTS = (
     Mutant(
         "appends a block that follows another",
         "L6",
-        (Edit(SHELF, "if chain[-1].prev != tip.hash:", "if False:"),),
+        (Edit(BLOCK_POOL, "if chain[-1].prev != tip.hash:", "if False:"),),
         ("L6 ", "A2 "),
         lying(liars.OffChain, forker="forking"),
         needs="a leader that names it",

@@ -143,8 +143,8 @@ MUTANTS = (
         (
             Edit(
                 DURABLE,
-                "        self.floor = Floor(proposal.epoch, view, proposal.height, record.digest, proposal.time)\n",
-                "",
+                "self.floor = LastFinalized(proposal.epoch, view, proposal.height, record.digest, proposal.time)",
+                "pass",
             ),
         ),
         ("A8 ", "A5 ", "AGREE-02"),  # after a restart it executes a height again, and halts
@@ -156,7 +156,7 @@ MUTANTS = (
             Edit(
                 REPLICA,
                 "        self.persist(record, *([DroppedBlocks(tuple(lost))] if lost else []))\n",
-                "        self.emit(Finalized(proposal.height, 0, digest, proposal.time, blocks))\n"
+                "        self.emit(HeightFinalized(proposal.height, 0, digest, proposal.time, blocks))\n"
                 "        self.persist(record, *([DroppedBlocks(tuple(lost))] if lost else []))\n",
             ),
         ),
@@ -165,7 +165,7 @@ MUTANTS = (
     Mutant(
         "sees no work in blocks that f+1 hold",
         "A12",
-        (Edit(REPLICA, "return self.block_pool.has_work(self.branches.state.frontier) if", "return False if"),),
+        (Edit(REPLICA, "self.block_pool.has_work(self.branches.state.frontier)", "False"),),
         ("LIVENESS",),
         SILENT,
     ),

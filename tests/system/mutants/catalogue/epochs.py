@@ -5,13 +5,13 @@ from __future__ import annotations
 from system.mutants.mutant import Edit, Mutant
 from system.mutants.worlds import CHANGES
 
-ENDING, CLOSING, REPLICA = "consensus/epoch_transition.py", "consensus/closing_statement.py", "consensus/replica.py"
-DURABLE, PUBLICATION, HEALING = (
+TRANSITION, CLOSING, REPLICA = "consensus/epoch_transition.py", "consensus/closing_statement.py", "consensus/replica.py"
+DURABLE, PUBLISHER, RECOVERY = (
     "consensus/durable_state.py",
     "consensus/checkpoint_publisher.py",
     "consensus/recovery.py",
 )
-DECIDING = "reconfiguration/validation.py"
+VALIDATION = "reconfiguration/validation.py"
 TESTS = "tests/protocol/consensus/test_epoch_transition.py::test_"
 CHANGE = "tests/protocol/reconfiguration/test_validation.py::test_"
 RULES = "tests/protocol/test_rule_versions.py::test_"
@@ -30,7 +30,7 @@ MUTANTS = (
     Mutant(
         "takes an empty height from before for the last one",
         "Y4",
-        (Edit(ENDING, "_Rest(r.now.mono, r.view), False", "_Rest(r.now.mono, r.view), True"),),
+        (Edit(TRANSITION, "_DrainQuorum(r.now.mono, r.view), False", "_DrainQuorum(r.now.mono, r.view), True"),),
         ("failed",),
         test=TESTS + "once_a_quorum_drains_one_more_empty_height_is_work_and_then_it_closes",
         needs="a validator that recovered after the last height",
@@ -45,7 +45,7 @@ MUTANTS = (
     Mutant(
         "forgets at a restart that it closed",
         "Y5",
-        (Edit(ENDING, "self.is_open = closing is None", "self.is_open = True"),),
+        (Edit(TRANSITION, "self.is_open = closing is None", "self.is_open = True"),),
         ("failed",),
         test=TESTS + "who_closed_signs_no_vote_and_answers_no_question_of_lost_state_and_cosigns",
         needs="a crash between closing and the change, and something to vote for",
@@ -53,7 +53,13 @@ MUTANTS = (
     Mutant(
         "answers questions of lost state after it closed",
         "Y5",
-        (Edit(HEALING, "request.epoch != r.membership.epoch or not r.transition.is_open:", "request.epoch != 1:"),),
+        (
+            Edit(
+                RECOVERY,
+                "request.epoch != r.membership.epoch\n            or not self._transition.is_open",
+                "request.epoch != 1",
+            ),
+        ),
         ("failed",),
         test=TESTS + "who_closed_signs_no_vote_and_answers_no_question_of_lost_state_and_cosigns",
         needs="a disk lost after the change, and more than f others that are not there yet",
@@ -61,7 +67,7 @@ MUTANTS = (
     Mutant(
         "closes by force while the network votes",
         "Y5",
-        (Edit(ENDING, "if voting >= r.membership.quorum:", "if False:"),),
+        (Edit(TRANSITION, "if voting >= r.membership.quorum:", "if False:"),),
         ("failed",),
         test=TESTS + "a_network_that_votes_is_not_closed_by_force_nor_by_who_has_only_just_started",
         needs="a person's mistake",
@@ -69,7 +75,11 @@ MUTANTS = (
     Mutant(
         "names the last final height in place of the highest certified one",
         "Y6",
-        (Edit(ENDING, "if certificate.kind is not VoteKind.NULLIFY]", "if certificate.kind is VoteKind.FINALIZE]"),),
+        (
+            Edit(
+                TRANSITION, "if certificate.kind is not VoteKind.NULLIFY]", "if certificate.kind is VoteKind.FINALIZE]"
+            ),
+        ),
         ("failed",),
         test=TESTS + "the_closing_names_a_height_that_is_only_notarized",
         needs="a height that one lost validator alone has final",
@@ -85,7 +95,7 @@ MUTANTS = (
     Mutant(
         "takes a change that too few approve",
         "Y7",
-        (Edit(DECIDING, "if len(approvals) < present.quorum:", "if not approvals:"),),
+        (Edit(VALIDATION, "if len(approvals) < present.quorum:", "if not approvals:"),),
         ("Y7 ",),
         CHANGES,
     ),
@@ -94,7 +104,7 @@ MUTANTS = (
         "Y7",
         (
             Edit(
-                DECIDING,
+                VALIDATION,
                 "if not verify(key, approval_bytes(change, approval.stopped), approval.signature):",
                 "if False:",
             ),
@@ -108,7 +118,7 @@ MUTANTS = (
         "Y9",
         (
             Edit(
-                ENDING,
+                TRANSITION,
                 "r.persist(begun, *([] if intent is None else [intent]))",
                 "[r.persist(height) for height in made_final]; r.persist(replace(begun, made_final=()))",
             ),
@@ -141,7 +151,7 @@ MUTANTS = (
     Mutant(
         "takes any token for its own",
         "Y10",
-        (Edit(ENDING, "shown in decision.change.tokens", "shown is not None"),),
+        (Edit(TRANSITION, "shown in decision.change.tokens", "shown is not None"),),
         ("failed",),
         test=TESTS + "who_lost_its_state_votes_again_only_by_its_token",
         needs="a person who gives another token",
@@ -149,7 +159,7 @@ MUTANTS = (
     Mutant(
         "crosses without the token that its person has",
         "Y10",
-        (Edit(ENDING, "or self._waits_for_person(approved, approved.members):", "or False:"),),
+        (Edit(TRANSITION, "or self._waits_for_operator(approved, approved.members):", "or False:"),),
         ("failed",),
         test=TESTS + "who_lost_its_state_votes_again_only_by_its_token",
         needs="more than f lost disks, and persons that are slower than peers",
@@ -157,7 +167,7 @@ MUTANTS = (
     Mutant(
         "cosigns past the size at which its epoch began",
         "Y11",
-        (Edit(PUBLICATION, "if self._opens and last <= begun < state.size else []", "if False else []"),),
+        (Edit(PUBLISHER, "if self._opens and last <= begun < state.size else []", "if False else []"),),
         ("failed",),
         test=TESTS + "a_late_validator_cosigns_the_hand_over_before_any_larger_size",
         needs="a validator that hears of no clock until the log has grown",
@@ -180,7 +190,7 @@ MUTANTS = (
     Mutant(
         "takes a key that did not sign for its place",
         "Y2",
-        (Edit(DECIDING, "if key is None or not verify(key, message, proof):", "if key is None:"),),
+        (Edit(VALIDATION, "if key is None or not verify(key, message, proof):", "if key is None:"),),
         ("failed",),
         test=CHANGE + "key_has_to_sign_for_this_network_epoch_and_member",
         needs="an institute that asks with another's key",
@@ -188,7 +198,7 @@ MUTANTS = (
     Mutant(
         "takes members that could never change again",
         "Y2",
-        (Edit(DECIDING, "if keys < members.quorum:", "if False:"),),
+        (Edit(VALIDATION, "if keys < members.quorum:", "if False:"),),
         ("failed",),
         test=CHANGE + "a_network_keeps_a_quorum_that_can_change_it",
         needs="validators without governance keys",
@@ -196,7 +206,7 @@ MUTANTS = (
     Mutant(
         "takes one that leaves and asks for a place",
         "Y2",
-        (Edit(DECIDING, "if name in drop:", "if False:"),),
+        (Edit(VALIDATION, "if name in drop:", "if False:"),),
         ("failed",),
         test=CHANGE + "lists_that_contradict_are_refused",
         needs="a person's mistake",
@@ -233,7 +243,13 @@ MUTANTS = (
     Mutant(
         "judges evidence by the newest members",
         "Y15",
-        (Edit("audit/finality.py", "tenure_of(tenures, evidence.epoch) or tenures[-1]", "tenures[-1]"),),
+        (
+            Edit(
+                "audit/finality.py",
+                "epoch_by_number(epoch_history, evidence.epoch) or epoch_history[-1]",
+                "epoch_history[-1]",
+            ),
+        ),
         ("failed",),
         test=AUDITS + "evidence_is_judged_by_the_epoch_that_it_names",
         needs="an audit",
@@ -255,7 +271,7 @@ MUTANTS = (
     Mutant(
         "takes any statement under version 1",
         "Y17",
-        (Edit("rules.py", "Rules(1, any_statement=False", "Rules(1, any_statement=True"),),
+        (Edit("rule_versions.py", "Rules(1, any_statement=False", "Rules(1, any_statement=True"),),
         ("failed",),
         test=RULES + "statement_about_an_unnamed_subject_is_taken_by_version_2_alone",
         needs="a statement that only version 2 takes",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from system.mutants.mutant import Edit, Mutant
 
-EVIDENCE, TALLY, REPLICA = (f"agreement/{name}.py" for name in ("evidence", "tally", "replica"))
+EVIDENCE, TALLY, REPLICA = (f"consensus/{name}.py" for name in ("evidence", "vote_tally", "replica"))
 
 MUTANTS = (
     Mutant(
@@ -37,7 +37,7 @@ MUTANTS = (
         "accuses whoever says the same twice",
         "A14",
         (
-            Edit(EVIDENCE, "if len(kinds) == 1 and one.digest != other.digest:", "if len(kinds) == 1:"),
+            Edit(EVIDENCE, "if len(kinds) == 1 and vote.digest != other.digest:", "if len(kinds) == 1:"),
             Edit(
                 TALLY,
                 "return first if first.digest != vote.digest else None",
@@ -67,7 +67,7 @@ MUTANTS = (
     Mutant(
         "convicts by votes of two views",
         "A14",
-        (Edit(EVIDENCE, "if one.view != other.view or fault_of(one, other)", "if fault_of(one, other)"),),
+        (Edit(EVIDENCE, "if vote_a.view != vote_b.view or fault_of(vote_a, vote_b)", "if fault_of(vote_a, vote_b)"),),
         ("failed",),
         test="tests/protocol/consensus/test_evidence.py::test_votes_of_different_views_voters_epochs_or_of_nobody_convict_nobody",
         needs="the judge of others' evidence stands outside consensus",

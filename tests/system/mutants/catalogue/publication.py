@@ -6,8 +6,9 @@ from system.mutants import liars
 from system.mutants.mutant import Edit, Mutant, swap
 from system.mutants.worlds import JUMPING, STEADY_LOAD, lying
 
-PUBLICATION, REPLICA = "consensus/checkpoint_publisher.py", "consensus/replica.py"
-OTHERS = "consensus/peer_state.py"
+PUBLISHER, REPLICA = "consensus/checkpoint_publisher.py", "consensus/replica.py"
+COSIGNING = "consensus/cosigning.py"
+PEER_STATE = "consensus/peer_state.py"
 
 NEEDS_TEST = "on the way here sizes only grow; this guards against our own errors elsewhere"
 
@@ -44,7 +45,7 @@ MUTANTS = (
         "L9",
         (
             swap(
-                PUBLICATION,
+                PUBLISHER,
                 "r.persist(intent)",
                 "self.sign(intent)",
                 indent=16,
@@ -57,7 +58,7 @@ MUTANTS = (
         "L9",
         (
             Edit(
-                PUBLICATION,
+                PUBLISHER,
                 "if not r.may_cosign or r.now.mono < self._rests_until:",
                 "if not r.may_cosign or state.height % 4 != r.index:",
             ),
@@ -70,8 +71,8 @@ MUTANTS = (
         "cosigns at a time before its last",
         "L9",
         (
-            Edit(PUBLICATION, "if last is not None and last.time > time + CLOCK_SKEW_MS_MAX // 1000:", "if False:"),
-            Edit(PUBLICATION, "time = time if last is None else max(time, last.time)", "pass"),
+            Edit(COSIGNING, "if last is not None and last.time > time + CLOCK_SKEW_MS_MAX // 1000:", "if False:"),
+            Edit(COSIGNING, "time = time if last is None else max(time, last.time)", "pass"),
         ),
         ("L9 ",),
         JUMPING,
@@ -80,7 +81,7 @@ MUTANTS = (
     Mutant(
         "cosigns by its own clock where nobody is heard",
         "O7",
-        (Edit(OTHERS, "return beside + mute > self.faults", "return True"),),
+        (Edit(PEER_STATE, "return beside + mute > self.faults", "return True"),),
         ("failed",),
         test="tests/protocol/consensus/test_clocks.py::test_who_hears_nobody_cosigns_nothing_however_long_that_lasts",
         needs="a start beside nobody with a clock that is fast, and later no validator to spare: one seed in thousands",
@@ -88,7 +89,7 @@ MUTANTS = (
     Mutant(
         "gives no proof of life",
         "L9",
-        (Edit(PUBLICATION, "            self.cosign(r.branches.state, r.branches.floor.time)\n", ""),),
+        (Edit(PUBLISHER, "            self.cosign(r.branches.state, r.branches.floor.time)\n", ""),),
         ("failed",),
         test="tests/protocol/consensus/test_replica.py::test_idle_validator_cosigns_again_as_proof_of_life",
         needs="whoever starts, or hears a status, brings what is missing; one seed in hundreds shows it",
@@ -96,7 +97,7 @@ MUTANTS = (
     Mutant(
         "cosigns a smaller size",
         "L9",
-        (Edit(PUBLICATION, "(size < last.size or (size == last.size", "((size == last.size"),),
+        (Edit(COSIGNING, "(size < last.size or (size == last.size", "((size == last.size"),),
         ("failed",),
         test="tests/protocol/consensus/test_checkpoint_publisher.py::test_intent_never_shrinks_never_changes_root_and_time_never_goes_back",
         needs=NEEDS_TEST,
@@ -104,7 +105,7 @@ MUTANTS = (
     Mutant(
         "cosigns another root of a size",
         "L9",
-        (Edit(PUBLICATION, "(size == last.size and root != last.root)", "False"),),
+        (Edit(COSIGNING, "(size == last.size and root != last.root)", "False"),),
         ("failed",),
         test="tests/protocol/consensus/test_checkpoint_publisher.py::test_intent_never_shrinks_never_changes_root_and_time_never_goes_back",
         needs=NEEDS_TEST,
@@ -112,7 +113,7 @@ MUTANTS = (
     Mutant(
         "publishes with one cosigner too few",
         "L10",
-        (Edit(PUBLICATION, "if len(lines) < quorum or", "if len(lines) < quorum - 1 or"),),
+        (Edit(COSIGNING, "if len(lines) < quorum or", "if len(lines) < quorum - 1 or"),),
         ("L10 ",),
     ),
     Mutant(
@@ -120,7 +121,7 @@ MUTANTS = (
         "L10",
         (
             swap(
-                PUBLICATION,
+                PUBLISHER,
                 "r.persist(note)",
                 "r.emit(CheckpointPublished(note.size, r.publication.roots[note.size]))",
                 indent=12,
@@ -131,7 +132,7 @@ MUTANTS = (
     Mutant(
         "believes cosignatures unseen",
         "L10",
-        (Edit(PUBLICATION, "if not made_here and not self.cosigners.verify(cosignature):", "if False:"),),
+        (Edit(COSIGNING, "if not made_here and not self.cosigners.verify(cosignature):", "if False:"),),
         ("L9 ", "L10 "),
         lying(liars.ForgedCosignatures),
         needs="only forgeries try this rule",
@@ -139,7 +140,7 @@ MUTANTS = (
     Mutant(
         "counts cosignatures of another root",
         "L10",
-        (Edit(PUBLICATION, "if self.roots.get(size, cosignature.root) != cosignature.root:", "if False:"),),
+        (Edit(COSIGNING, "if self.roots.get(size, cosignature.root) != cosignature.root:", "if False:"),),
         ("L10 ",),
         lying(liars.OtherRoots),
         needs="only a cosigner of another root tries this rule",
@@ -147,7 +148,7 @@ MUTANTS = (
     Mutant(
         "keeps what was cosigned with another root before it was executed here",
         "L10",
-        (Edit(PUBLICATION, "            if cosignature.root != root:\n", "            if False:\n"),),
+        (Edit(COSIGNING, "            if cosignature.root != root:\n", "            if False:\n"),),
         ("L10 ",),
         lying(liars.OtherRoots),
         needs="only a cosigner of another root tries this rule",
@@ -155,21 +156,21 @@ MUTANTS = (
     Mutant(
         "publishes a size that it has not executed",
         "L10",
-        (Edit(PUBLICATION, " or size not in self.roots or", " or"),),
+        (Edit(COSIGNING, " or size not in self.roots or", " or"),),
         ("L10 ", "CRASH KeyError"),
     ),
     Mutant(
         "lets a published size shrink",
         "L10",
         (
-            Edit(PUBLICATION, "for size in sorted(self.pool, reverse=True):", "for size in sorted(self.pool):"),
+            Edit(COSIGNING, "for size in sorted(self.pool, reverse=True):", "for size in sorted(self.pool):"),
             Edit(
-                PUBLICATION,
+                COSIGNING,
                 "        if size > self.published_size:\n            return True\n",
                 "        if size != self.published_size:\n            return True\n",
             ),
             Edit(
-                PUBLICATION,
+                COSIGNING,
                 "for at, by_voter in self.pool.items() if at >= size}",
                 "for at, by_voter in self.pool.items()}",
             ),
@@ -179,7 +180,7 @@ MUTANTS = (
     Mutant(
         "shows a checkpoint without its own lines",
         "L14",
-        (Edit(PUBLICATION, " or self._is_own_due(size, lines):", ":"),),
+        (Edit(COSIGNING, " or self._is_own_due(size, lines):", ":"),),
         ("failed",),
         test="tests/protocol/consensus/test_checkpoint_publisher.py::test_validator_publishes_no_new_size_before_its_own_lines_are_made",
         needs="the others' lines first: a moment later its own join them",
@@ -187,13 +188,13 @@ MUTANTS = (
     Mutant(
         "leaves lines out that come after a quorum's",
         "L15",
-        (Edit(PUBLICATION, "return self.fuller_from(gather)", "return None"),),
+        (Edit(COSIGNING, "return self.fuller_from(gather)", "return None"),),
         ("L15 ",),
     ),
     Mutant(
         "forgets at a restart whose lines are published",
         "L15",
-        (Edit(PUBLICATION, "            self.pool[self.published.size] = lines\n", ""),),
+        (Edit(COSIGNING, "            self.pool[self.published.size] = lines\n", ""),),
         ("failed",),
         test="tests/protocol/consensus/test_checkpoint_publisher.py::test_note_after_a_restart_has_no_fewer_lines_than_before",
         needs="a restart on a log that rests, and then a proof of life that one validator misses",

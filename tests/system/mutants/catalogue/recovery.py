@@ -6,16 +6,17 @@ from system.mutants import liars
 from system.mutants.mutant import Edit, Mutant
 from system.mutants.worlds import ASKED, LOST, lying
 
-RECOVERY, REPLICA, HEALING = "consensus/recovery.py", "consensus/replica.py", "consensus/recovery.py"
+REPLIES, REPLICA, RECOVERY = "consensus/peer_state.py", "consensus/replica.py", "consensus/recovery.py"
 DURABLE, CHECKPOINTS = "consensus/durable_state.py", "consensus/checkpoint_publisher.py"
 
+STATE = "consensus/state.py"
 AHEAD = lying(liars.OnlyToOne, validators=7, lost=True)
 
 MUTANTS = (
     Mutant(
         "lets later answers move the goal",
         "A10",
-        (Edit(RECOVERY, "if reply.nonce == self.nonce and not self.is_answered:", "if reply.nonce == self.nonce:"),),
+        (Edit(REPLIES, "if reply.nonce == self.nonce and not self.is_answered:", "if reply.nonce == self.nonce:"),),
         ("failed",),
         test="tests/protocol/consensus/test_recovery.py::test_later_answers_do_not_move_the_goal",
         needs="an answer that comes after enough have answered, from a later view",
@@ -41,7 +42,7 @@ MUTANTS = (
         "A10",
         (
             Edit(
-                REPLICA,
+                STATE,
                 "self.index is not None and self.halted is None and self.recovery is None",
                 "self.index is not None and self.halted is None",
             ),
@@ -65,7 +66,7 @@ MUTANTS = (
     Mutant(
         "waits for a view above W instead of W+2",
         "A10",
-        (Edit(RECOVERY, "default=0) + 2\n", "default=0) + 1\n"),),
+        (Edit(REPLIES, "default=0) + 2\n", "default=0) + 1\n"),),
         ("failed",),
         test="tests/protocol/consensus/test_recovery.py::test_votes_again_once_a_view_two_above_all_answers_has_passed",
         needs="a certificate that the loser alone had, of a view that becomes final: one seed in thousands",
@@ -73,7 +74,7 @@ MUTANTS = (
     Mutant(
         "waits for W instead of W+2",
         "A10",
-        (Edit(RECOVERY, "default=0) + 2\n", "default=0)\n"),),
+        (Edit(REPLIES, "default=0) + 2\n", "default=0)\n"),),
         ("A10 ",),
         AHEAD,
         needs="a view that lasts, and in which nobody but the loser voted: its leader told nobody else",
@@ -83,9 +84,9 @@ MUTANTS = (
         "A10",
         (
             Edit(
-                RECOVERY, "            self.replies[voter] = reply\n", "            self.replies.setdefault(0, reply)\n"
+                REPLIES, "            self.replies[voter] = reply\n", "            self.replies.setdefault(0, reply)\n"
             ),
-            Edit(RECOVERY, "return len(self.replies) >= self.needed", "return len(self.replies) >= 1"),
+            Edit(REPLIES, "return len(self.replies) >= self.needed", "return len(self.replies) >= 1"),
         ),
         ("failed",),
         test="tests/protocol/consensus/test_recovery.py::test_silent_until_all_of_n_minus_f_have_answered",
@@ -94,7 +95,13 @@ MUTANTS = (
     Mutant(
         "counts itself among those who answer",
         "A10",
-        (Edit(REPLICA, "Recovery(config.boot_nonce, quorum, ", "Recovery(config.boot_nonce, quorum - 1, "),),
+        (
+            Edit(
+                STATE,
+                "RecoveryReplies(config.boot_nonce, quorum, ",
+                "RecoveryReplies(config.boot_nonce, quorum - 1, ",
+            ),
+        ),
         ("failed",),
         test="tests/protocol/consensus/test_recovery.py::test_silent_until_all_of_n_minus_f_have_answered",
         needs="a loser counts among the f: then 2f answers are enough, and n - f is one more than that",
@@ -104,7 +111,7 @@ MUTANTS = (
         "A10",
         (
             Edit(
-                RECOVERY,
+                REPLIES,
                 "return max((certificate.view for certificate in certificates)",
                 "return min((certificate.view for certificate in certificates)",
             ),
@@ -118,9 +125,9 @@ MUTANTS = (
         "A10",
         (
             Edit(
-                HEALING,
-                "if r.index is None or r.recovery is not None or request.epoch != r.membership.epoch or",
-                "if r.index is None or",
+                RECOVERY,
+                "            or r.recovery is not None\n            or request.epoch != r.membership.epoch\n",
+                "",
             ),
         ),
         ("failed",),
@@ -130,7 +137,7 @@ MUTANTS = (
     Mutant(
         "believes answers to an earlier boot",
         "A10",
-        (Edit(RECOVERY, "if reply.nonce == self.nonce and not self.is_answered:", "if not self.is_answered:"),),
+        (Edit(REPLIES, "if reply.nonce == self.nonce and not self.is_answered:", "if not self.is_answered:"),),
         ("failed",),
         test="tests/protocol/consensus/test_recovery.py::test_answers_to_an_earlier_boot_count_for_nothing",
         needs="answers that are older than the loss",
@@ -151,8 +158,8 @@ MUTANTS = (
         "A10",
         (
             Edit(
-                HEALING,
-                "goal is None or left < goal or not self.tell_tip():",
+                RECOVERY,
+                "goal is None or left < goal or not self.report_tip():",
                 "True:",
             ),
         ),
@@ -164,7 +171,7 @@ MUTANTS = (
         "A10",
         (
             Edit(
-                HEALING,
+                RECOVERY,
                 "        if not r.recovery.is_answered or r.branches.floor.view < r.recovery.final_view:\n"
                 "            return False\n",
                 "",

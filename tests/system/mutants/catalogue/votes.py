@@ -7,7 +7,7 @@ from system.mutants.mutant import Edit, Mutant
 from system.mutants.worlds import CLOCKS, FIVE, LATE, SILENT, lying
 
 REPLICA, TALLY = "consensus/replica.py", "consensus/vote_tally.py"
-BRANCHES, MESSAGES, OTHERS = "consensus/proposal_tree.py", "consensus/messages.py", "consensus/peer_state.py"
+PROPOSAL_TREE, MESSAGES, PEER_STATE = "consensus/proposal_tree.py", "consensus/messages.py", "consensus/peer_state.py"
 
 NEEDS_LIE = "only a leader that lies tries this rule"
 
@@ -75,7 +75,7 @@ MUTANTS = (
     Mutant(
         "lets a height be left out",
         "A2",
-        (Edit(BRANCHES, "if proposal.height != parent.height + 1:", "if False:"),),
+        (Edit(PROPOSAL_TREE, "if proposal.height != parent.height + 1:", "if False:"),),
         ("A8 ", "A2 "),
         lying(liars.WrongHeight),
         needs=NEEDS_LIE,
@@ -83,7 +83,7 @@ MUTANTS = (
     Mutant(
         "lets time stand still",
         "A2",
-        (Edit(BRANCHES, "if proposal.time <= parent.time:", "if proposal.time < parent.time:"),),
+        (Edit(PROPOSAL_TREE, "if proposal.time <= parent.time:", "if proposal.time < parent.time:"),),
         ("A2 ",),
         lying(liars.OldTime),
         needs=NEEDS_LIE,
@@ -107,7 +107,7 @@ MUTANTS = (
     Mutant(
         "goes by its own clock alone",
         "O2",
-        (Edit(OTHERS, "return median if beside_median > max(self.faults, beside_own) else", "return"),),
+        (Edit(PEER_STATE, "return median if beside_median > max(self.faults, beside_own) else", "return"),),
         ("LIVENESS",),
         CLOCKS,
         needs="a quorum that cannot do without the one whose clock is wrong",
@@ -117,7 +117,7 @@ MUTANTS = (
         "A2",
         (
             Edit(
-                BRANCHES,
+                PROPOSAL_TREE,
                 "(plan.state.size, plan.state.root) != (proposal.size, proposal.root)",
                 "plan.state.root != proposal.root",
             ),
@@ -131,7 +131,7 @@ MUTANTS = (
         "A2",
         (
             Edit(
-                BRANCHES,
+                PROPOSAL_TREE,
                 "(plan.state.size, plan.state.root) != (proposal.size, proposal.root)",
                 "plan.state.size != proposal.size",
             ),
@@ -209,7 +209,7 @@ MUTANTS = (
     Mutant(
         "forgets its floor in a restart",
         "A5",
-        (Edit(REPLICA, "config.verify, durable.floor.view)", "config.verify, 0)"),),
+        (Edit("consensus/state.py", "config.verify, durable.floor.view)", "config.verify, 0)"),),
         ("A5 ", "A8 "),
     ),
     Mutant(
@@ -276,7 +276,7 @@ MUTANTS = (
         (
             Edit(
                 TALLY,
-                "round_.votes[vote.kind].items() if one.digest == vote.digest}",
+                "round_.votes[vote.kind].items() if counted.digest == vote.digest}",
                 "round_.votes[vote.kind].items()}",
             ),
         ),
