@@ -1,7 +1,4 @@
-"""Option declarations that many commands share.
-
-Declare parameters that name a model or dataset.
-"""
+"""Option declarations that many commands share."""
 
 from __future__ import annotations
 
@@ -13,7 +10,7 @@ import typer
 LOCATION_HELP = "A path, hf://ORG/NAME[@REVISION], or a URL such as s3://BUCKET/PREFIX."
 DATASET_LOCATION_HELP = "A path, hf://datasets/ORG/NAME[@REVISION], or a URL such as s3://BUCKET/PREFIX."
 JsonFlag = Annotated[bool, typer.Option("--json", help="Print the result as one JSON object.")]
-# A command with both of these gets one ``--node`` in their place (command.py).
+# A command with both of these gets one ``--node`` in their place (base_command.py).
 OptionalConfig = Annotated[Path | None, typer.Option("--config", help="The node's configuration file.")]
 UrlOption = Annotated[str | None, typer.Option("--url", help="The node's address.")]
 TokenOption = Annotated[Path | None, typer.Option(help="The file with the node's token, if --node is an address.")]

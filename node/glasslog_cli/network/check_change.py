@@ -54,7 +54,7 @@ class _LocalState:
 
     @property
     def has_transition_proof(self) -> bool:
-        """Whether the last epoch transition proof is complete, or there has been no transition."""
+        """True if the last epoch transition proof is complete, or there has been no transition."""
         return self.epoch.members.epoch == 1 or len(self.handover) == 2
 
 

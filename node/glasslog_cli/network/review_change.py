@@ -1,9 +1,4 @@
-"""``glasslog network change show`` and ``approve``: describe and approve a reconfiguration, without a node.
-
-Describe a reconfiguration.
-
-Approve a reconfiguration with a governance key.
-"""
+"""``glasslog network change show`` and ``approve``: describe and approve a reconfiguration, without a node."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""``glasslog node keys``: encrypt a node's keys, and manage its receipt and governance keys.
-
-Manage a node's receipt key, and collect all validators' receipt keys from a log.
-"""
+"""Commands that encrypt a node's keys, manage its receipt key, and collect all validators' receipt keys."""
 
 from __future__ import annotations
 

@@ -1,10 +1,6 @@
 """Run a node or its public read-only server, check a node, and prepare it for a downgrade.
 
 The exit status tells a service manager what to do: 75 means restart, 2 needs an operator (specs/monitoring.md).
-
-``glasslog node check``: diagnose a node before it starts or while it runs.
-
-Prepare a validator for a downgrade.
 """
 
 from __future__ import annotations

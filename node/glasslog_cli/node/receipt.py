@@ -1,7 +1,4 @@
-"""``glasslog log receipt``: collect validators' SCITT receipts for an entry, and count the signers.
-
-Collect receipts for one entry from several validators.
-"""
+"""``glasslog log receipt``: collect validators' SCITT receipts for an entry, and count the signers."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""``glasslog node status`` and ``recover``: show a node's state and what it is waiting for.
-
-Show the recovery of a node that lost its state.
-"""
+"""``glasslog node status`` and ``recover``: show a node's state and what it is waiting for."""
 
 from __future__ import annotations
 

@@ -1,9 +1,4 @@
-"""``glasslog node backup``, ``restore`` and ``archive``: copy and move a node's store.
-
-Restore a node's store from a copy.
-
-``glasslog node archive``: move old entries to cheaper storage.
-"""
+"""``glasslog node backup``, ``restore`` and ``archive``: copy and move a node's store."""
 
 from __future__ import annotations
 
@@ -90,7 +85,8 @@ def restore(
         typer.Option(help="The trust policy to audit the copy with. Default: derived from the genesis."),
     ] = None,
     ledger_only: Annotated[
-        bool, typer.Option("--ledger-only", help="Do not restore the unpublished entries of a full backup.")
+        bool,
+        typer.Option("--log-only", "--ledger-only", help="Do not restore the unpublished entries of a full backup."),
     ] = False,
     json: JsonFlag = False,
 ) -> None:

@@ -1,9 +1,4 @@
-"""``glasslog bench watermark``, ``fingerprint`` and ``overlap``: measure the accuracy of the detection methods.
-
-Measure weight fingerprints.
-
-Measure overlap estimates.
-"""
+"""``glasslog bench watermark``, ``fingerprint`` and ``overlap``: measure the accuracy of the detection methods."""
 
 from __future__ import annotations
 

@@ -64,14 +64,14 @@ def command(
             sys.exit(EXIT_FAILED)
         return
     folder = _folder(keep)
-    lies, scene = trio.run(_run, location, validators, folder, tamper, once or tamper or as_json, screen)
-    held = scene.held and all(lie.caught for lie in lies)
+    attempts, scene = trio.run(_run, location, validators, folder, tamper, once or tamper or as_json, screen)
+    passed = scene.held and all(attempt.caught for attempt in attempts)
     if as_json:
         value = scene.to_value()
         if tamper:
-            value["lies"] = [lie.to_value() for lie in lies]
+            value["lies"] = [attempt.to_value() for attempt in attempts]
         print_json(value)
-    if not held:
+    if not passed:
         sys.exit(EXIT_FAILED)
 
 
@@ -104,14 +104,16 @@ async def _run(
         if scene.story is not None:
             _show_lineage(scene.story, tell)
         _show(scene, tell)
-        lies: list[TamperAttempt] = []
+        attempts: list[TamperAttempt] = []
         if tamper:
-            lies = await run_attempts(fleet, scene, folder)
+            attempts = await run_attempts(fleet, scene, folder)
             tell("")
-            tell(f"{len(lies)} tampering attempts:")
-            for number, lie in enumerate(lies, 1):
-                tell(f"{number}. {lie.told}")
-                tell(f"   {f'caught: {lie.code} {lie.name}' if lie.caught else f'NOT CAUGHT: {lie.name}'}. {lie.says}")
+            tell(f"{len(attempts)} tampering attempts:")
+            for number, attempt in enumerate(attempts, 1):
+                tell(f"{number}. {attempt.told}")
+                tell(
+                    f"   {f'caught: {attempt.code} {attempt.name}' if attempt.caught else f'NOT CAUGHT: {attempt.name}'}. {attempt.says}"
+                )
         if not ends:
             _suggest_commands(scene, tell)
             await trio.sleep_forever()
@@ -120,7 +122,7 @@ async def _run(
     tell(f"The log stays in {scene.site}, with a page that verifies it in your browser. Serve it:")
     tell(f"  {command}")
     tell(f"Then open {address} and {_describe_drop(scene)}")
-    return lies, scene
+    return attempts, scene
 
 
 def _run_watermark_demo(validators: int, keep: Path | None, screen: Screen, tell: PrintLine, *, as_json: bool) -> bool:
