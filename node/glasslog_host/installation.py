@@ -22,13 +22,13 @@ if TYPE_CHECKING:
 
 
 NAME = "glasslog"
-_NAME = "glasslog"
 _EXTRAS = re.compile(r"\[([\w, -]+)\]")
 # Top-level modules of third-party packages by the extra that provides them; and those that no extra provides.
 _EXTRA_OF = {
     **dict.fromkeys(("fsspec", "huggingface_hub", "tenacity", "yaml", "zstandard", "numpy", "warcio"), "lab"),
     "pyarrow": "parquet", "s3fs": "s3", "pkcs11": "pkcs11", "distributed": "cluster",
 }  # fmt: skip
+_LAB_MODULES = ("glasslog_lab", "glasslog_api", "glasslog_cli.publish", "glasslog_cli.investigate")
 _FRAMEWORKS = frozenset({"jax", "lightning", "optax", "peft", "safetensors", "tokenizers", "torch", "transformers"})
 
 
@@ -52,7 +52,7 @@ def advise_import(error: ModuleNotFoundError) -> str:
     importers = {str(frame.f_globals.get("__name__")) for frame, _ in walk_tb(error.__traceback__)}
     if any("trials" in name for name in importers):  # demo, testnet and bench need several extras
         return advise_extra("all")
-    is_lab = any(name.startswith(("glasslog_lab", "glasslog_api", "glasslog_cli.lab")) for name in importers)
+    is_lab = any(name.startswith(_LAB_MODULES) for name in importers)
     return advise_extra(_EXTRA_OF.get(module, "lab" if is_lab and module == "httpx" else "all"))
 
 
@@ -105,7 +105,7 @@ def _reinstall_uv_tool(source: str, extras: Sequence[str], packages: Sequence[st
     try:
         tool = tomllib.loads(Path(sys.prefix, "uv-receipt.toml").read_text(encoding="utf-8"))["tool"]
         requirements: dict[str, dict[str, Any]] = {entry["name"]: entry for entry in tool["requirements"]}
-        own = requirements.pop(_NAME)
+        own = requirements.pop(NAME)
     except (OSError, ValueError, KeyError, TypeError):
         return None
     if any(entry.keys() - {"name", "specifier"} for entry in requirements.values()):
@@ -117,14 +117,14 @@ def _reinstall_uv_tool(source: str, extras: Sequence[str], packages: Sequence[st
 
 def _name_glasslog(source: str, extras: Iterable[str]) -> str:
     listed = ",".join(dict.fromkeys(extras))
-    return f"{_NAME}[{listed}] @ {source}" if listed else f"{_NAME} @ {source}"
+    return f"{NAME}[{listed}] @ {source}" if listed else f"{NAME} @ {source}"
 
 
 def _find_installed() -> Distribution | None:
     from importlib.metadata import PackageNotFoundError, distribution
 
     try:
-        return distribution(_NAME)
+        return distribution(NAME)
     except PackageNotFoundError:
         return None
 

@@ -171,7 +171,7 @@ def test_key_that_was_never_in_a_file_founds_a_network_and_approves_one_change(
     shutil.copy("second", "elsewhere")
     monkeypatch.chdir("elsewhere")
     for place in (uri(query="&pin-source=../pin"), uri("", f"&x-approvals=.&pin-source=file://{tmp_path}/pin")):
-        assert "the token our safe says" in refused(f"{second} {at(place)}", "CHANGE-09")
+        assert "the token our safe records" in refused(f"{second} {at(place)}", "CHANGE-09")
     assert [path.name for path in Path().iterdir()] == ["second"]
 
 
@@ -306,7 +306,7 @@ def test_key_beside_the_public_half_of_another_is_refused() -> None:
     for label, number, half in (("governance", "01", "pubkey"), ("other", "02", "privkey")):
         tool(f"--keypairgen --key-type EC:edwards25519 --label {label} --id {number}")
         tool(f"--delete-object --type {half} --id {number}")
-    assert "public key of its id" in refused(f"{new()} {at(uri())}", "PKCS11-07")
+    assert "public key of the same id" in refused(f"{new()} {at(uri())}", "PKCS11-07")
     tool("--type pubkey --id 02 --set-id 01")
     assert "does not hold" in refused(f"{new()} {at(uri())}", "PKCS11-07")
     assert not Path("a").exists()
@@ -319,7 +319,7 @@ def test_module_and_token_that_are_not_there_are_told_apart(monkeypatch: pytest.
     _, option = advised(refused(f"{new()} {at(uri().replace('token=our%20safe;', ''))}", "PKCS11-03"))
     assert "the token our safe" in do(f"{new()} {option}")
     Path("tokens").rename("pulled")
-    assert "does not start" in refused(f"{new('b')} {option}", "PKCS11-02")
+    assert "failed to initialise" in refused(f"{new('b')} {option}", "PKCS11-02")
     Path("tokens").mkdir()
     said = refused(f"{new('b')} {option}", "PKCS11-03")
     subprocess.run(shlex.split(said.rpartition(": ")[2]), check=True, capture_output=True)
@@ -329,13 +329,13 @@ def test_module_and_token_that_are_not_there_are_told_apart(monkeypatch: pytest.
 def test_pin_comes_from_a_file_from_systemd_or_from_the_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
     Path("wrong").write_text(f"{PIN}!")
     for query, fact in (
-        ("", "nothing here gives"),
-        ("&pin-source=wrong", "not the PIN"),
+        ("", "no PIN is available"),
+        ("&pin-source=wrong", "wrong PIN"),
         (f"&pin-source={PIN}", "read"),
     ):
         assert fact in refused(f"{new()} {at(uri(query=query))}", "PKCS11-04")
     typed = type_in(monkeypatch, "", PIN)
-    assert "none was tried" in refused(f"{new()} {at(uri(query=''))}", "PKCS11-04")
+    assert "no login was attempted" in refused(f"{new()} {at(uri(query=''))}", "PKCS11-04")
     do(f"{new()} {at(uri(query=''))}")
     assert typed == ["PIN of the token our safe: "] * 2  # once for each command
     Path("pin").rename("glasslog-pin")

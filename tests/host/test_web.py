@@ -79,7 +79,7 @@ def test_redirects_are_followed_for_what_is_read_alone() -> None:
         answer = ask(f"{url}/old", size_max=99)
         assert (answer.url, answer.body) == (f"{url}/new", b"a whole file")
         assert ask(f"{url}/old", size_max=99, body=b"sent").status == 302
-        with pytest.raises(UnansweredError, match="leads nowhere"):
+        with pytest.raises(UnansweredError, match="could not be followed"):
             ask(f"{url}/round", size_max=99)
 
 

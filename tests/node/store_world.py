@@ -6,16 +6,16 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256, sha512
 
-from glasslog.agreement.crossing import cross
-from glasslog.agreement.durable import Floor
-from glasslog.agreement.effects import EpochBegun, FinalHeight, HeldBlock, Record, SavedCertificate
-from glasslog.agreement.messages import Certificate, Decision, Proposal, SignedProposal, Vote, VoteKind
 from glasslog.block import Block, Ref, build_block
-from glasslog.change.forms import Change
+from glasslog.consensus.durable_state import LastFinalized
+from glasslog.consensus.effects import EpochBegun, FinalHeight, HeldBlock, Record, SavedCertificate
+from glasslog.consensus.epoch_transition import build_transition_height
+from glasslog.consensus.messages import Certificate, Proposal, SignedProposal, Vote, VoteKind
 from glasslog.entry import Genesis, Member, MembershipLeaf, Role, encode_leaf, number_entry
-from glasslog.ledger import Admitted, LedgerState, Place, Tip, extend, genesis_state
+from glasslog.ledger import BlockSummary, HeightPosition, LedgerState, Tip, extend, genesis_state
 from glasslog.membership import Membership
 from glasslog.merkle import hash_leaf, root
+from glasslog.reconfiguration.messages import Change, Decision
 from glasslog.statement import encode_statement
 
 AUTHORS = ("lab-a", "lab-b")
@@ -108,8 +108,8 @@ class World:
         last = {block.header.author: block for block in blocks}
         advance = tuple(last[author].ref for author in sorted(last))
         epoch = self.membership.epoch
-        place = Place(height, self.view, epoch, 10_000 + height)
-        chains = {name: [Admitted.of(b) for b in blocks if b.header.author == name] for name in last}
+        place = HeightPosition(height, self.view, epoch, 10_000 + height)
+        chains = {name: [BlockSummary.of(b) for b in blocks if b.header.author == name] for name in last}
         plan = extend(parent, self.membership, place, advance, lambda _, ref: chains[ref.author])
         assert plan is not None
         proposal = Proposal(
@@ -130,8 +130,8 @@ class World:
         self.membership = Membership(present.epoch + 1, self.genesis_hash, present.members, 2)
         hashes = present.membership_hash, self.membership.membership_hash
         change = Change(self.genesis_hash, present.epoch, *hashes, 2, self.digest)
-        tip = Floor(present.epoch, self.view, self.state.height, self.digest, self.state.time)
-        crossing = cross(tip, self.state, change, present, self.membership)
+        tip = LastFinalized(present.epoch, self.view, self.state.height, self.digest, self.state.time)
+        crossing = build_transition_height(tip, self.state, change, present, self.membership)
         self.state, self.digest, self.view = crossing.state, crossing.proposal.digest, 0
         self.tips = dict(self.state.frontier)
         self.leaves += crossing.leaves

@@ -183,7 +183,7 @@ def test_any_in_toto_statement_is_taken_by_version_2_of_the_rules(
         ]
         assert [answer.status_code for answer in sent] == [status] * 3
         if status == 422:
-            assert all("a network with version 2 of the rules takes it" in answer.json()["fact"] for answer in sent)
+            assert all("a network with version 2 of the rules accepts it" in answer.json()["fact"] for answer in sent)
             return
         name = sent[-1].json()["submission"]
         await api.client.get(f"/v1/submissions/{name}", params={"wait": "sealed"})
@@ -210,7 +210,7 @@ def test_import_asks_by_which_rules_a_signed_statement_enters(tmp_path: Path, te
         status, printed, said = await trio.to_thread.run_sync(run_command, command)
         assert status == 0, said
         assert len(json.loads(printed)["statements"]) == entered, "its record, and the statement itself"
-        assert ("a network with version 2 of the rules takes it" in said) is (entered == 1)
+        assert ("a network with version 2 of the rules accepts it" in said) is (entered == 1)
         assert office.store.spool_depth().unfinal == entered
 
     with_api(office, work)

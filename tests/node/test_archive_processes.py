@@ -22,7 +22,7 @@ from glasslog_host.log_folder import LogFolder
 from glasslog_store import Store
 from glasslog_store.archive_writer import archive_store
 from glasslog_trials import testnet as testnets
-from glasslog_trials.bench.replica import make_replica
+from glasslog_trials.bench.synthetic_log import make_replica
 from glasslog_trials.fleet import LOG_FILE, Fleet, open_client, open_fleet
 from node.test_runtime import batch
 from support.running_testnet import declared
@@ -115,12 +115,12 @@ def test_a_validator_moves_its_old_entries_and_goes_on(tmp_path: Path) -> None:
                 assert (answer.status_code, "ARCHIVE-01" in answer.text) == (503, True)
             assert (await trio.to_thread.run_sync(check))["code"] == "ARCHIVE-01"
             assert json.loads(run("audit", data, "--json", "--policy", policy, status=2))["code"] == "ARCHIVE-01"
-            await until(said("the search index waits"))
+            await until(said("the search index is paused"))
 
             # A lab begins from nothing, and has nobody else to ask.
             await stop(fleet, second, third)
             await fleet.start(lab)
-            await until(said("old blocks are not served"))
+            await until(said("cannot serve archived blocks"))
             (tmp_path / "away").rename(cold)
             await until(lambda: size_of(lab) >= size)
             assert [(await get(ours, path)).content for path in old] == answers

@@ -36,13 +36,13 @@ def caused(error: Exception, cause: BaseException) -> Exception:
 
 
 def refused_after(earlier: StoreError) -> Exception:
-    return caused(StoreError("STORE-06", f"refused after {earlier}", "free it"), earlier)
+    return caused(StoreError("STORE-06", f"writes stopped after {earlier}", "free it"), earlier)
 
 
 FULL = caused(StoreError("STORE-05", "the disk is full", "free it"), OSError(errno.ENOSPC, "No space left"))
 ENDS = [
     (OperatingError("KEY-02", "readable by others", "chmod"), EXIT_UNABLE),
-    (StoreError("STORE-03", "not an intact store", "restore it"), EXIT_UNABLE),
+    (StoreError("STORE-03", "is corrupt", "restore it"), EXIT_UNABLE),
     (StoreError("STORE-07", "a record contradicts", "report it"), EXIT_UNABLE),
     (refused_after(StoreError("STORE-07", "a record contradicts", "report it")), EXIT_UNABLE),
     (caused(StoreError("STORE-05", "no right", "x"), PermissionError(errno.EACCES, "denied")), EXIT_UNABLE),

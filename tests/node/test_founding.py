@@ -116,14 +116,16 @@ def test_membership_that_may_not_be_is_refused(institutes: Institutes) -> None:
         make_genesis("net", alter("")[1:])
     with pytest.raises(AdmissionError, match=r"CHANGE-04 2 of 4 validators have a governance key"):
         make_genesis("net", alter("ab", governance_key=None))
-    with pytest.raises(OperatingError, match=r"FOUND-09 a\.example and b\.example both say .* b\.example:7001"):
+    with pytest.raises(
+        OperatingError, match=r"FOUND-09 a\.example and b\.example have the same address, b\.example:7001"
+    ):
         make_genesis("net", [replace(cards["a.example"], address="b.example:7001"), *alter("")[1:]])
     assert len(list_founders(make_genesis("net", alter("a", governance_key=None)).membership)) == 3
 
 
 def test_card_of_the_future_is_refused(institutes: Institutes) -> None:
     check_time(institutes.cards.values(), 1_000)
-    with pytest.raises(OperatingError, match=r"FOUND-03 the card of a\.example was made 60 s in the future"):
+    with pytest.raises(OperatingError, match=r"FOUND-03 the card of a\.example is dated 60 s in the future"):
         check_time(institutes.cards.values(), 1_000 - 60_000)
 
 
@@ -182,10 +184,10 @@ def test_files_that_cannot_be_meant_are_told(institutes: Institutes, tmp_path: P
     own = institutes.folder / "a.example.card"
     for files, told in (
         ([own, tmp_path / "a.card"], r"FOUND-02 .*two different cards of a\.example"),
-        ([tmp_path / "notes"], r"FOUND-01 .*neither a card"),
-        ([tmp_path / "newer"], r"FOUND-01 .*version .*install a current"),
+        ([tmp_path / "notes"], r"FOUND-01 .*is not a card"),
+        ([tmp_path / "newer"], r"FOUND-01 .*unsupported version.*install a current"),
         ([key_path(tmp_path / "b", Purpose.GOVERNANCE)], r"FOUND-08 .*secret key"),
-        ([tmp_path], r"FILE-01 .*is a folder\. Next: name the files in it"),
+        ([tmp_path], r"FILE-01 .*is a folder\. Next: pass the files in it"),
     ):
         with pytest.raises(OperatingError, match=told):
             read_bootstrap_files(files)
@@ -202,9 +204,9 @@ def test_founder_signs_only_a_genesis_that_has_its_card_whole(institutes: Instit
         return make_genesis("net.example", [replace(card, candidate=replace(card.candidate, member=member)), *others])
 
     for changes, told in (
-        ({"jurisdiction": "AT"}, "not the same jurisdiction"),
-        ({"quota_entries": 1}, "not the same quotas"),
-        ({"vote_key": bytes(32)}, "not the same keys"),
+        ({"jurisdiction": "AT"}, "a different jurisdiction"),
+        ({"quota_entries": 1}, "different quotas"),
+        ({"vote_key": bytes(32)}, "different keys"),
         ({"name": "e.example"}, "a.example is not in the genesis"),
     ):
         with pytest.raises(OperatingError, match=f"FOUND-04 .*{told}"):
@@ -252,7 +254,9 @@ def test_keys_from_a_backup_are_not_taken_for_new_ones(institutes: Institutes, t
 
 
 def test_wrong_folder_is_told(institutes: Institutes, tmp_path: Path) -> None:
-    with pytest.raises(OperatingError, match=r"FILE-01 .*Next: name the folder NAME that `glasslog member new` made"):
+    with pytest.raises(
+        OperatingError, match=r"FILE-01 .*Next: pass the folder NAME that `glasslog network member new` created"
+    ):
         create_node(tmp_path, institutes.genesis, institutes.cards, institutes.signatures, NodeSettings())
     with pytest.raises(OperatingError, match=r"FILE-01 .*governance\.key"):
         sign_genesis(institutes.genesis, institutes.cards, institutes.folder / "a.example" / "keys")
@@ -268,7 +272,7 @@ def test_address_that_cannot_be_is_told_before_there_is_a_configuration(institut
 def test_folder_of_somebody_else_s_is_told(institutes: Institutes, tmp_path: Path) -> None:
     stranger = MemberDetails("e.example", Role.VALIDATOR, "KE", "192.0.2.5:7001")
     create_member(tmp_path, tmp_path / "offline", stranger, 1_000)
-    with pytest.raises(OperatingError, match=r"FOUND-04 .* are of e\.example, who is not"):
+    with pytest.raises(OperatingError, match=r"FOUND-04 .* belong to e\.example, which is not"):
         create_node(tmp_path, institutes.genesis, institutes.cards, institutes.signatures, NodeSettings())
 
 
@@ -344,6 +348,6 @@ def test_check_names_what_is_wrong_and_changes_nothing(node: testnets.TestnetNod
     assert status == 2
     codes = {what: each.get("code") for what, each in found.items() if each["well"] is False}
     assert codes == {"keys": "KEY-02", "token": "FILE-01", name: "NET-06"}
-    assert "if a change has renewed its keys or yours" in str(found[name]["next"])
+    assert "if its keys or yours were rotated" in str(found[name]["next"])
     assert [found[peer]["code"] for peer, _ in silent] == ["NET-05", "NET-05"]
     assert sorted(node.folder.rglob("*")) == before

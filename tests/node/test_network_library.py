@@ -20,9 +20,9 @@ LEAN_IMPORT = """
 import sys
 from glasslog_node.network import libp2p
 assert "libp2p" not in sys.modules, "libp2p loads when it is needed, not before"
-from glasslog_node.network import no_fastecdsa
-no_fastecdsa.install()
-no_fastecdsa.install()
+from glasslog_node.network import libp2p_imports
+libp2p_imports.install()
+libp2p_imports.install()
 from glasslog_node.network import gossip, host, noise
 heavy = {"aioquic", "coincurve", "httpx", "requests", "zeroconf", "dns", "trio_websocket", "miniupnpc", "grpc"}
 assert not heavy & sys.modules.keys(), heavy & sys.modules.keys()
@@ -31,7 +31,7 @@ from libp2p.crypto import rsa, ecc
 for use in (fastecdsa.curve.P256, fastecdsa.keys.gen_keypair, rsa.RSAPublicKey.from_bytes, ecc.ECCPublicKey):
     try:
         use(b"")
-    except no_fastecdsa.AbsentError as error:
+    except libp2p_imports.AbsentError as error:
         assert "deliberately absent" in str(error)
     else:
         raise SystemExit(f"{use} pretended to work")

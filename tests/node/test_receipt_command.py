@@ -163,7 +163,7 @@ def test_too_few_are_too_few_however_often_they_answer(town: Town) -> None:
 def test_entry_that_cannot_carry_receipts_is_counted_and_not_written(town: Town) -> None:
     log = town.office.store
     three = [(number, log) for number in range(3)]
-    with pytest.raises(RequestError, match=r"RECEIPT-10 leaf 1 .*Next: .*: glasslog prove 1 -o \S+ --url http"):
+    with pytest.raises(RequestError, match=r"RECEIPT-10 entry 1 .*Next: .*: glasslog log prove 1 -o \S+ --node http"):
         town.ask("1", *three)
     assert not town.ask("1", *three, output=None).exists()
 

@@ -23,7 +23,7 @@ def node(tmp_path: Path) -> testnets.TestnetNode:
 def test_older_installation_gets_its_first_key(node: testnets.TestnetNode, capsys: pytest.CaptureFixture[str]) -> None:
     path = key_path(node.config.keys, Purpose.RECEIPT_ES256)
     path.unlink()
-    with pytest.raises(OperatingError, match=r"^KEY-10 .*Next: glasslog node receipt-key --new --config "):
+    with pytest.raises(OperatingError, match=r"^KEY-10 .*Next: glasslog node keys receipt --new --node "):
         manage_receipt_key(node.config_path)
     manage_receipt_key(node.config_path, new=True)
     printed = capsys.readouterr()

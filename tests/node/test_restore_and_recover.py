@@ -10,14 +10,14 @@ import pytest
 import trio
 from typer.testing import CliRunner
 
-from glasslog.agreement.messages import Participation, Status
+from glasslog.consensus.messages import Participation, Status
 from glasslog_cli.app import build_app
 from glasslog_cli.node.status import describe_recovery
 from glasslog_host.errors import OperatingError
-from glasslog_node.batches import read_json_batch
-from glasslog_node.condition import status_value
-from glasslog_node.view import RuntimeView
-from glasslog_store import Store, backup_replica, default_mark_path
+from glasslog_node.operations.health import HealthMonitor
+from glasslog_node.operations.status import status_value
+from glasslog_node.submission.batches import read_json_batch
+from glasslog_store import Store, backup_replica, default_guard_path
 from glasslog_store.spool import Stage
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
@@ -44,7 +44,7 @@ def restore(copy: Path, node: testnets.TestnetNode, *words: str) -> str:
     return done.stdout
 
 
-def say(view: RuntimeView) -> str:
+def say(view: HealthMonitor) -> str:
     """What ``node recover`` prints, by what the node answers over HTTP."""
     return "\n".join(describe_recovery(json.loads(json.dumps(status_value(view.status())))))
 
@@ -55,17 +55,17 @@ async def test_validator_comes_back_from_another_ones_copy(testnet: testnets.Tes
         size = await publish(nodes[testnet.labs[0].name], 1)
         await reach(nodes.values(), size)
         backup_replica(nodes[helper.name].store, tmp_path / "copy")
-        assert "has its state" in say(RuntimeView(nodes[victim.name]))
+        assert "has its state" in say(HealthMonitor(nodes[victim.name]))
     with pytest.raises(OperatingError, match=rf"^STORE-10 .*mv {victim.config.data} {victim.config.data}\.lost"):
         restore(tmp_path / "copy", victim)
     shutil.rmtree(victim.config.data)
-    mark = default_mark_path(victim.config.data).read_bytes()
-    assert f"glasslog node run --config {victim.config_path}" in restore(tmp_path / "copy", victim)
-    assert default_mark_path(victim.config.data).read_bytes() == mark
+    mark = default_guard_path(victim.config.data).read_bytes()
+    assert f"glasslog node run --node {victim.config_path}" in restore(tmp_path / "copy", victim)
+    assert default_guard_path(victim.config.data).read_bytes() == mark
 
     hub = MemoryHub()
     async with running(testnet, [victim.name, helper.name], hub) as nodes:
-        view = RuntimeView(nodes[victim.name])
+        view = HealthMonitor(nodes[victim.name])
         with trio.fail_after(PATIENCE):
             while "1 of 3 validators needed have answered" not in say(view):
                 await trio.sleep(0.01)
@@ -79,10 +79,10 @@ async def test_validator_comes_back_from_another_ones_copy(testnet: testnets.Tes
         assert describe_recovery(linked)[-1].startswith("Next: wait. ")
         for other in testnet.validators[2:]:
             lost = Status(1, 1, 0, 0, 6, 0, None, Participation.LOST)
-            nodes[victim.name].replica.catchup.heard(other.name, lost)
+            nodes[victim.name].replica.peers.heard(other.name, lost)
         assert f"QUORUM-03 {victim.name}, {testnet.validators[2].name}, " in say(view)
         for other in testnet.validators[2:]:
-            nodes[victim.name].replica.catchup.lost(other.name)
+            nodes[victim.name].replica.peers.lost(other.name)
         async with running(testnet, [name for name in names if name not in nodes], hub):
             with trio.fail_after(PATIENCE):
                 while "has its state" not in say(view):
@@ -132,10 +132,10 @@ async def test_machine_from_an_image_notices_it_and_forks_nothing(testnet: testn
         async with running(testnet, [victim.name], hub) as nodes:
             with trio.fail_after(PATIENCE):
                 await nodes[victim.name].over.wait()
-            assert "TWIN-02" in [cause.code for cause in RuntimeView(nodes[victim.name]).status().causes]
+            assert "TWIN-02" in [cause.code for cause in HealthMonitor(nodes[victim.name]).status().causes]
         async with running(testnet, [victim.name, *others[2:]], hub) as nodes:
             runtime = nodes[victim.name]
-            assert "the store does not have that vote" in say(RuntimeView(runtime))
+            assert "the store does not have that vote" in say(HealthMonitor(runtime))
             assert runtime.author is not None
             with trio.fail_after(PATIENCE):
                 await runtime.author.wait("meanwhile", Stage.PUBLISHED)

@@ -79,11 +79,11 @@ def test_issuer_s_own_signature_is_taken_and_no_other(tmp_path: Path, algorithm:
     issuers.check(taken)
     wrong_algorithm = -8 if algorithm != -8 else -7
     for refused, why in (
-        (taken[:-1] + bytes((taken[-1] ^ 1,)), "made the signature"),
-        (statement(algorithm, lambda message: sign(message)[:-1]), "made the signature"),
-        (statement(wrong_algorithm, sign), "made the signature"),
-        (statement(algorithm, sign, "https://b.example"), "made the signature"),
-        (statement(algorithm, sign, "https://elsewhere.example"), "takes no statements of the issuer"),
+        (taken[:-1] + bytes((taken[-1] ^ 1,)), "the signature matches none"),
+        (statement(algorithm, lambda message: sign(message)[:-1]), "the signature matches none"),
+        (statement(wrong_algorithm, sign), "the signature matches none"),
+        (statement(algorithm, sign, "https://b.example"), "the signature matches none"),
+        (statement(algorithm, sign, "https://elsewhere.example"), "does not accept statements from the issuer"),
         (statement(algorithm, sign, payload=None), "detached"),
     ):
         with pytest.raises(RequestError, match=f"^SCITT-07 .*{why}"):
@@ -96,8 +96,8 @@ def test_file_that_names_no_keys_is_refused_with_its_line(tmp_path: Path) -> Non
     write_key(tmp_path / "x25519.pem", x25519.X25519PrivateKey.generate())
     for text, fact in (
         ("a b c", "line 1 is not an issuer"),
-        ("a text", "no public key in PEM"),
-        ("a x25519.pem", "of no kind that COSE signs with"),
+        ("a text", "not a PEM public key"),
+        ("a x25519.pem", "unsupported key type"),
     ):
         path.write_text(text)
         with pytest.raises(OperatingError, match=f"^SCITT-20 .*{fact}"):

@@ -17,7 +17,7 @@ import pytest
 import trio
 from starlette.applications import Starlette
 
-from glasslog.bundle.builder import read_tenures
+from glasslog.bundle.builder import read_epoch_history
 from glasslog.consensus.effects import OwnVote, PublishedNote, Serve
 from glasslog.consensus.messages import BlockBody, BlockRequest, VoteKind
 from glasslog.entry import Member, Role
@@ -234,7 +234,7 @@ def test_what_cannot_be_done_leaves_the_store_to_the_byte(place: Place, monkeypa
 
     with Store.open(place.data):
         refused(place.cold, "STORE-08 another process owns")
-    refused(place.data / "old", "ARCHIVE-04 .* store's own folder")
+    refused(place.data / "old", "ARCHIVE-04 .* store's folder")
     refused(place.cold / "not mounted" / "log", "ARCHIVE-04 there is no folder")
     with monkeypatch.context() as patch:
         patch.setattr(archive_writer, "free_bytes", lambda _: 16 << 20)
@@ -246,7 +246,7 @@ def test_what_cannot_be_done_leaves_the_store_to_the_byte(place: Place, monkeypa
     other.unlink()
     with Store.open(place.data) as store, store.environment.env.begin(write=True) as txn:
         txn.put(schema.tile_key(0, 3), bytes(256 * 32), db=store.environment.db.tiles)
-    refused(place.cold, "STORE-03 .*entries/003 has not the store's own hashes")
+    refused(place.cold, "STORE-03 .*entries/003 does not match the store's hashes")
 
 
 def test_who_opens_a_store_waits_while_its_file_is_replaced(place: Place) -> None:
@@ -284,8 +284,8 @@ def make_pipe(tile: Path) -> None:
 @pytest.mark.parametrize(
     ("harm", "said"),
     [
-        (unmount, r"ARCHIVE-01 .* below log index 1024 .* Next: mount it; .* node archive DIR --below 1024 --config"),
-        (Path.unlink, r"ARCHIVE-02 .*cold/tile/entries/001 is missing .* serve it at /tile/entries/001"),
+        (unmount, r"ARCHIVE-01 .* below log index 1024 .* Next: mount it, .* node archive DIR --below 1024 --node"),
+        (Path.unlink, r"ARCHIVE-02 .*cold/tile/entries/001 is missing .* another node at /tile/entries/001"),
         (alter, r"ARCHIVE-03 .*cold/tile/entries/001 "),
         (cut, r"ARCHIVE-03 .*cold/tile/entries/001 "),
         (make_pipe, r"ARCHIVE-01 cannot read .*001 in the archive: it is not a file"),
@@ -336,7 +336,7 @@ def test_an_archive_that_hangs_costs_one_wait(place: Place, monkeypatch: pytest.
             patch.setattr(archive_reader, "_read_file", hang)
             patch.setattr(archive_reader, "PATIENCE_SECONDS", 0.05)
             for index in (30, 300, 30):
-                with pytest.raises(ArchiveError, match=r"ARCHIVE-01 .* has not answered"):
+                with pytest.raises(ArchiveError, match=r"ARCHIVE-01 .* did not respond"):
                     store.entry(index)
         answers.set()
         for thread in [thread for thread in threading.enumerate() if thread.name == "archive"]:
@@ -402,7 +402,7 @@ def test_what_validators_say_of_their_votes_needs_no_archive(tmp_path: Path, mon
     with Store.open(data) as store, closing(SearchIndex(tmp_path / "index")) as index:
         store._validators = ("lab-a",)
         assert list(store.votes_said(store.size)) == [(14, world.leaves[14])]
-        assert rules_declaration._look("lab-a", [about], store, index) == (1, True)
+        assert rules_declaration._find_declarations("lab-a", [about], store, index) == (1, True)
         assert index.covered(store) == store.size
 
 
@@ -421,11 +421,11 @@ def test_who_was_when_a_member_needs_no_archive(tmp_path: Path, monkeypatch: pyt
         for _ in range(2):
             store.commit([world.change(), *world.height(world.block("lab-a", 300))])
         store.commit([PublishedNote(world.state.size, b"note")])
-        epoch_history = read_tenures(store, store.size)
+        epoch_history = read_epoch_history(store, store.size)
     archive_store(place.data, place.cold)
     shutil.rmtree(place.cold)
     with Store.open(place.data) as store:
-        assert (read_tenures(store, store.size), len(epoch_history)) == (epoch_history, 3)
+        assert (read_epoch_history(store, store.size), len(epoch_history)) == (epoch_history, 3)
 
 
 def test_a_check_that_has_no_time_to_read_still_misses_no_file(place: Place) -> None:

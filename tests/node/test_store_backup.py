@@ -78,7 +78,7 @@ def test_a_replica_copy_is_the_ledger_and_nothing_private(tmp_path: Path, store:
 def test_what_becomes_final_during_a_copy_is_left_out(
     tmp_path: Path, store: Store, world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    before, take = world.state.size, backup_module._take
+    before, take = world.state.size, backup_module._take_snapshot
 
     def take_and_grow(*arguments: Any) -> object:
         snapshot = take(*arguments)
@@ -86,7 +86,7 @@ def test_what_becomes_final_during_a_copy_is_left_out(
             store.commit(world.height(world.block("lab-b", 500)))
         return snapshot
 
-    monkeypatch.setattr(backup_module, "_take", take_and_grow)
+    monkeypatch.setattr(backup_module, "_take_snapshot", take_and_grow)
     assert backup_replica(store, tmp_path / "copy") == before < store.size
     copy = open_replica(tmp_path / "copy")
     check_whole(copy, world, before)

@@ -34,7 +34,7 @@ def test_show_public_prints_the_very_bytes_and_needs_no_node(tmp_path: Path, nam
     assert value["statements"][0].keys() == {"id", "bytes", "statement", "public"}, "as attest --show-public has them"
     _, printed, _ = run_command(f"submit {tmp_path} --show-public --author lab.example")
     assert printed.startswith("8400")
-    assert printed.count("a statement, public in full: {") == 2
+    assert printed.count("an attestation, public in full: {") == 2
 
 
 def test_show_public_tells_what_is_sealed_or_signed_from_what_is_public(tmp_path: Path) -> None:

@@ -12,14 +12,14 @@ import structlog.testing
 import trio
 import trio.testing
 
-from glasslog.agreement.effects import EvidenceFound, PeerUp
-from glasslog.agreement.evidence import Evidence, Fault
-from glasslog.agreement.messages import Participation, Status
-from glasslog_node import view as views
-from glasslog_node.condition import NodeStatus, State
+from glasslog.consensus.effects import EvidenceFound, PeerUp
+from glasslog.consensus.evidence import Evidence, Fault
+from glasslog.consensus.messages import Participation, Status
 from glasslog_node.network.transport import PeerState
+from glasslog_node.operations import health as views
+from glasslog_node.operations.health import HealthMonitor
+from glasslog_node.operations.status import NodeStatus, State
 from glasslog_node.runtime import Runtime, now
-from glasslog_node.view import RuntimeView
 from glasslog_store.store import Store
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
@@ -37,7 +37,7 @@ def codes(status: NodeStatus) -> list[str]:
     return [cause.code for cause in status.causes]
 
 
-async def until(view: RuntimeView, state: State) -> NodeStatus:
+async def until(view: HealthMonitor, state: State) -> NodeStatus:
     with trio.fail_after(PATIENCE):
         while (status := view.status()).state is not state:
             await trio.sleep(0.01)
@@ -50,14 +50,14 @@ def hear(runtime: Runtime, testnet: testnets.Testnet, count: int, height: int, *
     others = [node.name for node in testnet.validators if node.name != runtime.name][:count]
     for place, name in enumerate(others):
         standing = Participation.LOST if place in lost else Participation.VOTES
-        runtime.replica.catchup.heard(name, Status(1, 1, 0, height, 6, 0, None, standing))
+        runtime.replica.peers.heard(name, Status(1, 1, 0, height, 6, 0, None, standing))
 
 
 async def test_node_is_ready_once_it_hears_a_quorum_and_no_longer_when_it_does_not(testnet: testnets.Testnet) -> None:
     hub, first, second = MemoryHub(), *testnet.validators[:2]
     rest = [node.name for node in testnet.nodes if node not in (first, second)]
     async with running(testnet, [first.name], hub) as alone:
-        view = RuntimeView(alone[first.name])
+        view = HealthMonitor(alone[first.name])
         status = view.status()
         assert (status.state, codes(status), status.voting) == (State.FOUNDING, ["QUORUM-01"], True)
         assert status.unready is not None
@@ -83,7 +83,7 @@ async def test_a_standstill_counts_from_when_work_came_not_from_the_last_height(
 ) -> None:
     name = testnet.validators[0].name
     async with running(testnet, [name], MemoryHub()) as nodes, trio.open_nursery() as nursery:
-        view = RuntimeView(nodes[name])
+        view = HealthMonitor(nodes[name])
         nursery.start_soon(view.watch)
         await trio.sleep(0.1)
         came = trio.current_time()
@@ -100,7 +100,7 @@ async def test_every_cause_is_named_and_says_whether_clients_should_go_elsewhere
     name = testnet.validators[0].name
     async with running(testnet, [name], MemoryHub()) as nodes:
         runtime = nodes[name]
-        view = RuntimeView(runtime)
+        view = HealthMonitor(runtime)
         hear(runtime, testnet, 3, 0, 0)
         assert view.status().unready is None, "three still vote"
         hear(runtime, testnet, 3, 0, 0, 1)
@@ -108,9 +108,9 @@ async def test_every_cause_is_named_and_says_whether_clients_should_go_elsewhere
         assert (codes(status), status.state) == (["QUORUM-03"], State.FOUNDING)
         assert "institute-" in status.causes[0].fact.partition(" lost their state")[0]
         hear(runtime, testnet, 2, 0, 0)
-        runtime.replica.catchup.lost(testnet.validators[3].name)
+        runtime.replica.peers.lost(testnet.validators[3].name)
         assert "recovering lost state: institute-" in view.status().causes[0].fact
-        statuses = runtime.replica.catchup.statuses
+        statuses = runtime.replica.peers.statuses
         for halted in testnet.validators[1:3]:
             statuses[halted.name] = replace(statuses[halted.name], standing=Participation.CLOSED)
         (cause,) = view.status().causes
@@ -162,11 +162,11 @@ async def test_misbehaviour_is_told_by_name_when_it_is_found_and_not_again_after
     with structlog.testing.capture_logs() as logs:
         async with running(testnet, [node.name], MemoryHub()) as nodes:
             nodes[node.name].replica.accuse(new)
-            nodes[node.name].outbox.put(nodes[node.name].replica._take())
+            nodes[node.name].outbox.put(nodes[node.name].replica._flush_effects())
             with trio.fail_after(PATIENCE):
                 while not any(line["log_level"] == "error" for line in logs):
                     await trio.sleep(0.01)
-            known = RuntimeView(nodes[node.name]).status().evidence
+            known = HealthMonitor(nodes[node.name]).status().evidence
     told = [(line["accused"], line["fault"]) for line in logs if line["log_level"] == "error"]
     assert told == [(accused, "double-finalize")]
     assert {each.fault for each in known} == {"double-notarize", "double-finalize"}
@@ -183,7 +183,7 @@ async def test_status_uses_the_last_readings_while_a_disk_read_hangs(
         return 1 << 50
 
     async with running(testnet, [name], MemoryHub()) as nodes:
-        view = RuntimeView(nodes[name])
+        view = HealthMonitor(nodes[name])
         before = view.status().disk_free_bytes
         monkeypatch.setattr(views, "free_bytes", hang)
         monkeypatch.setattr(views, "DISK_STALL_SECONDS", 0.1)
@@ -199,7 +199,7 @@ async def test_clocks_and_twins_are_named(testnet: testnets.Testnet) -> None:
     name, *others = [node.name for node in testnet.validators]
     async with running(testnet, [name], MemoryHub()) as nodes:
         runtime = nodes[name]
-        view, replica, moment = RuntimeView(runtime), runtime.replica, now()
+        view, replica, moment = HealthMonitor(runtime), runtime.replica, now()
         hear(runtime, testnet, 3, 0)
         for index in (1, 2, 3):
             replica.clocks.heard(index, moment.wall + 3_600_000 * (index == 1), moment)
@@ -216,15 +216,15 @@ async def test_clocks_and_twins_are_named(testnet: testnets.Testnet) -> None:
 
         with structlog.testing.capture_logs() as logs:
             for _ in range(2):
-                runtime.refused_as_twin(others[0])
+                runtime.on_duplicate_reported(others[0])
         assert [line["peer"] for line in logs] == [others[0]], "it is told once, however often it tries"
         status = view.status()
         assert (codes(status)[0], status.unready, status.voting) == ("TWIN-01", None, True), "one liar silences nobody"
-        runtime.refused_as_twin(others[1])
+        runtime.on_duplicate_reported(others[1])
         status = view.status()
         assert (codes(status)[0], status.state, status.voting) == ("TWIN-01", State.REFUSED, False)
         for other in others:
-            replica.catchup.lost(other)
+            replica.peers.lost(other)
         assert codes(view.status()) == ["TWIN-01", "CLOCK-01"], "they are not missing: nobody is to start them"
 
 
@@ -233,7 +233,7 @@ async def test_a_member_that_runs_other_software_is_not_to_be_started(
 ) -> None:
     name, other, *_ = [node.name for node in testnet.validators]
     async with running(testnet, [name], MemoryHub()) as nodes:
-        view = RuntimeView(nodes[name])
+        view = HealthMonitor(nodes[name])
         view._began_at -= 60
         (cause,) = view.status().causes
         assert cause.next_step == "start them"
@@ -241,7 +241,7 @@ async def test_a_member_that_runs_other_software_is_not_to_be_started(
         monkeypatch.setattr(nodes[name].transport, "peers", lambda: {other: refused})
         cause, twin = view.status().causes
         assert cause.fact.endswith(f"; {other} does not speak /glasslog/link/2")
-        assert cause.next_step == "run software of one release, with the same genesis, everywhere"
+        assert cause.next_step == "run the same release with the same genesis on every node"
         assert (twin.code, twin.blocks) == ("TWIN-01", False)
         assert other in twin.fact
 
@@ -249,13 +249,13 @@ async def test_a_member_that_runs_other_software_is_not_to_be_started(
 async def test_who_has_caught_up_is_not_ready_before_it_has_a_checkpoint_to_read_by(
     testnet: testnets.Testnet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("glasslog_node.view.LAGGING_HEIGHTS", 0)
+    monkeypatch.setattr("glasslog_node.operations.health.LAGGING_HEIGHTS", 0)
     async with running(testnet, [node.name for node in testnet.nodes], MemoryHub()) as nodes:
         runtime = nodes[testnet.labs[0].name]
-        size, view = await publish(runtime, 1), RuntimeView(runtime)
+        size, view = await publish(runtime, 1), HealthMonitor(runtime)
         height = runtime.replica.branches.state.height
         for node in testnet.validators:
-            runtime.replica.catchup.heard(node.name, Status(1, 1, 0, height, size, size))
+            runtime.replica.peers.heard(node.name, Status(1, 1, 0, height, size, size))
         assert view.status().unready is None
         runtime.replica.publication.published = None
         assert codes(view.status()) == ["LAG-01"]

@@ -433,4 +433,4 @@ def _format_offset(milliseconds: int) -> str:
 
 
 def _names(members: Sequence[Member]) -> str:
-    return ", ".join(f"{member.name} ({member.jurisdiction})" for member in members) or "nobody"
+    return ", ".join(f"{member.name} ({member.jurisdiction})" for member in members) or "no validator"

@@ -18,7 +18,7 @@ from glasslog.scitt.receipt import CONSISTENCY, CoseReceipt, sign_root, with_pro
 from glasslog.scitt.transparent import TransparentStatement
 from glasslog.statement import decode_statement, encode_statement
 from glasslog_host.errors import RequestError
-from glasslog_node.api.scitt_routes import locate_running, read_entry_id
+from glasslog_node.api.scitt_routes import locate_pending, read_entry_id
 from system.fuzz import specimens
 from system.fuzz.mutators import make_line_mutator, mutate_cbor
 from system.fuzz.target import Target, accepted
@@ -80,7 +80,7 @@ def run_declaration(data: bytes) -> None:
 def run_entry_id(data: bytes) -> None:
     text = data.decode("utf-8", "replace")
     wanted = read_entry_id(text)
-    spellings = [str(wanted)] if isinstance(wanted, int) else [wanted.hex(), locate_running(wanted)[len("/entries/") :]]
+    spellings = [str(wanted)] if isinstance(wanted, int) else [wanted.hex(), locate_pending(wanted)[len("/entries/") :]]
     assert text in spellings, "a third spelling"
 
 
@@ -113,7 +113,7 @@ TARGETS = (
     Target(
         "entry-id",
         run_entry_id,
-        lambda: [b"0", b"17", b"ab" * 32, locate_running(b"\x07" * 32)[len("/entries/") :].encode()],
+        lambda: [b"0", b"17", b"ab" * 32, locate_pending(b"\x07" * 32)[len("/entries/") :].encode()],
         allowed=(RequestError,),
         size_max=96,
         tokens=("٣".encode(), b"+1", b"1_0", b"00", b".", b"0x"),
