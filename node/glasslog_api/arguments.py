@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TypeAlias
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import give_reason
+from glasslog_host.files import describe_os_error
 
 StrPath: TypeAlias = str | os.PathLike[str]
 """A path, or a location such as ``hf://ORG/NAME`` where the argument allows one."""
@@ -75,4 +75,4 @@ def translate_errors() -> Generator[None]:
         if error.filename is None:
             raise
         step = "check the path, its permissions and the disk"
-        raise OperatingError("FILE-01", f"{error.filename}: {give_reason(error)}", step) from error
+        raise OperatingError("FILE-01", f"{error.filename}: {describe_os_error(error)}", step) from error

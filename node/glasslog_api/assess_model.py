@@ -19,9 +19,9 @@ from glasslog_api.arguments import OnProgress, StrPath, optional_path, translate
 from glasslog_api.audit_log import date_findings, resolve_settings, run_audit
 from glasslog_api.model_digests import read_roots
 from glasslog_api.proof_bundles import Proof, require_policy, write_proofs
-from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import refuse
+from glasslog_host.shell_commands import format_command
 from glasslog_reader.auditing.auditor import Auditor, open_auditor, select_publisher
 
 
@@ -193,7 +193,7 @@ def read_claims(
         refuse("ASSESS-02", f"no height ends at size {at}: {near}")
     root = next((root for root in roots if claims.about(TENSORS, root)), roots[0])
     if (found := identify(claims, root)) is not None:
-        step = f"see its attestations: {spell_command('log', 'search', root.hex(), log=log)}"
+        step = f"see its attestations: {format_command('log', 'search', root.hex(), log=log)}"
         if found.model is not None:
             step += f"; the model in question has the content root {found.model.hex()}"
         refuse("FIND-08", f"in this log, {root.hex()} is not a model but {found.what}", step)

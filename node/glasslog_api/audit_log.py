@@ -30,9 +30,9 @@ from glasslog_api.arguments import (
     translate_errors,
 )
 from glasslog_api.fork_detection import require_distinct, write_evidence
-from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_log, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.shell_commands import format_command
 from glasslog_reader.auditing.auditor import AuditOptions, Auditor, open_auditor
 from glasslog_reader.files import load_policy
 from glasslog_reader.sources import open_side, open_source
@@ -234,7 +234,7 @@ def run_audit(
         others = [stack.enter_context(open_side(other)) for other in against]
         report = auditor.audit(source, target, trusted, listener, lambda done: progress("auditing", done, source.size))
         if policy is not None:
-            report.renewal = spell_command("log", "policy", "update", log=target, policy=policy)
+            report.renewal = format_command("log", "policy", "update", log=target, policy=policy)
         if trusted is not None and others:
             audit_against(report, source, others, trusted)
     return report, time.monotonic() - start

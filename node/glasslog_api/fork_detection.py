@@ -11,7 +11,7 @@ from pathlib import Path
 from glasslog.audit import Comparison
 from glasslog.audit.comparison import collect_culprits, compare, find_earlier
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import cannot_write, write_whole
+from glasslog_host.files import cannot_write, write_atomically
 from glasslog_reader.files import load_policy
 from glasslog_reader.sources import open_side
 
@@ -59,7 +59,7 @@ def write_evidence(comparisons: Sequence[Comparison], folder: Path) -> list[Path
     except OSError as error:
         raise cannot_write(folder, error) from error
     for name, data in files.items():
-        write_whole(folder / name, data)
+        write_atomically(folder / name, data)
     return [folder / name for name in sorted(files)]
 
 

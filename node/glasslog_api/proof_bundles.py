@@ -12,9 +12,9 @@ from glasslog.block import decode_header_leaf
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.bundle.verifying import verify_bundle
 from glasslog.errors import ProtocolError
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import RequestError, refuse
-from glasslog_host.files import cannot_write, write_whole
+from glasslog_host.files import cannot_write, write_atomically
+from glasslog_host.shell_commands import format_command
 from glasslog_reader.files import load_policy
 from glasslog_reader.sources import open_source
 from glasslog_reader.sources.entry_reader import SourceReader
@@ -48,7 +48,7 @@ def make_from_log(log: str, entry: str, *, dated: bool = True) -> bytes:
             return (make_dated_bundle if dated else make_bundle)(reader, index)
         except ProtocolError as error:
             step = (
-                f"give an author's entry below the published size, or audit the log: {spell_command('audit', log=log)}"
+                f"give an author's entry below the published size, or audit the log: {format_command('audit', log=log)}"
             )
             raise RequestError("PROVE-01", error.fact, step, status=0) from error
 
@@ -74,7 +74,7 @@ def require_policy(policy: Path | None, proofs: Path | None) -> None:
 def describe_proofs(proofs: Mapping[int, Proof], policy: Path | None) -> str:
     """Return a line that counts the bundles written and shows how to verify one."""
     paths = [proof.path for proof in proofs.values() if proof.path is not None]
-    step = f". Next: {spell_command('verify', paths[0], policy=policy)}" if paths else ""
+    step = f". Next: {format_command('verify', paths[0], policy=policy)}" if paths else ""
     return f"{len(paths)} of {len(proofs)} entries have a proof bundle{step}"
 
 
@@ -111,7 +111,7 @@ def write_proofs(log: str, policy: Path | None, indices: Iterable[int], folder: 
                 proofs[index] = Proof(None, f"{error.fact} ({error.code})")
                 continue
             if index not in existing:
-                write_whole(path, bundle)
+                write_atomically(path, bundle)
             elif not _has_contents(path, bundle):
                 fact = (
                     f"{path} exists with different contents, from another history, size or version; nothing was written"

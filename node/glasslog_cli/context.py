@@ -13,7 +13,6 @@ import typer
 
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line
-from glasslog_host.commands import spell_command
 from glasslog_host.contexts import (
     CONTEXT_VARIABLE,
     ENVIRONMENT,
@@ -35,6 +34,7 @@ from glasslog_host.contexts import (
 )
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
+from glasslog_host.shell_commands import format_command
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="The context's name.")]
 
@@ -84,7 +84,7 @@ def add(
         print_line(f"Saved context {name}" + (", which is the current one" if is_current else ""))
         _print_settings(settings)
         if not is_current:
-            print_line(f"Next: {spell_command('context', 'use', name)}")
+            print_line(f"Next: {format_command('context', 'use', name)}")
     if context.node is not None and settings["log"] is None:
         print_error("warning: a log cannot be read through a socket. Add --log, or give --node the configuration file")
     if is_current:

@@ -14,7 +14,7 @@ from typing import Literal, TextIO, TypeAlias, cast
 
 from glasslog.errors import MissingError, ProtocolError, UnconfirmedError
 from glasslog_host.errors import ForkedError, OperatingError
-from glasslog_host.files import give_reason
+from glasslog_host.files import describe_os_error
 from glasslog_host.installation import advise_import
 
 EXIT_BROKEN = 1  # a check failed
@@ -167,7 +167,7 @@ def explain(error: BaseException) -> tuple[list[str], int] | None:
         return [str(error)], EXIT_UNABLE  # a plug-in's error, recognised by its attributes
     if isinstance(error, OSError) and error.filename is not None:  # a file error that no command handled
         step = "check the path, its permissions and the disk"
-        return [str(OperatingError("FILE-01", f"{error.filename}: {give_reason(error)}", step))], EXIT_UNABLE
+        return [str(OperatingError("FILE-01", f"{error.filename}: {describe_os_error(error)}", step))], EXIT_UNABLE
     if (missing := _lacks_unix(error)) is not None:
         fact = f"this command needs Linux or another Unix: there is no {missing} here"
         return [str(OperatingError("UNIX-01", fact))], EXIT_UNABLE

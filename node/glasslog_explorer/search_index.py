@@ -33,7 +33,7 @@ from glasslog.search_index.shards import LARGE, SMALL, Range, cut_ranges, make_p
 from glasslog.statement import Statement
 from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog_host.errors import StoreError
-from glasslog_host.files import give_reason, sync_folder
+from glasslog_host.files import describe_os_error, sync_folder
 from glasslog_host.log_folder import LogFolder
 
 ReadBundle: TypeAlias = Callable[[int], Sequence[bytes]]
@@ -187,7 +187,7 @@ def update_index(folder: Path, size: int, read_bundle: ReadBundle, progress: Pro
     try:
         return _Writer(LogFolder(folder), size, _cut_to(size, read_bundle)).update(progress)
     except OSError as error:
-        raise StoreError("MIRROR-06", f"{error.filename or folder}: {give_reason(error)}") from error
+        raise StoreError("MIRROR-06", f"{error.filename or folder}: {describe_os_error(error)}") from error
 
 
 class _Writer:

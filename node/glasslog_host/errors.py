@@ -8,8 +8,8 @@ from typing import NoReturn
 
 from glasslog.codes import find_next_step
 from glasslog.errors import PortableError, ProtocolError
-from glasslog_host.commands import spell_command
 from glasslog_host.installation import advise_packages
+from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import on_one_line, quote
 
 
@@ -59,7 +59,7 @@ class ForkedError(StoreError):
     def __init__(
         self, code: str, fact: str, sides: Sequence[object], *, proven: bool, policy: object | None = None
     ) -> None:
-        compare = spell_command("log", "compare", *sides, policy=policy or "POLICY")
+        compare = format_command("log", "compare", *sides, policy=policy or "POLICY")
         hint = "" if policy else ", where POLICY is the log's trust policy"
         super().__init__(
             code, fact, f"notify the log's members, and find out who signed both checkpoints: {compare}{hint}"

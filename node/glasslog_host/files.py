@@ -56,15 +56,15 @@ HAS_MODES = os.name == "posix"
 
 def cannot_read(path: object, error: OSError, next_step: str | None = None) -> OperatingError:
     """Return the error for a missing or unreadable file or folder."""
-    return OperatingError("FILE-01", f"cannot read {path}: {give_reason(error)}", next_step)
+    return OperatingError("FILE-01", f"cannot read {path}: {describe_os_error(error)}", next_step)
 
 
 def cannot_write(path: object, error: OSError, next_step: str | None = None) -> OperatingError:
     """Return the error for a file or folder that cannot be created or written."""
-    return OperatingError("FILE-08", f"cannot write {path}: {give_reason(error)}", next_step)
+    return OperatingError("FILE-08", f"cannot write {path}: {describe_os_error(error)}", next_step)
 
 
-def give_reason(error: OSError) -> str:
+def describe_os_error(error: OSError) -> str:
     """Return an operating system error's message in lower case, for use after a colon."""
     return (error.strerror or str(error)).lower()
 
@@ -85,7 +85,7 @@ def read_small(path: Path, size_max: int, next_step: str | None = None) -> bytes
     return data
 
 
-def write_whole(path: Path, data: bytes | Iterable[bytes], *, mode: int = 0o666, replace: bool = True) -> None:
+def write_atomically(path: Path, data: bytes | Iterable[bytes], *, mode: int = 0o666, replace: bool = True) -> None:
     """Write a file atomically and durably. A device or pipe is written to, never replaced.
 
     ``data`` may be an iterable of pieces, larger than memory in total.
@@ -102,8 +102,8 @@ def write_whole(path: Path, data: bytes | Iterable[bytes], *, mode: int = 0o666,
 
 
 def write_private(path: Path, data: bytes, *, replace: bool = False) -> None:
-    """Write a file atomically, readable only by its owner. Raises as ``write_whole``."""
-    write_whole(path, data, mode=0o600, replace=replace)
+    """Write a file atomically, readable only by its owner. Raises as ``write_atomically``."""
+    write_atomically(path, data, mode=0o600, replace=replace)
 
 
 def write_durably(path: Path, data: bytes | Iterable[bytes], *, mode: int = 0o666, replace: bool = True) -> None:

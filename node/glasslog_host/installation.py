@@ -59,19 +59,19 @@ def advise_import(error: ModuleNotFoundError) -> str:
 def advise_extra(*extras: str) -> str:
     """Return the command that adds extras, such as ``lab``, with the installer that installed glasslog."""
     if (installed := _find_installed()) is None:  # a source tree on PYTHONPATH
-        return f"in glasslog's source tree: {spell_install('.[' + ','.join(extras) + ']')}"
+        return f"in glasslog's source tree: {format_install_command('.[' + ','.join(extras) + ']')}"
     source = _read_source(installed)
     if source is None:
         return advise_packages(*_list_requirements(installed, extras))
     if _is_editable(installed):
-        return spell_install("--editable", f"{_to_path(source)}[{','.join(extras)}]")
+        return format_install_command("--editable", f"{_to_path(source)}[{','.join(extras)}]")
     if (command := _reinstall_uv_tool(source, extras, ())) is not None:
         return command
     if (pipx := _read_pipx()) is not None and not pipx.get("suffix"):
         before = _EXTRAS.search(pipx.get("package_or_url") or "")
         kept = before[1].replace(" ", "").split(",") if before else []
         return shlex.join(["pipx", "install", "--force", _name_glasslog(source, [*kept, *extras])])
-    return spell_install(_name_glasslog(source, extras))
+    return format_install_command(_name_glasslog(source, extras))
 
 
 def advise_packages(*packages: str) -> str:
@@ -80,10 +80,10 @@ def advise_packages(*packages: str) -> str:
         return shlex.join(["pipx", "inject", Path(sys.prefix).name, *packages])
     installed = _find_installed()
     source = None if installed is None or _is_editable(installed) else _read_source(installed)
-    return (source and _reinstall_uv_tool(source, (), packages)) or spell_install(*packages)
+    return (source and _reinstall_uv_tool(source, (), packages)) or format_install_command(*packages)
 
 
-def spell_install(*arguments: str) -> str:
+def format_install_command(*arguments: str) -> str:
     """Return ``pip install ARGUMENTS`` for glasslog's environment, in the spelling of its installer."""
     installed = _find_installed()
     if _read_pipx() is not None:

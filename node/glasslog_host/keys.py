@@ -27,7 +27,7 @@ from pathlib import Path
 from shlex import quote
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import HAS_MODES, NONBLOCK, PLAIN, cannot_read, cannot_write, write_private, write_whole
+from glasslog_host.files import HAS_MODES, NONBLOCK, PLAIN, cannot_read, cannot_write, write_atomically, write_private
 from glasslog_host.passphrases import KdfParams, decrypt, encrypt, find_passphrases
 from glasslog_host.text_files import plain_lines
 
@@ -209,7 +209,7 @@ def reencrypt_keys(folder: Path, lock: KeyEncryption | None) -> list[Path]:
     new = () if lock is None else (lock.passphrase,)
     keys = {path: _open(read_private_file(path), path, *new)[0] for path in _list_keys(folder, "**/")}
     for path, key in keys.items():
-        write_whole(path, encode_key(key, lock).encode("ascii"), mode=0o600)
+        write_atomically(path, encode_key(key, lock).encode("ascii"), mode=0o600)
     return list(keys)
 
 

@@ -11,7 +11,7 @@ from glasslog.checkpoint import Checkpoint
 from glasslog.errors import ProtocolError
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog_host.errors import StoreError
-from glasslog_host.files import give_reason, hold_lock, sync_folder
+from glasslog_host.files import describe_os_error, hold_lock, sync_folder
 
 _LOCK = ".mirror.lock"
 _PARTIAL = ".partial"
@@ -129,4 +129,4 @@ def _mirror_errors(path: Path) -> Generator[None]:
     try:
         yield
     except OSError as e:
-        raise StoreError("MIRROR-06", f"{path}: {give_reason(e)}") from e
+        raise StoreError("MIRROR-06", f"{path}: {describe_os_error(e)}") from e

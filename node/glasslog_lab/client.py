@@ -31,10 +31,10 @@ from glasslog.gate.check import GATE
 from glasslog.gate.faults import LISTED_MAX, Fault, GateError, Waive, format_query, format_waivers, read_waivers
 from glasslog.rule_versions import FIRST, Rules
 from glasslog.statement import Statement, encode_statement
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, as_operating
+from glasslog_host.http_client import NO_TLS
 from glasslog_host.node_address import UNIX_PREFIX
-from glasslog_host.web import NO_TLS
+from glasslog_host.shell_commands import format_command
 from glasslog_lab.node_address import NodeAddress, find_node, spell_for_node
 from glasslog_lab.spool import BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX, Spool, Waiting, is_ours, pack
 
@@ -114,7 +114,7 @@ class Receipt:
         entry = f"{self.submission}/{position}"
         if self.node is None:
             return spell_for_node("prove", entry, "-o", "bundle")
-        return spell_command("prove", entry, "-o", "bundle", url=self.node)
+        return format_command("prove", entry, "-o", "bundle", url=self.node)
 
     def describe(self) -> dict[str, Any]:
         """Return the receipt as a JSON object."""

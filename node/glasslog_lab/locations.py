@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
 
 from glasslog_host.errors import refuse
-from glasslog_host.files import cannot_read, open_plain, write_whole
+from glasslog_host.files import cannot_read, open_plain, write_atomically
 from glasslog_host.text_files import quote
 
 if TYPE_CHECKING:
@@ -147,7 +147,7 @@ class Location:
         path = (storage if self.is_folder else storage.parent) / name
         if os.path.lexists(path) and not stat.S_ISREG(path.lstat().st_mode):
             refuse("FILE-03", f"cannot write {path}: it exists and is not a regular file", "remove it")
-        write_whole(path, data)
+        write_atomically(path, data)
 
 
 def resolve(where: Where, kind: Kind = "model", *, weights_only: bool = False) -> Location:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
+from glasslog_host.shell_commands import format_command
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +36,7 @@ def find_node(node: str, token_file: Path | None = None) -> NodeAddress:
 
 def spell_for_node(*words: object, **options: object) -> str:
     """Return a command for a node that is not known here, and what the reader puts in the place of CONFIG."""
-    return f"{spell_command(*words, **options, config='CONFIG')}, where CONFIG is your node's configuration file"
+    return f"{format_command(*words, **options, config='CONFIG')}, where CONFIG is your node's configuration file"
 
 
 def _read_token(path: Path) -> str:

@@ -37,7 +37,7 @@ from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog.statement import decode_statement, encode_statement, from_json
 from glasslog_host.entry_preview import AS_IS_ENDING
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import give_reason, open_plain, sync_folder, write_durably
+from glasslog_host.files import describe_os_error, open_plain, sync_folder, write_durably
 from glasslog_host.text_files import in_utf8
 
 ArtifactError = OperatingError  # its first name, by which programs import it from here
@@ -120,7 +120,7 @@ class Spool:
                     if not entry.name.startswith(".") and not entry.is_dir(follow_symlinks=False)
                 ]
         except OSError as error:
-            fact = f"{self.folder} cannot be read: {give_reason(error)}"
+            fact = f"{self.folder} cannot be read: {describe_os_error(error)}"
             raise OperatingError("SPOOL-02", fact, "name the folder given to --spool") from error
         return [name for _, name in sorted(found)]
 
@@ -404,7 +404,7 @@ def _read(path: Path) -> bytes:
     except FileNotFoundError:
         raise
     except OSError as error:
-        fact = f"{path} cannot be read: {give_reason(error)}"
+        fact = f"{path} cannot be read: {describe_os_error(error)}"
         raise OperatingError("SPOOL-02", fact) from error
 
 
@@ -415,7 +415,7 @@ def _writing(folder: Path) -> Generator[None]:
         folder.mkdir(parents=True, exist_ok=True)
         yield
     except OSError as error:
-        fact = f"{folder} cannot be written: {give_reason(error)}"
+        fact = f"{folder} cannot be written: {describe_os_error(error)}"
         raise OperatingError("SPOOL-01", fact) from error
 
 

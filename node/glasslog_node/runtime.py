@@ -53,8 +53,8 @@ from glasslog.errors import DecodeError, ProtocolError
 from glasslog.identity import verify_ed25519
 from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.statement import encode_statement
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import RequestError, refuse
+from glasslog_host.shell_commands import format_command
 from glasslog_node.network.rate_limit import PeerRateLimiter
 from glasslog_node.network.sync_server import ARCHIVE_SECONDS, SyncServer
 from glasslog_node.network.transport import (
@@ -450,7 +450,7 @@ class Runtime:
         """Log the halt. The node keeps serving reads but no longer votes."""
         self.halt = halt
         self._log.critical(
-            "halted", code=halt.code, fact=halt.fact, next=spell_command("audit", self.store.environment.path)
+            "halted", code=halt.code, fact=halt.fact, next=format_command("audit", self.store.environment.path)
         )
 
     def closed(self, statement: ClosingStatement) -> None:

@@ -26,10 +26,10 @@ from glasslog.search_index.keys import list_words
 from glasslog.search_index.range_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexHead
 from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog.timestamps import format_timestamp
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.log_folder import LogFolder
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
+from glasslog_host.shell_commands import format_command
 from glasslog_reader.light.client import verify_checkpoint
 from glasslog_reader.searching.index import AttestedIndex, IndexFiles, ReadFile
 from glasslog_reader.searching.proved_log import ProvedLog
@@ -39,7 +39,7 @@ from glasslog_reader.sources.entry_reader import read_published
 from glasslog_reader.sources.tlog import TlogSource
 
 if TYPE_CHECKING:
-    from glasslog_host.web import KeptConnections
+    from glasslog_host.http_client import ConnectionPool
 
 __all__ = ["Entry", "Lookup", "open_lookup"]
 
@@ -166,7 +166,7 @@ class Lookup:
             if label.startswith(UNIX_PREFIX):
                 step += "give the node's data folder as the log"
             else:
-                copy = spell_command("log", "mirror", "sync", label, "log-copy", site=True, policy=self._policy)
+                copy = format_command("log", "mirror", "sync", label, "log-copy", site=True, policy=self._policy)
                 step += f"download the log with `{copy}` and give log-copy as the log"
             refuse("LOOKUP-01", f"{fact} ({causes or 'the index is behind the log'})", step)
         return named, unindexed
@@ -250,7 +250,7 @@ class _OpenedLog:
     read_index: ReadFile
 
     def __init__(self, target: str) -> None:
-        self.connections: KeptConnections | None = None
+        self.connections: ConnectionPool | None = None
         self._target = target
         self._source = ExitStack()
         self._threads: ThreadPoolExecutor | None = None
@@ -303,8 +303,8 @@ class _OpenedLog:
     def _open_source(self) -> Upstream:
         if not _is_address(self._target):
             return self._source.enter_context(open_source(self._target))
-        from glasslog_host.web import KeptConnections  # a folder needs no HTTP client
+        from glasslog_host.http_client import ConnectionPool  # a folder needs no HTTP client
         from glasslog_reader.sources.remote import LogAddress, base_address
 
-        self.connections = self.connections or KeptConnections(base_address(self._target))
+        self.connections = self.connections or ConnectionPool(base_address(self._target))
         return LogAddress(self._target, connections=self.connections)

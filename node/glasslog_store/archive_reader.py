@@ -19,9 +19,9 @@ from glasslog.errors import DecodeError
 from glasslog.limits import LEAF_BYTES_MAX
 from glasslog.merkle import hash_leaves
 from glasslog.tiles import TILE_WIDTH, entries_path, split_entries
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import StoreError
-from glasslog_host.files import give_reason, open_plain
+from glasslog_host.files import describe_os_error, open_plain
+from glasslog_host.shell_commands import format_command
 
 PATIENCE_SECONDS = 20.0  # per file: long enough for a disk to spin up, shorter than a service manager's stop timeout
 _TILE_BYTES_MAX = TILE_WIDTH * (2 + LEAF_BYTES_MAX)
@@ -108,13 +108,13 @@ class Archive:
                     "ARCHIVE-02", f"{path} is missing from the archive", _advise_restore(index)
                 ) from None
             fact = f"the entries below log index {self.size} were archived to {self.folder}, but are not there"
-            move = spell_command("node", "archive", "DIR", below=self.size, node="FILE")
+            move = format_command("node", "archive", "DIR", below=self.size, node="FILE")
             step = f"mount it, or stop the node and give the archive's new location or a mirror as DIR: {move}"
             raise ArchiveError(
                 "ARCHIVE-01", fact, f"{step}. If the node is not yours, ask its operator for a backup"
             ) from None
         except OSError as error:
-            fact = f"cannot read {path} in the archive: {give_reason(error)}"
+            fact = f"cannot read {path} in the archive: {describe_os_error(error)}"
             raise ArchiveError("ARCHIVE-01", fact, "check its disk, and that this user may read it") from error
 
 

@@ -22,10 +22,10 @@ from glasslog.entry import Role
 from glasslog.limits import HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX, VALIDATORS_MIN
 from glasslog.reconfiguration.bootstrap import Card, list_founders
 from glasslog.scitt.keys import format_keyring
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_write
 from glasslog_host.genesis import NetworkGenesis, load_genesis
+from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.bootstrap import (
     MemberDetails,
@@ -161,7 +161,7 @@ def load_testnet(folder: Path) -> Testnet:
         fact = f"there is no testnet in {folder}"
         free = not folder.exists() or (folder.is_dir() and not any(folder.iterdir()))
         step = (
-            spell_command("network", "testnet", "new", folder)
+            format_command("network", "testnet", "new", folder)
             if free
             else "name a folder that `glasslog network testnet new` created"
         )

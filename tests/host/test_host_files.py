@@ -110,5 +110,5 @@ def test_file_that_root_writes_anew_keeps_its_owner(tmp_path: Path) -> None:
     path = tmp_path / "key"
     path.write_bytes(b"old")
     os.chown(path, 12_345, 12_346)
-    files.write_whole(path, b"new", mode=0o600)
+    files.write_atomically(path, b"new", mode=0o600)
     assert (path.read_bytes(), path.stat().st_uid, path.stat().st_gid) == (b"new", 12_345, 12_346)

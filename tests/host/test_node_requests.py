@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog_host.web import BrokenOffError, UnansweredError, ask_node
+from glasslog_host.http_client import BrokenOffError, NoResponseError, ask_node
 
 WHOLE = b"HTTP/1.1 413 Large\r\nRetry-After: 3\r\ncontent-length: 2\r\n\r\n{}"
 
@@ -54,12 +54,12 @@ def test_part_of_an_answer_is_none(answer: bytes) -> None:
 
 @pytest.mark.parametrize("scheme", ["http", "https"])
 def test_silence_is_not_taken_for_a_broken_connection(scheme: str) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as listener, pytest.raises(UnansweredError, match="timed out") as error:
+    with socket.create_server(("127.0.0.1", 0)) as listener, pytest.raises(NoResponseError, match="timed out") as error:
         ask_node(f"{scheme}://127.0.0.1:{listener.getsockname()[1]}", "/", body=None, headers={}, timeout=0.05)
-    assert type(error.value) is UnansweredError
+    assert type(error.value) is NoResponseError
 
 
 @pytest.mark.parametrize("address", ["", "nonsense", "ftp://127.0.0.1", "http://", "http://127.0.0.1:x", "http://[::1"])
 def test_what_is_no_address_is_said(address: str) -> None:
-    with pytest.raises(UnansweredError):
+    with pytest.raises(NoResponseError):
         ask_node(address, "/", body=None, headers={}, timeout=1)

@@ -7,9 +7,9 @@ from email.utils import formatdate
 
 import pytest
 
-from glasslog_host import web
+from glasslog_host import http_client
+from glasslog_host.http_client import TRIES, NoResponseError, ask, is_local_host
 from glasslog_host.text_files import plain_lines
-from glasslog_host.web import TRIES, UnansweredError, ask, is_here
 from support.web_server import PAGE, Reply, serve
 
 WHOLE = Reply(body=b"a whole file")
@@ -17,7 +17,7 @@ WHOLE = Reply(body=b"a whole file")
 
 @pytest.fixture(autouse=True)
 def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(web, "PAUSE_SECONDS", 0.01)
+    monkeypatch.setattr(http_client, "PAUSE_SECONDS", 0.01)
     for name in ("http_proxy", "https_proxy", "all_proxy", "no_proxy"):
         monkeypatch.delenv(name, raising=False)
         monkeypatch.delenv(name.upper(), raising=False)
@@ -40,7 +40,7 @@ def test_what_stays_is_asked_for_once(status: int) -> None:
 def test_tries_are_bounded() -> None:
     with serve(lambda *_: Reply(503)) as (url, asked):
         assert ask(url, size_max=99).status == 503
-    with serve(lambda *_: Reply(body=b"cut", sent=1)) as (url, cut), pytest.raises(UnansweredError, match="broke off"):
+    with serve(lambda *_: Reply(body=b"cut", sent=1)) as (url, cut), pytest.raises(NoResponseError, match="broke off"):
         ask(url, size_max=99)
     assert (len(asked), len(cut)) == (TRIES, TRIES)
 
@@ -79,7 +79,7 @@ def test_redirects_are_followed_for_what_is_read_alone() -> None:
         answer = ask(f"{url}/old", size_max=99)
         assert (answer.url, answer.body) == (f"{url}/new", b"a whole file")
         assert ask(f"{url}/old", size_max=99, body=b"sent").status == 302
-        with pytest.raises(UnansweredError, match="could not be followed"):
+        with pytest.raises(NoResponseError, match="could not be followed"):
             ask(f"{url}/round", size_max=99)
 
 
@@ -108,12 +108,12 @@ def test_this_machine_is_never_asked_through_a_proxy(monkeypatch: pytest.MonkeyP
 
 @pytest.mark.parametrize("host", ["127.8.9.1", "::1", "localhost.", "log.localhost"])
 def test_this_machine_is_known_by_names_and_addresses(host: str) -> None:
-    assert is_here(host)
+    assert is_local_host(host)
 
 
 @pytest.mark.parametrize("host", ["192.0.2.7", "2001:db8::7", "mirror.example", "notlocalhost"])
 def test_other_machines_are_not_taken_for_this_one(host: str) -> None:
-    assert not is_here(host)
+    assert not is_local_host(host)
 
 
 def test_lines_are_read_as_they_were_before_an_editor_saved_them() -> None:

@@ -15,7 +15,7 @@ import trio
 from glasslog.merkle import hash_leaf, root
 from glasslog.tiles import TilePath, join_entries, tile_width
 from glasslog_host.errors import RequestError
-from glasslog_host.web import NO_TLS
+from glasslog_host.http_client import NO_TLS
 from glasslog_node.api.app import node_app, open_listener, public_app, serve
 from glasslog_node.api.private_routes import NodeServices
 from glasslog_node.api.request_validation import BodyLimits

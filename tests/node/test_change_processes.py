@@ -14,9 +14,9 @@ import httpx
 import pytest
 
 from glasslog_cli.__main__ import run
+from glasslog_host.http_client import NO_TLS
 from glasslog_host.keys import Purpose, key_path, read_token
 from glasslog_host.reconfiguration_file import load_change
-from glasslog_host.web import NO_TLS
 from glasslog_reader.light import LightClient
 from glasslog_trials import testnet as testnets
 from support.running_testnet import COMMAND, run_testnet, wait_until

@@ -16,7 +16,7 @@ import httpx
 
 from glasslog import codec
 from glasslog_cli.__main__ import main
-from glasslog_host.web import NO_TLS
+from glasslog_host.http_client import NO_TLS
 
 TRUST = "--policy network/policy"
 LAB = "--config network/lab-1.example/config.toml"

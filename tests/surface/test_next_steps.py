@@ -1,6 +1,6 @@
 """Every command that a message names exists, has all that it needs, and is in its current spelling.
 
-A command is spelled by ``spell_command``, or stands in a text: bare where it is to be typed, and then with all that it
+A command is spelled by ``format_command``, or stands in a text: bare where it is to be typed, and then with all that it
 needs, or between backticks where it is only named.
 """
 
@@ -19,7 +19,7 @@ import pytest
 from glasslog_cli.app import load_command
 from glasslog_cli.command_table import SUPERSEDED, build_tree
 from glasslog_cli.help_format import list_spellings
-from glasslog_host.commands import spell_command
+from glasslog_host.shell_commands import format_command
 from support.paths import ROOT
 
 SPELLERS = {"spell_command": (), "spell_for_node": ("--node",)}
@@ -140,7 +140,7 @@ def test_planted_command_is_judged(source: str, fault: str | None) -> None:
 
 
 def test_command_is_spelled_for_a_shell(monkeypatch: pytest.MonkeyPatch) -> None:
-    spelled = spell_command("audit", Path("-my copy"), policy=Path("it's"), state=None, evidence_out="x")
+    spelled = format_command("audit", Path("-my copy"), policy=Path("it's"), state=None, evidence_out="x")
     assert spelled == """glasslog audit './-my copy' --policy 'it'"'"'s' --evidence-out x"""
     monkeypatch.setenv("GLASSLOG_COMMAND", "a checkout/deploy/run")
-    assert spell_command("audit", log="copy") == "'a checkout/deploy/run' audit --log copy"
+    assert format_command("audit", log="copy") == "'a checkout/deploy/run' audit --log copy"

@@ -13,10 +13,10 @@ from glasslog.errors import ProtocolError
 from glasslog.predicates.values import STATEMENT
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, encode_statement
-from glasslog_host.commands import spell_command
 from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_log, resolve_node, resolve_policy
 from glasslog_host.errors import OperatingError
 from glasslog_host.node_address import read_config
+from glasslog_host.shell_commands import format_command
 
 if TYPE_CHECKING:
     from glasslog_reader.precheck import Problem
@@ -99,7 +99,7 @@ def _describe(problem: Problem, size: int | None, statements: Sequence[Statement
         wrong = sha256(encode_statement(statements[problem.pending[0]], NEWEST)).hexdigest()
         today = time.strftime("%Y-%m-%d", time.gmtime())
         subject = f"attestation={STATEMENT}:{wrong}"
-        withdraw = spell_command(
+        withdraw = format_command(
             "attest", "withdrawal", target=wrong, subject=subject, reason="error", since=today, node=node
         )
         step += f". It is submitted anyway; to withdraw it: {withdraw}"

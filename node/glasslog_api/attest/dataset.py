@@ -28,8 +28,8 @@ from glasslog_api.attest.attestation_lookup import LookupSources, make_sources
 from glasslog_api.attest.overlap_case import list_files, read_case
 from glasslog_api.attest.references import References
 from glasslog_api.attest.submission import Attestation, Submitter
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import as_operating, refuse
+from glasslog_host.shell_commands import format_command
 from glasslog_lab.cache import Cache, find_cache_folder
 from glasslog_lab.collecting import collecting_seldom
 from glasslog_lab.datasets.attestation import build_statement, check_facts, needs_manifest
@@ -314,7 +314,7 @@ def _finish_index(indexed: IndexedDataset, remarks: Sequence[str], named_secret:
     if indexed.secret is not None:
         note(f"its secret is {indexed.secret}: keep it, and keep it private")
     kind = {"as": _name_record_kind(measured.record_form)}
-    step = spell_command("dataset", "prove", indexed.index, "RECORD", secret=named_secret, **kind)
+    step = format_command("dataset", "prove", indexed.index, "RECORD", secret=named_secret, **kind)
     note(f"Next, to prove that a record is or is not in the dataset: {step}, where RECORD is the record's file")
     if indexed.overlap is not None:
         _note_overlap(indexed.overlap, note)

@@ -29,7 +29,7 @@ from glasslog_api.attest.model_origin import ModelOrigin, OriginRequest, check_r
 from glasslog_api.attest.submission import Attestation, Submitter
 from glasslog_api.model_digests import report_reading
 from glasslog_host.errors import refuse
-from glasslog_host.files import write_whole
+from glasslog_host.files import write_atomically
 from glasslog_host.text_files import quote
 from glasslog_lab.cache import Cache, find_cache_folder
 from glasslog_lab.collecting import collecting_seldom
@@ -228,14 +228,14 @@ def _build_statement(
 ) -> Statement:
     """Return the model's statement, and write the lists of its tensors and files if they are asked for."""
     if tensors is not None:
-        write_whole(tensors, listing := encode_list(measured.tensors))
+        write_atomically(tensors, listing := encode_list(measured.tensors))
         digest = {"sha256": sha256(listing).digest()}
         evidence = Resource(name=tensors.name, digest=digest, media_type="application/cbor")
         facts = facts | {"evidence": (*facts.get("evidence", ()), evidence)}
     model = make_model(measured, **{key: value for key, value in facts.items() if value is not None})
     statement, listed = state_model(model, manifest=manifest is not None)
     if listed is not None and manifest is not None:
-        write_whole(manifest, listed)
+        write_atomically(manifest, listed)
     return statement
 
 

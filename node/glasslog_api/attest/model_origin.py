@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any, cast
 
 from glasslog.predicates.model import Derivation, Operation, RecordedState
 from glasslog.predicates.values import HEAD, TENSORS, Commitment, Resource
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import write_whole
+from glasslog_host.files import write_atomically
+from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab.locations import Location, as_location
 
@@ -257,17 +257,17 @@ def _write_proof(model: Weights, link: Link, path: Path | None) -> list[str]:
         next_step = "leave --step-proof out, or attest the weights that were trained"
         refuse("MODEL-07", f"{model.label} itself is not a recorded step", next_step)
     proof, segment = link.states[0].prove()
-    write_whole(path, proof.encode())
+    write_atomically(path, proof.encode())
     checkable = is_state(model.measured, proof.ties, link.states[0].tensors.root)
     options = {"content": model.location} if checkable else {}
-    return [f"Next: {spell_command('verify', path, root=segment.steps_root.hex(), **options)}"]
+    return [f"Next: {format_command('verify', path, root=segment.steps_root.hex(), **options)}"]
 
 
 def _write_recipe(link: Link, path: Path | None) -> list[str]:
     if path is not None and link.recipe is None:
         return [f"{path} was not written: no derivation was recomputed, so there is no recipe"]
     if path is not None and link.recipe is not None:
-        write_whole(path, link.recipe)
+        write_atomically(path, link.recipe)
     return []
 
 

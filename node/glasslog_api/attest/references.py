@@ -21,8 +21,8 @@ from glasslog.predicates.schema import ListKind, RecordKind, RecordMember, list_
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, Commitment, Organisation, Resource
 from glasslog.statement import Statement
 from glasslog_api.attest.attestation_lookup import LookupSources, find_in_default_log, find_statements, is_id
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
+from glasslog_host.shell_commands import format_command
 from glasslog_lab.evidence import digest_file
 from glasslog_lab.formats.reading import DIGEST_HEX
 from glasslog_lab.locations import as_location, mask_credentials
@@ -203,7 +203,7 @@ def _resolve_resource(word: str, accepted: ReferenceTarget, field: str, places: 
     if Dataset in accepted.kinds and path.is_dir():
         step = (
             "attest it first, and give that attestation: "
-            f"{spell_command('attest', 'dataset', path, output='dataset.json')}"
+            f"{format_command('attest', 'dataset', path, output='dataset.json')}"
         )
         raise OperatingError("ATTEST-02", f"{word} is a folder, which has no digest", step)
     if path.is_file() and Dataset in accepted.kinds and (root := _read_index(path)) is not None:

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import cast
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import read_small, write_whole
+from glasslog_host.files import read_small, write_atomically
 from glasslog_host.text_files import TextError, decode_text, parse_table, quote
 from glasslog_lab.locations import is_url
 
@@ -81,7 +81,7 @@ class Project:
             self.datasets = self._parse(self.path, data).datasets
         except OperatingError:  # the file has its datasets in an inline table, which cannot be extended
             return False
-        write_whole(self.path, data)
+        write_atomically(self.path, data)
         return True
 
     def _normalize(self, location: str) -> str:

@@ -44,7 +44,7 @@ from glasslog_api.verify.model_files import cite_main
 from glasslog_api.verify.requirements import split_name
 from glasslog_host.contexts import Setting, resolve_node, resolve_policy, resolve_token_file
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.files import write_whole
+from glasslog_host.files import write_atomically
 from glasslog_host.text_files import quote
 from glasslog_lab.client import Client
 from glasslog_lab.locations import Location, is_metadata, resolve
@@ -436,7 +436,7 @@ def _write_proof(plan: ReleasePlan, own: OwnEntries, location: Location, path: P
         if path is None:
             location.write_file(proof_name(location), data)
         else:
-            write_whole(path, data)
+            write_atomically(path, data)
     except OperatingError as error:
         step = "run the same command again, with --proof FILE if needed; it logs nothing twice"
         raise OperatingError("PUBLISH-08", f"the release is in the log, but: {error.fact}", step) from error

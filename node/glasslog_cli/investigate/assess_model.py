@@ -30,7 +30,7 @@ from glasslog_cli.output import (
 )
 from glasslog_cli.verdicts import describe_claims
 from glasslog_cli.verify.audit import describe_answers, describe_judgement, show_audit_progress
-from glasslog_host.commands import spell_command
+from glasslog_host.shell_commands import format_command
 
 _LINES_MAX = 2_000  # the longest lineage that is printed; the output says if it is truncated
 _COVERAGE_LABELS = {Coverage.STATED: "attested", Coverage.MISSING: "MISSING"}
@@ -66,7 +66,7 @@ def assess_model(
     if json:
         print_json(result.to_dict())
     else:
-        search = spell_command("log", "search", result.content_root, log=log, policy=policy)
+        search = format_command("log", "search", result.content_root, log=log, policy=policy)
         print_lines([*describe(result.details, search), *_describe_written(result.details.proofs, policy)])
     raise typer.Exit(result.status)
 

@@ -33,10 +33,10 @@ from glasslog_cli.output import (
 )
 from glasslog_cli.publish.dataset_options import DataOptions, Secret, with_data_options
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
-from glasslog_host.commands import spell_command
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.files import read_small, write_private, write_whole
+from glasslog_host.files import read_small, write_atomically, write_private
+from glasslog_host.shell_commands import format_command
 from glasslog_lab.datasets.measure import open_blinding
 from glasslog_lab.datasets.options import READING
 from glasslog_lab.detection.overlap.challenge_sampling import DataFiles, measure_texts, sample_challenge
@@ -106,7 +106,7 @@ def write_challenge(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an 
         print_line(
             f"The other party's index has too few n-grams for {questions} questions: --one-in {better} keeps more"
         )
-    step = spell_command("dataset", "overlap", "respond", output, index="INDEX", case=case, policy=policy)
+    step = format_command("dataset", "overlap", "respond", output, index="INDEX", case=case, policy=policy)
     print_line(f"Next, the other party runs: {step}, where INDEX is the file that `attest dataset --overlap` wrote")
 
 
@@ -137,13 +137,13 @@ def respond(
             refuse("OVERLAP-03", fact, "give the index whose root is in the attestation that you logged")
         blinding = _open_secret(opened, index, secret)
         proofs = [opened.prove(number, blinding) for number in numbers]
-    write_whole(output, ChallengeResponse(sha256(data).digest(), tuple(map(encode_proof, proofs))).encode())
+    write_atomically(output, ChallengeResponse(sha256(data).digest(), tuple(map(encode_proof, proofs))).encode())
     found = sum(isinstance(proof, Inclusion) for proof in proofs)
     if json:
         print_json({"output": str(output), "questions": len(proofs), "found": found})
         return
     print_line(f"{output}: {found} of {len(proofs)} n-grams are in the index")
-    step = spell_command("dataset", "overlap", "verify", questions, output, case=case, policy=policy)
+    step = format_command("dataset", "overlap", "verify", questions, output, case=case, policy=policy)
     print_line(f"Next, anyone can run: {step}")
 
 

@@ -28,7 +28,7 @@ from glasslog_cli.output import (
 from glasslog_cli.verdicts import describe_claims
 from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
-from glasslog_host.files import write_whole
+from glasslog_host.files import write_atomically
 from glasslog_reader.auditing.auditor import open_auditor, select_publisher
 
 
@@ -69,7 +69,7 @@ def show_lineage(
             lineage = trace(claims, root, publisher=select_publisher(claims, report, root, publisher))
             text = _render(form, lineage, report, claims, used)
     if output is not None:
-        write_whole(output, text.encode())
+        write_atomically(output, text.encode())
     else:
         (print_text if form is Format.TEXT else print_document)(text)
     if form not in (Format.TEXT, Format.JSON):  # SVG and PROV-JSON have no field for the trust policy

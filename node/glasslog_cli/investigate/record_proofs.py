@@ -36,9 +36,9 @@ from glasslog_cli.output import (
 )
 from glasslog_cli.publish.dataset_options import Secret
 from glasslog_cli.verdicts import print_with_verdict
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import read_small, write_whole
+from glasslog_host.files import read_small, write_atomically
+from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8
 from glasslog_lab.datasets.canonical_json import JsonError
 from glasslog_lab.datasets.index.index_file import IndexMetadata, RecordsIndex
@@ -110,7 +110,7 @@ def answer_question(index: Path, path: Path, secret: Path | None, output: Path |
     textless |= reach is not None and not reach.contents.isdisjoint({"binary", "tokens"})  # for older verifiers
     data = encode_answer(TextAnswer(roots.records, normal_root, textless, proofs))
     output = output or Path(f"answer-{sha256(data).hexdigest()[:8]}.txt")
-    write_whole(output, data)
+    write_atomically(output, data)
     found = sum(isinstance(proof, Inclusion) for proof in proofs.values())
     buckets = 0 if blinding is None else len({digest[:2] for _, digest in proofs})
     if json:
@@ -128,7 +128,7 @@ def answer_question(index: Path, path: Path, secret: Path | None, output: Path |
 def refuse_answer(path: Path, statement: Path | None) -> None:
     """Reject an answer about a text that is given as a record proof, and name the command that verifies it."""
     if path.is_file() and b"glasslog/text-answer/" in read_small(path, FILE_BYTES_MAX):  # a pipe can be read only once
-        step = spell_command("verify", path, statement=statement or "STATEMENT", content="TEXT")
+        step = format_command("verify", path, statement=statement or "STATEMENT", content="TEXT")
         refuse("DATA-01", f"{path} is an answer about a text", f"{step}, where TEXT is the text's file")
 
 
@@ -278,7 +278,7 @@ def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
                 _check_form(index, query.record, opened.about, normal=normal)
                 _check_contents(index, query, opened, opened.about)
         root = keys.roots.records if place is None else keys.roots.order
-    write_whole(output, encode_proof(proof))
+    write_atomically(output, encode_proof(proof))
     _print_result(proof, found, root or b"", query, json=json)
     if not json:
         options = {
@@ -286,7 +286,7 @@ def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
             "normal_field": query.fields if normal else (), "root": (root or b"").hex(),
         }  # fmt: skip
         files = [mask_credentials(word) if is_url(word) else Path(word) for word in map(str, record or [])]
-        print_line(f"Next: {spell_command('verify', output, *files, **options)}")
+        print_line(f"Next: {format_command('verify', output, *files, **options)}")
 
 
 def _check_form(index: Path, query: Record, about: IndexMetadata, *, normal: bool) -> None:

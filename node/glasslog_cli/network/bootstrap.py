@@ -15,13 +15,13 @@ from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
 from glasslog.reconfiguration.bootstrap import list_founders
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_lines, print_result
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.files import write_whole
+from glasslog_host.files import write_atomically
 from glasslog_host.genesis import NetworkGenesis, print_genesis
 from glasslog_host.governance_key import describe_token_key, open_governance
 from glasslog_host.member_cards import BootstrapFiles, print_card, print_signature, read_bootstrap_files
 from glasslog_host.pkcs11_uri import is_uri
+from glasslog_host.shell_commands import format_command
 from glasslog_node.config import load_config
 from glasslog_node.operations.bootstrap import (
     BIND,
@@ -69,7 +69,7 @@ def new_member(  # noqa: PLR0913, PLR0917 - a command's options
     with as_operating(), open_governance(governance or Path(f"{name}.governance")) as offline:
         card, signature = create_member(home, offline, applicant, time.time_ns() // 1_000_000)
     text = print_card(card, signature)
-    write_whole(target, text.encode("ascii"), replace=False)
+    write_atomically(target, text.encode("ascii"), replace=False)
     digest = text.split(maxsplit=3)[2]
     has_governance = card.member.governance_key is not None
     if json:
@@ -105,7 +105,7 @@ def create_genesis(
         genesis = make_genesis(network, [*given.cards.values()])
     text = print_genesis(genesis).encode("ascii")
     if not output.is_file() or output.read_bytes() != text:
-        write_whole(output, text, replace=False)
+        write_atomically(output, text, replace=False)
     if json:
         print_json({"genesis": genesis.hash.hex(), "file": str(output), **_describe(genesis)})
         return
@@ -130,7 +130,7 @@ def sign_as_founder(
     with open_governance(governance) as place:
         signed = sign_genesis(genesis, given.cards, place)
     target = output or Path(f"{signed.name}.signature")
-    write_whole(target, print_signature(signed).encode("ascii"))
+    write_atomically(target, print_signature(signed).encode("ascii"))
     if json:
         print_json({"name": signed.name, "genesis": genesis.hash.hex(), "signature": str(target)})
         return
@@ -161,7 +161,7 @@ def init(
         return
     print_line(f"{config}: the node's settings, with the addresses of {len(given.cards) - 1} other members")
     print_line(f"{folder / 'policy'}: for auditors. Publish it where they find your institute")
-    print_line(f"Next: {spell_command('node', 'check', node=config)}")
+    print_line(f"Next: {format_command('node', 'check', node=config)}")
 
 
 def move_key(

@@ -19,10 +19,10 @@ from glasslog_cli.network.propose_change import join_file
 from glasslog_cli.node.client import NodeClient, connect
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_result
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import RequestError, as_operating, refuse
 from glasslog_host.files import is_held
 from glasslog_host.reconfiguration_file import load_change, write_change
+from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.reconfiguration import begin_change, check_past, open_log
 from glasslog_store.operator_requests import OperatorRequests
@@ -112,7 +112,7 @@ def apply(
         print_line(f"{settings.name} is in epoch {epoch}")
     elif is_running:
         print_line(f"{settings.name} applies the change once it has every height before it")
-        print_line(f"Next: {spell_command('node', 'status', node=config)}, which says what it waits for")
+        print_line(f"Next: {format_command('node', 'status', node=config)}, which says what it waits for")
     else:
         print_line(f"{settings.name} does not run: it applies the change when it is started")
 

@@ -11,12 +11,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self, cast
 
 from glasslog.errors import ProtocolError
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import RequestError
 from glasslog_host.node_address import ConfiguredNode
+from glasslog_host.shell_commands import format_command
 
 if TYPE_CHECKING:
-    from glasslog_host.web import Answer
+    from glasslog_host.http_client import HttpResponse
 
 STARTING_SECONDS = 60.0  # how long a node may take to answer after it starts, even on a slow disk
 
@@ -30,7 +30,7 @@ class NodeClient:
         self._next_step = (
             "check the address, and that the node runs"
             if config is None
-            else f"read its log to see why it stopped, or start it again: {spell_command('node', 'run', node=config)}"
+            else f"read its log to see why it stopped, or start it again: {format_command('node', 'run', node=config)}"
         )
         self._headers = {"accept": "*/*"} | ({} if token is None else {"authorization": f"Bearer {token}"})
         self._timeout = timeout
@@ -41,7 +41,7 @@ class NodeClient:
     def __exit__(self, *_: object) -> None:
         """Do nothing: each request has its own connection."""
 
-    def get(self, path: str, *, timeout: float | None = None, headers: Mapping[str, str] | None = None) -> Answer:
+    def get(self, path: str, *, timeout: float | None = None, headers: Mapping[str, str] | None = None) -> HttpResponse:
         """Send a GET request and return the response.
 
         Raises:
@@ -49,7 +49,7 @@ class NodeClient:
         """
         return self._ask(path, None, headers or {}, self._timeout if timeout is None else timeout, again=True)
 
-    def post(self, path: str, body: bytes, headers: Mapping[str, str], *, again: bool = False) -> Answer:
+    def post(self, path: str, body: bytes, headers: Mapping[str, str], *, again: bool = False) -> HttpResponse:
         """Send a POST request; errors as in ``get``. Set ``again`` if the request is safe to retry."""
         return self._ask(path, body, headers, self._timeout, again=again)
 
@@ -61,14 +61,16 @@ class NodeClient:
         """Send a POST request and parse the response; errors as in ``get``."""
         return self._parse(self.post(path, body, headers))
 
-    def _parse(self, response: Answer) -> dict[str, Any]:
+    def _parse(self, response: HttpResponse) -> dict[str, Any]:
         with suppress(ValueError):
             if isinstance(value := json.loads(response.body), dict):
                 return cast("dict[str, Any]", value)
         raise _problem(response, self._address)
 
-    def _ask(self, path: str, body: bytes | None, headers: Mapping[str, str], timeout: float, *, again: bool) -> Answer:
-        from glasslog_host.web import BrokenOffError, UnansweredError, ask_node  # lazy: help needs no HTTP
+    def _ask(
+        self, path: str, body: bytes | None, headers: Mapping[str, str], timeout: float, *, again: bool
+    ) -> HttpResponse:
+        from glasslog_host.http_client import BrokenOffError, NoResponseError, ask_node  # lazy: help needs no HTTP
 
         ask = partial(ask_node, self._address, path, body=body, headers={**self._headers, **headers}, timeout=timeout)
         try:
@@ -78,7 +80,7 @@ class NodeClient:
                 if not again:
                     raise
                 response = ask()  # a node closes its connections between two epochs (specs/epochs.md, Y9)
-        except UnansweredError as e:
+        except NoResponseError as e:
             raise RequestError("CLIENT-01", f"no answer from {self._address}: {e}", self._next_step, status=0) from e
         if response.status >= 400:
             raise _problem(response, self._address)
@@ -135,7 +137,7 @@ def find_policy(config: Path | None) -> Path | None:
     return policy.relative_to(here) if policy.is_relative_to(here) else policy
 
 
-def _problem(response: Answer, address: str) -> RequestError:
+def _problem(response: HttpResponse, address: str) -> RequestError:
     try:
         if response.headers.get("content-type") == "application/concise-problem-details+cbor":
             return _concise_problem(response)
@@ -146,7 +148,7 @@ def _problem(response: Answer, address: str) -> RequestError:
         return RequestError("CLIENT-02", fact, status=response.status)
 
 
-def _concise_problem(response: Answer) -> RequestError:
+def _concise_problem(response: HttpResponse) -> RequestError:
     """Parse a concise problem document, as the SCITT routes return it (specs/scrapi.md, E7)."""
     from glasslog import codec
 

@@ -15,11 +15,11 @@ from glasslog.statement import Statement, encode_statement
 from glasslog_cli.node.client import connect
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_text
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, RequestError, refuse
-from glasslog_host.files import write_whole
+from glasslog_host.files import write_atomically
 from glasslog_host.keys import KeyEncryption, Purpose, check_private_folder, reencrypt_keys
 from glasslog_host.passphrases import FILE_VARIABLE, ask_new_passphrase, read_passphrase
+from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_reader.files import read_policy_file
 
@@ -51,7 +51,7 @@ def manage_receipt_key(
             _declare(config, settings, [*signers[:1], signer])
         replace_key(settings.keys, key)
     elif not signers:
-        step = spell_command("node", "keys", "receipt", "--new", node=config)
+        step = format_command("node", "keys", "receipt", "--new", node=config)
         raise OperatingError("KEY-10", f"there is no receipt key in {settings.keys}", step)
     else:
         signer = signers[0]
@@ -94,7 +94,7 @@ def collect_receipt_keys(
     report, _ = run_audit(log, policy, (), declared)
     if report.verdict is not Verdict.INTACT:
         fact = f"{log} is not intact by {policy}: its keys may be forged or incomplete"
-        raise RequestError("KEY-12", fact, spell_command("audit", log=log, policy=policy), status=0)
+        raise RequestError("KEY-12", fact, format_command("audit", log=log, policy=policy), status=0)
     bft = Policy.parse(read_policy_file(policy)).bft()
     names = [member.name for member in bft.members]
     keys = {
@@ -106,7 +106,7 @@ def collect_receipt_keys(
         raise OperatingError("KEY-11", f"no validator of {policy} declared a receipt key in {log}")
     text = format_keyring(keys)
     if output is not None:
-        write_whole(output, text)
+        write_atomically(output, text)
     missing = [name for name in names if name not in keys]
     if json:
         print_json(

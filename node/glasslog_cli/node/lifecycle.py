@@ -33,9 +33,9 @@ from glasslog_cli.output import (
     print_line,
     unwrap_group,
 )
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.installation import read_version
+from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.telemetry import capture_python_errors, configure_logging
 
@@ -75,7 +75,7 @@ def prepare_downgrade(config: ConfigOption, json: JsonFlag = False) -> None:
         fact = f"{settings.name} is not a validator with an author key, so it has declared no voting rules"
         step = (
             "stop the node; after lost state, once it shows a new height: "
-            f"{spell_command('node', 'status', node=config)}"
+            f"{format_command('node', 'status', node=config)}"
         )
         raise OperatingError("CONFIG-21", fact, step)
     body = encode_statement(withdrawal_of_rules(member.name, member.vote_key, datetime.now(UTC).date().isoformat()))

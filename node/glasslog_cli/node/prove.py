@@ -19,9 +19,9 @@ from glasslog_api.proof_bundles import make_from_log
 from glasslog_cli.node.client import connect, find_policy
 from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption
 from glasslog_cli.output import print_json, print_line
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import RequestError
-from glasslog_host.files import read_small, write_whole
+from glasslog_host.files import read_small, write_atomically
+from glasslog_host.shell_commands import format_command
 
 _UNSIGNED = "It carries no author signature: it shows what the log's quorum holds, not that the author signed it"
 _LOG_HELP = (
@@ -89,8 +89,8 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         bundle = open_bundle(bundle, chosen)
     data = export_tlog_proof(bundle) if form is ProofFormat.TLOG_PROOF else bundle
     if leaf is not None:
-        write_whole(leaf, Bundle.decode(bundle).entry)
-    write_whole(output, data)
+        write_atomically(leaf, Bundle.decode(bundle).entry)
+    write_atomically(output, data)
     if json:
         name = "tlog_proof" if form is ProofFormat.TLOG_PROOF else "bundle"
         print_json({name: str(output), "bytes": len(data), "dated": is_dated(data)})
@@ -98,7 +98,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         print_line(f"{output}: {len(data)} bytes, a C2SP tlog-proof. {_UNSIGNED}; only a bundle shows that.")
     else:
         policy = find_policy(config)
-        step = spell_command("verify", output, policy=policy or "POLICY")
+        step = format_command("verify", output, policy=policy or "POLICY")
         named = "" if policy else ", where POLICY is your trust policy file"
         print_line(f"{output}: {len(data)} bytes. Next: {step}{named}")
         if dated:

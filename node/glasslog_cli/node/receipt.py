@@ -21,10 +21,10 @@ from glasslog_cli.node.client import NodeClient
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_cli.verify.scitt_receipts import Trust, describe
-from glasslog_host.commands import spell_command
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, RequestError
-from glasslog_host.files import read_small, write_whole
+from glasslog_host.files import read_small, write_atomically
+from glasslog_host.shell_commands import format_command
 
 ANSWER_SECONDS = 10.0
 SOURCES_MAX = 256
@@ -177,9 +177,9 @@ def command(
     if output is not None:
         if not candidate.leaf.startswith(SIGNED_START):
             fact = f"entry {candidate.index} is not a Signed Statement, so it cannot carry receipts"
-            step = spell_command("log", "prove", candidate.index, "-o", output, node=validators[0])
+            step = format_command("log", "prove", candidate.index, "-o", output, node=validators[0])
             raise RequestError("RECEIPT-10", fact, f"get its bundle, which proves more: {step}", status=0)
-        write_whole(output, TransparentStatement(candidate.leaf, receipts).encode())
+        write_atomically(output, TransparentStatement(candidate.leaf, receipts).encode())
     value, lines = describe(candidate.leaf, signers, trust.bft)
     used = describe_policy(policy)
     if json:
@@ -188,7 +188,7 @@ def command(
     print_lines([*lines, used.line])
     _report_failures(gathering)
     if output is not None:
-        step = spell_command("verify", output, policy=policy, keys=keys)
+        step = format_command("verify", output, policy=policy, keys=keys)
         print_line(f"{output}: {len(receipts)} receipts. Next: {step}")
 
 

@@ -17,8 +17,8 @@ from glasslog_cli.node.client import find_policy
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_lines
 from glasslog_cli.verify.audit import show_progress
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, StoreError
+from glasslog_host.shell_commands import format_command
 from glasslog_node.config import load_config
 
 if TYPE_CHECKING:
@@ -50,7 +50,7 @@ def archive(
         print_json({"archive": str(done.folder) if done.size else None, **sizes, **room})
         return
     print_lines(_describe_archive(done, data, below))
-    print_line(f"Next: start the node, by its service or with {spell_command('node', 'run', node=config)}")
+    print_line(f"Next: start the node, by its service or with {format_command('node', 'run', node=config)}")
 
 
 def _describe_archive(done: ArchiveResult, data: Path, below: int | None) -> list[str]:
@@ -111,8 +111,8 @@ def restore(
         away = shlex.join(["mv", str(settings.data), f"{settings.data}.lost"])
         step = f"keep it if the node starts with it; else move it away first: {away}"
         raise StoreError(error.code, error.fact, step) from error
-    start = spell_command("node", "run", node=config)
-    watch = spell_command("node", "recover", node=config)
+    start = format_command("node", "run", node=config)
+    watch = format_command("node", "recover", node=config)
     if json:
         counts = {"size": staged.size, "height": staged.height, "waiting": staged.waiting, "left_out": staged.left_out}
         print_json({"restored": str(settings.data), **counts})
@@ -158,7 +158,7 @@ def _audit(folder: Path, policy: Policy) -> Report:
 
 def _require_intact(report: Report, copy: Path, policy: Path | None) -> None:
     if report.status:
-        more = spell_command("audit", log=copy, policy=policy)
+        more = format_command("audit", log=copy, policy=policy)
         step = f"take another copy, or start the node without one; {more} says more"
         if report.outdated and policy is None:
             step = "pass the network's latest trust policy with --policy FILE: after a repair it cannot be derived"
@@ -195,5 +195,5 @@ def backup(
             print_line(
                 f"Entries below log index {needed.size} are not in this backup: it reads them from {needed.folder}."
             )
-        step = spell_command("audit", log=target, policy=find_policy(config))
+        step = format_command("audit", log=target, policy=find_policy(config))
         print_line(f"{target}: {size} leaves. Next: {step}")

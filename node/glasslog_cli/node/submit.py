@@ -14,9 +14,9 @@ from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog_cli.node.client import NodeClient, connect, locate
 from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption
 from glasslog_cli.output import print_error, print_json, print_line
-from glasslog_host.commands import spell_command
 from glasslog_host.entry_preview import AS_IS_ENDING, describe_item, show_entry
 from glasslog_host.errors import RequestError, as_operating
+from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8
 from glasslog_node.submission.batches import PresubmissionError, list_items, run_presubmission_check
 
@@ -96,7 +96,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     if wait:
         runs = ", ".join(f"{run['index']} (x{run['count']})" for run in answer["runs"])
         print_line(f"published by the checkpoint of size {answer['checkpoint']}; log index {runs}")
-        print_line(f"Next: {spell_command('log', 'prove', f'{submission}/0', '-o', 'bundle', node=config or url)}")
+        print_line(f"Next: {format_command('log', 'prove', f'{submission}/0', '-o', 'bundle', node=config or url)}")
 
 
 def _read(file: str) -> tuple[bytes, str]:

@@ -22,9 +22,9 @@ from glasslog_cli.output import (
     print_line,
 )
 from glasslog_cli.publish.destination import Destination, NodeAddress, ShowPublic, TokenFile, emit
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.node_address import UNIX_PREFIX
+from glasslog_host.shell_commands import format_command
 from glasslog_lab.client import Client
 from glasslog_lab.detection.watermark.randomness_beacon import (
     BeaconEntry,
@@ -85,7 +85,7 @@ def attest_beacon(
         emit([make_beacon(None, 0)], Destination(show_public=True, as_json=as_json))
         return
     if node is None:
-        step = f"{spell_command('node', 'beacon', node='CONFIG')}, where CONFIG is your node's configuration file"
+        step = f"{format_command('node', 'beacon', node='CONFIG')}, where CONFIG is your node's configuration file"
         refuse("CLIENT-03", "no node is given, and a beacon value is only useful in the log", step)
 
     def print_entry(entered: BeaconEntry) -> None:

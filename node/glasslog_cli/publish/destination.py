@@ -27,10 +27,10 @@ from glasslog_cli.output import (
     print_text,
 )
 from glasslog_cli.verdicts import print_with_verdict
-from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed, resolve_node
 from glasslog_host.errors import OperatingError, as_operating
-from glasslog_host.files import write_whole
+from glasslog_host.files import write_atomically
+from glasslog_host.shell_commands import format_command
 from glasslog_lab.node_address import NodeAddress as Address
 from glasslog_lab.node_address import find_node, spell_for_node
 
@@ -170,7 +170,7 @@ def emit(
         return
     _warn_of_contradictions(statements, to, apart=apart)
     if to.output is not None:
-        write_whole(to.output, _format(to.output.suffix.lower(), statements, items))
+        write_atomically(to.output, _format(to.output.suffix.lower(), statements, items))
     receipts = _send(items, to, apart=apart)
     _report_implicit_destination(receipts, to)
     if to.as_json:
@@ -401,7 +401,7 @@ def _lines(items: Sequence[bytes], receipts: Sequence[Receipt], to: Destination)
     if to.output is None:
         return [*lines, "Next: submit it with --node ADDRESS, or queue it with --spool FOLDER"]
     waivers = ["--as-is"] if to.as_is else [word for waiver in to.waive or () for word in ("--waive", waiver)]
-    format_step = spell_command if _has_default_node() else spell_for_node
+    format_step = format_command if _has_default_node() else spell_for_node
     return [*lines, f"Next: {format_step('log', 'submit', to.output, '--wait', *waivers)}"]
 
 

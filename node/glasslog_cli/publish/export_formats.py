@@ -18,7 +18,7 @@ from glasslog_cli.output import (
     print_error,
 )
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import read_small, write_whole
+from glasslog_host.files import read_small, write_atomically
 from glasslog_host.text_files import on_one_line
 
 if TYPE_CHECKING:
@@ -101,7 +101,7 @@ def export(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     if output is None:
         print_document(data.decode())
     else:
-        write_whole(output, data)
+        write_atomically(output, data)
 
 
 def _gather_inputs(

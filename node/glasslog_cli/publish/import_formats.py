@@ -17,7 +17,7 @@ from glasslog_cli.output import (
 )
 from glasslog_cli.publish.destination import Destination, emit, find_rules, publish_option, with_destination
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import cannot_write, write_whole
+from glasslog_host.files import cannot_write, write_atomically
 from glasslog_host.text_files import on_one_line
 from glasslog_lab.formats.facts import Imported
 
@@ -127,4 +127,4 @@ def _keep_evidence(folder: Path, imported: Imported) -> None:
     except OSError as error:
         raise cannot_write(folder, error) from error
     for original in imported.evidence:
-        write_whole(folder / original.digest.hex(), original.data)
+        write_atomically(folder / original.digest.hex(), original.data)

@@ -21,9 +21,9 @@ from glasslog_cli.output import (
     print_lines,
     wrap,
 )
-from glasslog_host.commands import spell_command
 from glasslog_host.contexts import resolve_policy
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.shell_commands import format_command
 from glasslog_lab.progress import Steps, show_stages
 
 if TYPE_CHECKING:
@@ -223,7 +223,7 @@ def _describe(publication: Publication, model: str, policy: Path | None, *, name
         options = {"publisher": publication.publisher, "proof": publication.proof if names_proof else None}
         yield f"Wrote {publication.proof}"
         if policy is None and resolve_policy() is None:
-            command = spell_command("verify", shown, **options, policy="POLICY")
+            command = format_command("verify", shown, **options, policy="POLICY")
             yield f"Next: {command}, where POLICY is the log's trust policy"
         else:
-            yield f"Next: {spell_command('verify', shown, **options, policy=policy)}"
+            yield f"Next: {format_command('verify', shown, **options, policy=policy)}"

@@ -24,9 +24,9 @@ from glasslog_cli.output import (
     print_result,
 )
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import read_small, write_whole
+from glasslog_host.files import read_small, write_atomically
+from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab.locations import Location, as_location, is_url
 from glasslog_lab.progress import show_reading, show_stages
@@ -261,12 +261,12 @@ def prove_tensor(
         proof = make_proof(side.tensors, tensor)
     except KeyError as error:
         raise OperatingError("WEIGHTS-06", f"{quote(str(location))} has no tensor {quote(tensor)}") from error
-    write_whole(output, proof.encode())
+    write_atomically(output, proof.encode())
     if json:
         print_json({"root": side.root.hex(), "proof": str(output), **_describe_tensor(proof.tensor)})
         return
     print_line(f"{output}: {tensor} is tensor {proof.index} of {proof.size}")
-    print_line(f"Next: {spell_command('verify', output, root=side.root.hex())}")
+    print_line(f"Next: {format_command('verify', output, root=side.root.hex())}")
 
 
 def verify_tensor(

@@ -33,11 +33,11 @@ from glasslog_cli.output import (
     print_text,
 )
 from glasslog_cli.publish.destination import AsIs, Destination, Waivers, check_items, emit, with_destination
-from glasslog_host.commands import spell_command
 from glasslog_host.contexts import describe_policy
 from glasslog_host.entry_preview import show_entry
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.files import make_private_folder, read_small, write_private
+from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8, plain_lines
 from glasslog_lab.evidence import erase_original, keep_original, verify_originals
 from glasslog_lab.node_address import spell_for_node
@@ -120,7 +120,7 @@ def new_vault(
 ) -> None:
     """Create an empty vault, which keeps the contents of sealed attestations."""
     Vault.create(vault)
-    step = spell_command("vault", "escrow", "split", "--help")
+    step = format_command("vault", "escrow", "split", "--help")
     print_result(
         {"vault": str(vault)},
         [f"{vault}: an empty vault. Next: back up its key by splitting it among custodians: {step}"],
@@ -174,7 +174,7 @@ def seal(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     if output is None:
         name, item = opened.keep(value, whole=whole)
         queue_item(opened, item)
-        step = f"run this from a timer: {spell_command('vault', 'heartbeat', vault=vault, outbox='outbox')}"
+        step = f"run this from a timer: {format_command('vault', 'heartbeat', vault=vault, outbox='outbox')}"
     else:
         name, step = seal_into(opened, value, output, whole=whole)
     print_result(
@@ -256,7 +256,7 @@ def disclose(
     )
     write_private(receipt, to_json(statement).encode())
     write_private(output, disclosure)
-    step = spell_command("vault", "seal", receipt, "-o", receipt.with_name(f"{receipt.name}.sealed"), vault=vault)
+    step = format_command("vault", "seal", receipt, "-o", receipt.with_name(f"{receipt.name}.sealed"), vault=vault)
     print_result(
         {"disclosure": str(output), "receipt": str(receipt), "reader": reader.name},
         [f"{output}: for {reader.name} ({reader.fingerprint.hex()[:16]}) only. Next: {step}"],
@@ -286,7 +286,7 @@ def announce_threshold(
         raise OperatingError("SEAL-14", f"{open_by} is not in the future, so the threshold would be overdue at once")
     _, leaf, _ = _read_threshold(entry, vault, bundle)
     emit([hidden_thresholds.announce_threshold(leaf.commitment, name=name, open_by=open_by)], to)
-    step = spell_command("vault", "threshold", "reveal", entry, vault=vault, bundle=bundle)
+    step = format_command("vault", "threshold", "reveal", entry, vault=vault, bundle=bundle)
     print_error(f"Reveal it before {open_by}: {step}")
 
 

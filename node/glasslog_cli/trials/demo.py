@@ -17,9 +17,9 @@ import typer
 
 from glasslog_cli.options import location_option
 from glasslog_cli.output import print_error, print_json, print_line
-from glasslog_host.commands import spell_command, spell_serving
 from glasslog_host.errors import OperatingError
 from glasslog_host.installation import advise_extra
+from glasslog_host.shell_commands import format_command, format_serve_command
 from glasslog_lab.locations import Location, is_url, mask_credentials, resolve
 from glasslog_trials.demo.scenario import Scene, Story, play
 from glasslog_trials.demo.screen import PrintLine, Screen, is_terminal
@@ -117,7 +117,7 @@ async def _run(
         if not ends:
             _suggest_commands(scene, tell)
             await trio.sleep_forever()
-    command, address = spell_serving(scene.site)
+    command, address = format_serve_command(scene.site)
     tell("")
     tell(f"The log stays in {scene.site}, with a page that verifies it in your browser. Serve it:")
     tell(f"  {command}")
@@ -155,7 +155,7 @@ def _run_watermark_demo(validators: int, keep: Path | None, screen: Screen, tell
     tell("Anyone can reproduce these results offline, from the files alone:")
     for suspect in case.suspects:
         tell(f"  {case.format_test_command(suspect)}")
-    tell(f"To watermark your own outputs, begin with {spell_command('watermark', 'init', '--help')}")
+    tell(f"To watermark your own outputs, begin with {format_command('watermark', 'init', '--help')}")
     tell(f"All files are in {folder}. The whole run took {seconds:.0f} s.")
     return case.held
 
@@ -196,10 +196,10 @@ def _suggest_commands(scene: Scene, tell: PrintLine) -> None:
     address = f"http://{network.validators[0].config.http.bind}"
     tell("")
     tell("The network runs until Ctrl-C. Try, in another terminal:")
-    tell(f"  {spell_command('node', 'status', node=network.labs[0].config_path)}")
-    tell(f"  {spell_command('verify', scene.bundle, policy=policy)}")
-    tell(f"  {spell_command('model', 'assess', scene.model, log=address, policy=policy)}")
-    tell(f"  {spell_command('audit', log=address, policy=policy)}")
+    tell(f"  {format_command('node', 'status', node=network.labs[0].config_path)}")
+    tell(f"  {format_command('verify', scene.bundle, policy=policy)}")
+    tell(f"  {format_command('model', 'assess', scene.model, log=address, policy=policy)}")
+    tell(f"  {format_command('audit', log=address, policy=policy)}")
     tell("")
     tell(f"Or see it in your browser: open {address}/ and {_describe_drop(scene)}")
 

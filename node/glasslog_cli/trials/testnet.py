@@ -19,9 +19,9 @@ from rich.table import Table
 
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_json, print_line
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
 from glasslog_host.node_address import UNIX_PREFIX
+from glasslog_host.shell_commands import format_command
 from glasslog_trials.fleet import LOG_FILE, Fleet, open_fleet
 from glasslog_trials.testnet import TestnetNode, load_testnet, new_testnet
 
@@ -61,7 +61,7 @@ def new(
         return
     for node in testnet.nodes:
         print_line(f"{node.name} ({node.role.name.lower()}, {node.jurisdiction}) http://{node.config.http.bind}")
-    print_line(f"Next: {spell_command('network', 'testnet', 'up', folder)}")
+    print_line(f"Next: {format_command('network', 'testnet', 'up', folder)}")
 
 
 def up(

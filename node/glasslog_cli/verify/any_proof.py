@@ -28,10 +28,10 @@ from glasslog_cli.output import (
     print_json,
     print_line,
 )
-from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small
+from glasslog_host.shell_commands import format_command
 
 if TYPE_CHECKING:
     from glasslog.bundle.verifying import Verified
@@ -322,7 +322,7 @@ def _verify_record(given: _ProofInput) -> None:
     given.need(given.statement or given.root, "add --statement with the dataset's attestation")
     query, sources = given.record, {"statement": given.statement, "root": given.root}
     files = [*given.record_files, *filter(None, [given.content])]
-    by_text = spell_command("verify", given.file, value="TEXT", **sources)
+    by_text = format_command("verify", given.file, value="TEXT", **sources)
     given.need(files or query.digest or query.value, f"add --content with the record's file, or its text: {by_text}")
 
     def verify() -> None:
@@ -335,7 +335,7 @@ def _verify_record(given: _ProofInput) -> None:
         verify()
         return
     # --content alone does not say how the record was read, and only a valid inclusion proof settles that.
-    by_form = spell_command("verify", given.file, given.content, "--as", "KIND", **sources)
+    by_form = format_command("verify", given.file, given.content, "--as", "KIND", **sources)
     step = f"add --as, --value and --normal as `glasslog dataset prove` printed them: {by_form}"
     if isinstance(decode_proof(given.data), Exclusion):
         given.need(None, step)
@@ -390,11 +390,11 @@ def verify_report(path: Path, expected: Sequence[str]) -> Outcome:
 
 
 def _refuse_report_bundle(given: _ProofInput) -> None:
-    given.need(None, f"reproduce its report: {spell_command('log', 'report', replay=given.file)}")
+    given.need(None, f"reproduce its report: {format_command('log', 'report', replay=given.file)}")
 
 
 def _refuse_model_proof(given: _ProofInput) -> None:
-    step = spell_command("verify", given.file.parent, publisher="PUBLISHER", policy=given.policy)
+    step = format_command("verify", given.file.parent, publisher="PUBLISHER", policy=given.policy)
     given.need(None, f"verify the model's folder, where PUBLISHER is the member who released it: {step}")
 
 
@@ -403,17 +403,17 @@ def _refuse_page(given: _ProofInput) -> None:
 
 
 def _refuse_opening(given: _ProofInput) -> None:
-    step = spell_command("log", "prove", "ENTRY", "-o", "bundle", opening=given.file)
+    step = format_command("log", "prove", "ENTRY", "-o", "bundle", opening=given.file)
     given.need(None, f"get a proof bundle that includes it, where ENTRY is the sealed entry: {step}")
 
 
 def _refuse_case(given: _ProofInput) -> None:
-    step = spell_command("watermark", "test", "TABLE", case=given.file, policy="POLICY")
+    step = format_command("watermark", "test", "TABLE", case=given.file, policy="POLICY")
     given.need(None, f"use it to test a suspect's measurement: {step}")
 
 
 def _refuse_table(given: _ProofInput) -> None:
-    step = spell_command("watermark", "test", given.file, case="CASE", policy="POLICY")
+    step = format_command("watermark", "test", given.file, case="CASE", policy="POLICY")
     given.need(None, f"test it with the case file from the watermark's owner: {step}")
 
 

@@ -13,8 +13,8 @@ from glasslog.policy import Bft, Policy
 from glasslog.scitt.keys import KEYRING_BYTES_MAX, ReceiptKey, parse_keyring
 from glasslog.scitt.receipt import Signers, count_signers
 from glasslog.scitt.transparent import CWT_CLAIMS, ISS, SUB, TransparentStatement
-from glasslog_host.commands import spell_command
 from glasslog_host.files import read_small
+from glasslog_host.shell_commands import format_command
 from glasslog_reader.files import about_file, read_policy_file
 
 KEYS_FILE = "receipt-keys"
@@ -37,7 +37,7 @@ class Trust:
         path = policy.with_name(KEYS_FILE) if keys is None else keys
         with about_file(policy):
             bft = Policy.parse(read_policy_file(policy)).bft()
-        command = spell_command("log", "policy", "receipt-keys", "-o", path, log="LOG", policy=policy)
+        command = format_command("log", "policy", "receipt-keys", "-o", path, log="LOG", policy=policy)
         step = f"create one: {command}, where LOG is the log's address or a copy"
         with about_file(path, step):
             keyring = parse_keyring(read_small(path, KEYRING_BYTES_MAX, step))

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, BinaryIO, Protocol
 
 from glasslog.records import SECRET_BYTES, Blinding
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import HAS_MODES, read_small, write_whole
+from glasslog_host.files import HAS_MODES, read_small, write_atomically
 from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab.cache import Cache
 from glasslog_lab.datasets.chunks import DigestOptions, Job
@@ -317,7 +317,7 @@ def open_blinding(path: Path, *, create: bool = False) -> Blinding:
         OperatingError: FILE-01 missing, FILE-08 it cannot be created, DATA-30 not 32 bytes or readable by others.
     """
     if create and not path.exists():
-        write_whole(path, f"{secrets.token_hex(SECRET_BYTES)}\n".encode(), mode=0o600, replace=False)
+        write_atomically(path, f"{secrets.token_hex(SECRET_BYTES)}\n".encode(), mode=0o600, replace=False)
     data = read_small(path, _SECRET_FILE_BYTES_MAX, "name the file of its secret with --secret")
     if HAS_MODES and path.stat().st_mode & 0o077:
         refuse("DATA-30", f"{path} can be read by others than its owner", f"chmod 600 {shell_quote(str(path))}")

@@ -52,9 +52,9 @@ def describe_native_extension() -> str:
         return f"in use, with {name_instructions()} SHA-256"
     if _is_off():
         return f"not in use: {why}"
-    from glasslog_host.installation import spell_install
+    from glasslog_host.installation import format_install_command
 
-    install = spell_install("--force-reinstall")
+    install = format_install_command("--force-reinstall")
     if (_SOURCES / "Cargo.toml").is_file():
         return f"not in use: {why}. To get it, install Rust, then: {install} {shlex.quote(str(_SOURCES))}"
     return f"not in use: {why}. To get it, install Rust, then in this glasslog's sources: {install} ./protocol/kernel"

@@ -21,7 +21,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
 from cryptography.hazmat.primitives.asymmetric.utils import Prehashed
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import read_small, write_whole
+from glasslog_host.files import read_small, write_atomically
 from glasslog_lab.formats.key_forms import describe_key
 from glasslog_lab.formats.reading import refusal
 
@@ -162,8 +162,8 @@ def make_signing_key(path: Path) -> VerifyingKey:
     private = ec.generate_private_key(ec.SECP256R1())
     pem = serialization.Encoding.PEM
     secret = private.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
-    write_whole(path, secret, mode=0o600, replace=False)
-    write_whole(path.with_name(path.name + ".pub"), _write_public(private.public_key(), pem))
+    write_atomically(path, secret, mode=0o600, replace=False)
+    write_atomically(path.with_name(path.name + ".pub"), _write_public(private.public_key(), pem))
     return VerifyingKey(private.public_key())
 
 

@@ -15,7 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Literal
 
-from glasslog_host.commands import spell_command
+from glasslog_host.shell_commands import format_command
 
 NOTES = "GLASSLOG_RECORD_NOTES"
 DEFAULT_FOLDER = Path("glasslog-records")
@@ -116,7 +116,7 @@ def _describe_next_step(found: Mapping[str, str], started_in: Path) -> str:
     model = shorten(output) if output is not None and output.is_dir() else "FOLDER"
     records = shorten(Path(found["recorded"]))
     run = None if records == DEFAULT_FOLDER else records
-    return f"Next, to publish the model: {spell_command('publish', model, name='NAME@VERSION', run=run)}"
+    return f"Next, to publish the model: {format_command('publish', model, name='NAME@VERSION', run=run)}"
 
 
 def _find_cause(found: Mapping[str, str], command: Sequence[str], *, orderly: bool) -> tuple[str, str]:

@@ -31,7 +31,6 @@ from glasslog.errors import ProtocolError
 from glasslog.sealing.commitments import Opening
 from glasslog.sealing.field_commitments import FieldContent, WholeContent, list_fields, seal_period, seal_statement
 from glasslog.statement import Statement, decode_statement
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import (
     PLAIN,
@@ -44,6 +43,7 @@ from glasslog_host.files import (
     sync_folder,
     write_private,
 )
+from glasslog_host.shell_commands import format_command
 
 ENTRY_DOMAIN = "glasslog/vault-entry/v1"
 _ENTRY_BYTES_MAX = 1 << 20
@@ -111,7 +111,7 @@ class Vault:
         key = read_private(path / "vault.key", 64)
         if key is None:
             if not path.exists():
-                new = f"make one: {spell_command('vault', 'new', path)}"
+                new = f"make one: {format_command('vault', 'new', path)}"
                 raise OperatingError("FILE-01", f"there is no vault {path}", new)
             raise OperatingError("SEAL-20", f"{path} has no vault.key", _restoring(path))
         if len(key) != 32:
@@ -218,11 +218,11 @@ class Vault:
         return self.path / "keys" / name
 
     def _refuse(self, fact: str) -> OperatingError:
-        return OperatingError("SEAL-21", fact, spell_command("vault", "list", self.path))
+        return OperatingError("SEAL-21", fact, format_command("vault", "list", self.path))
 
 
 def _restoring(path: Path) -> str:
-    step = spell_command("escrow", "join", "SHARES", vault=path)
+    step = format_command("escrow", "join", "SHARES", vault=path)
     return f"restore its key: {step}, where SHARES are those that its custodians opened"
 
 

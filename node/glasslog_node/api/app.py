@@ -20,7 +20,7 @@ from starlette.routing import BaseRoute, Router
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from glasslog_host.errors import OperatingError, RequestError
-from glasslog_host.files import give_reason
+from glasslog_host.files import describe_os_error
 from glasslog_host.genesis import load_genesis
 from glasslog_host.node_address import UNIX_PREFIX, split_address
 from glasslog_node.api.error_responses import ErrorMiddleware
@@ -93,7 +93,7 @@ def open_listener(bind: str) -> socket.socket:
     except OSError as e:
         if e.errno == errno.EADDRINUSE:
             raise OperatingError("HTTP-20", f"{bind} is in use by another process") from e
-        raise OperatingError("HTTP-21", f"cannot listen on {bind}: {give_reason(e)}") from e
+        raise OperatingError("HTTP-21", f"cannot listen on {bind}: {describe_os_error(e)}") from e
     return listener
 
 

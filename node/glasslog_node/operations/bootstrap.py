@@ -23,7 +23,7 @@ from glasslog.reconfiguration.messages import NO_NETWORK, Candidate, candidate_b
 from glasslog.reconfiguration.validation import check_governed, list_new_keys
 from glasslog_explorer.page import COPIES_MAX, normalize_address
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import destroy, make_private_folder, write_private, write_whole
+from glasslog_host.files import destroy, make_private_folder, write_atomically, write_private
 from glasslog_host.genesis import NetworkGenesis, found_network, print_genesis
 from glasslog_host.governance_key import Governance
 from glasslog_host.keys import (
@@ -289,10 +289,10 @@ def create_node(
         )
     _write_shared(folder / settings.shared, genesis, cards)
     if settings.explorer and not (copies := folder / settings.shared / "copies").exists():
-        write_whole(copies, _list_copies(cards))
+        write_atomically(copies, _list_copies(cards))
     if not (folder / "token").exists():
         write_private(folder / "token", (secrets.token_hex(32) + "\n").encode("ascii"))
-    write_whole(path, text.encode(), replace=False)
+    write_atomically(path, text.encode(), replace=False)
 
 
 def _write_shared(folder: Path, genesis: NetworkGenesis, cards: Mapping[str, Card]) -> None:
@@ -302,8 +302,8 @@ def _write_shared(folder: Path, genesis: NetworkGenesis, cards: Mapping[str, Car
         return
     policy = make_policy(genesis.genesis.origin, genesis.genesis.network, genesis.membership)
     public = {name: card.public for name, card in cards.items() if card.public is not None}
-    write_whole(policy_path, write_addresses(policy, public).format())
-    write_whole(path, text)
+    write_atomically(policy_path, write_addresses(policy, public).format())
+    write_atomically(path, text)
 
 
 def _list_copies(cards: Mapping[str, Card]) -> bytes:

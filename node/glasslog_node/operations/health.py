@@ -20,8 +20,8 @@ from glasslog.codes import find_next_step
 from glasslog.consensus.messages import Participation, VoteKind
 from glasslog.consensus.replica import Replica
 from glasslog.entry import Member
-from glasslog_host.commands import spell_command
 from glasslog_host.installation import read_version
+from glasslog_host.shell_commands import format_command
 from glasslog_node.network.transport import PeerState
 from glasslog_node.operations.status import Accusation, Cause, NodeStatus, PeerStatus, RecoveryStatus, State
 from glasslog_node.runtime import Runtime, now
@@ -226,7 +226,7 @@ class HealthMonitor:
     def _causes(self, folder: Path) -> Iterator[Cause]:
         halt, failure = self._replica.halted, self._runtime.store.failure
         if halt is not None:
-            step = f"contact the other institutes, keep the store, and audit it: {spell_command('audit', folder)}"
+            step = f"contact the other institutes, keep the store, and audit it: {format_command('audit', folder)}"
             yield Cause(halt.code, halt.fact, step, State.HALTED)
         if failure is not None:
             yield Cause(failure.code, failure.fact, failure.next_step, State.FAILED)

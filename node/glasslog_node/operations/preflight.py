@@ -21,11 +21,11 @@ from glasslog.entry import Member
 from glasslog.limits import CLOCK_SKEW_MS_MAX
 from glasslog.tiles import TILE_WIDTH
 from glasslog_explorer.page import read_copies
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, StoreError, refuse
 from glasslog_host.genesis import NetworkGenesis, load_genesis
 from glasslog_host.keys import Purpose, key_path, read_token
 from glasslog_host.node_address import UNIX_PREFIX, split_address
+from glasslog_host.shell_commands import format_command
 from glasslog_node.api.app import open_listener
 from glasslog_node.config import NodeConfig
 from glasslog_node.network import libp2p_imports
@@ -118,7 +118,7 @@ def _list_key_digests(config: NodeConfig, member: Member) -> Iterator[CheckResul
 
 def _check_governance_key(path: Path, config: NodeConfig) -> str:
     if key_path(config.keys, Purpose.GOVERNANCE).exists():
-        step = spell_command("node", "keys", "move-governance", Path(f"{config.name}.governance"), node=path)
+        step = format_command("node", "keys", "move-governance", Path(f"{config.name}.governance"), node=path)
         refuse("KEY-13", f"it is stored in {config.keys}, on the node's machine", f"take it offline: {step}")
     return "not stored with the node's keys"
 
@@ -174,7 +174,7 @@ def _read_archive(archive: Archive, data: Path) -> str:
     fact = f"{archive.folder} has all {tiles} tiles of the leaves below {archive.size}"
     if read == tiles:
         return f"{fact}, and they match the store's hashes"
-    return f"{fact}. The first {read} match the store's hashes; to verify the rest, run {spell_command('audit', data)}"
+    return f"{fact}. The first {read} match the store's hashes; to verify the rest, run {format_command('audit', data)}"
 
 
 def _check_clock(status: Mapping[str, Any] | None) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from glasslog.scitt.keys import EdDsaSigner, Es256Signer, ReceiptSigner
-from glasslog_host.files import write_whole
+from glasslog_host.files import write_atomically
 from glasslog_host.keys import (
     SEED_BYTES,
     Purpose,
@@ -51,6 +51,8 @@ def replace_key(folder: Path, key: SecretKey) -> None:
         OperatingError: KEY-03 others can access the folder, PASS-nn the passphrase is missing, FILE-08 not writable.
     """
     create_keys_folder(folder)
-    write_whole(key_path(folder, key.purpose), encode_key(key, find_encryption(folder)).encode("ascii"), mode=0o600)
+    write_atomically(
+        key_path(folder, key.purpose), encode_key(key, find_encryption(folder)).encode("ascii"), mode=0o600
+    )
     for other in _KINDS.keys() - {key.purpose}:
         key_path(folder, other).unlink(missing_ok=True)

@@ -17,8 +17,8 @@ from glasslog.errors import ProtocolError
 from glasslog.scitt.keys import ReceiptKey, decode_key_set
 from glasslog.scitt.receipt import CoseReceipt
 from glasslog_host.errors import RequestError
+from glasslog_host.http_client import NO_TLS
 from glasslog_host.node_address import UNIX_PREFIX
-from glasslog_host.web import NO_TLS
 from glasslog_node.scitt.service import Registration, TransparencyService
 from glasslog_store.ledger import Ledger
 

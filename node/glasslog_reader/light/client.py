@@ -23,10 +23,10 @@ from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, Head, find_tran
 from glasslog.light.errors import Claim, ForkError, LightError, RollbackError
 from glasslog.light.trusted_state import TRUSTED_BYTES_MAX, TrustedLog, decode_trusted, encode_trusted
 from glasslog.policy import POLICY_BYTES_MAX
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, StoreError
-from glasslog_host.files import give_reason, hold_lock, write_whole
+from glasslog_host.files import describe_os_error, hold_lock, write_atomically
 from glasslog_host.genesis import load_genesis
+from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import plain_lines
 from glasslog_reader.files import read_note_file
 from glasslog_reader.sources import Upstream, open_source
@@ -43,7 +43,7 @@ def _translate_errors(path: str | Path, code: str = "LIGHT-13") -> Generator[Non
     try:
         yield
     except OSError as error:
-        fact = f"{path}: {give_reason(error)}"
+        fact = f"{path}: {describe_os_error(error)}"
         raise StoreError(code, fact, "check the path, its permissions and the disk") from error
     except OperatingError as error:
         if not error.code.startswith("FILE-"):
@@ -80,7 +80,7 @@ class StateFile:
         with self._locked():
             if self.read() != old:
                 return False
-            write_whole(self.path, new)
+            write_atomically(self.path, new)
             return True
 
     def keep(self, name: str, files: Mapping[str, bytes]) -> Path:
@@ -89,7 +89,7 @@ class StateFile:
         with self._locked():
             for place, data in files.items():
                 (folder / place).parent.mkdir(parents=True, exist_ok=True)
-                write_whole(folder / place, data)
+                write_atomically(folder / place, data)
         return folder
 
     @contextmanager
@@ -331,7 +331,7 @@ def _follow(
 
 def _compare_command(files: Mapping[str, bytes], folder: Path, *sides: Path | str) -> str:
     """Return the command that compares the saved checkpoints, with a POLICY placeholder if no policy was saved."""
-    return spell_command("log", "compare", *sides, policy=folder / "policy" if "policy" in files else "POLICY")
+    return format_command("log", "compare", *sides, policy=folder / "policy" if "policy" in files else "POLICY")
 
 
 def _begin(policy: str | Path | None, genesis: str | Path | None, checkpoint: str | Path | None) -> TrustedLog:

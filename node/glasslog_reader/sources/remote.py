@@ -8,7 +8,7 @@ from time import monotonic
 from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog_host.errors import OperatingError
-from glasslog_host.web import Answer, KeptConnections, UnansweredError, ask
+from glasslog_host.http_client import ConnectionPool, HttpResponse, NoResponseError, ask
 from glasslog_reader.sources.tlog import TlogSource, find_compression
 
 _NEXT = "check the address and try again, or use a local copy of the log"
@@ -29,7 +29,7 @@ class LogAddress(TlogSource):
     an audit of a large log may take any length of time.
     """
 
-    def __init__(self, url: str, patience: float | None = None, connections: KeptConnections | None = None) -> None:
+    def __init__(self, url: str, patience: float | None = None, connections: ConnectionPool | None = None) -> None:
         self.label = base_address(url)
         self._connections = connections
         self._patience = patience
@@ -55,7 +55,7 @@ class LogAddress(TlogSource):
         request = partial(ask, url) if self._connections is None else partial(self._connections.ask, path)
         try:
             answer = request(size_max=size_max, headers={"user-agent": "glasslog-audit"}, ends=self._ends)
-        except UnansweredError as error:
+        except NoResponseError as error:
             if self._ends is not None and monotonic() >= self._ends:
                 fact = f"{self.label} took more than {self._patience:g} seconds to answer"
                 raise OperatingError("SOURCE-05", fact) from error
@@ -81,7 +81,7 @@ def _may_miss(path: str) -> bool:
     return path != _CHECKPOINT and (".p/" in path or not path.startswith("tile/"))
 
 
-def _describe_retry(answer: Answer) -> str:
+def _describe_retry(answer: HttpResponse) -> str:
     return "" if answer.retry_after is None else f" and asks to retry in {answer.retry_after:.0f} seconds"
 
 

@@ -22,8 +22,8 @@ from glasslog.errors import ProtocolError
 from glasslog.signed_note import NOTE_BYTES_MAX, Note, NoteLine
 from glasslog.witness_protocol import ANSWER_BYTES_MAX, add_cosignatures, format_request, read_cosignatures, read_size
 from glasslog_host.errors import ForkedError, OperatingError, refuse
+from glasslog_host.http_client import HttpResponse, NoResponseError, ask
 from glasslog_host.log_folder import LogFolder
-from glasslog_host.web import Answer, UnansweredError, ask
 from glasslog_reader.witnessing.published_log import (
     ConsistencyProof,
     Log,
@@ -54,7 +54,7 @@ class WitnessClient:
         self._url = url
         self._monitoring_url = monitoring_url or url
 
-    async def add_checkpoint(self, body: bytes) -> Answer:
+    async def add_checkpoint(self, body: bytes) -> HttpResponse:
         """Submit a checkpoint, and return the response whatever its status.
 
         Raises:
@@ -67,11 +67,11 @@ class WitnessClient:
         url = f"{self._monitoring_url}/{sha256(origin.encode()).hexdigest()}/checkpoint"
         try:
             answer = await self._ask(url, NOTE_BYTES_MAX)
-        except UnansweredError:
+        except NoResponseError:
             return None
         return answer.body if answer.status == 200 else None
 
-    async def _ask(self, url: str, size_max: int, body: bytes | None = None) -> Answer:
+    async def _ask(self, url: str, size_max: int, body: bytes | None = None) -> HttpResponse:
         """Send one request without retries, which the feeder schedules itself."""
         ends = time.monotonic() + ANSWER_SECONDS_MAX + 1  # lets an abandoned thread end
         work = partial(ask, url, size_max=size_max, body=body, headers=_HEADERS, ends=ends, tries=1)
@@ -79,9 +79,9 @@ class WitnessClient:
             with trio.fail_after(ANSWER_SECONDS_MAX):
                 answer = await trio.to_thread.run_sync(work, abandon_on_cancel=True)
         except trio.TooSlowError:
-            raise UnansweredError(f"no complete response within {ANSWER_SECONDS_MAX:g} s") from None
+            raise NoResponseError(f"no complete response within {ANSWER_SECONDS_MAX:g} s") from None
         if len(answer.body) > size_max:
-            raise UnansweredError(f"its answer is larger than {size_max} bytes")
+            raise NoResponseError(f"its answer is larger than {size_max} bytes")
         return replace(answer, retry_after=answer.retry_after and min(answer.retry_after, RETRY_SECONDS_MAX))
 
 
@@ -216,7 +216,7 @@ class Feeder:
         try:
             lines = await self._ask(state, offered)
             await self._keep(state, offered, lines)
-        except UnansweredError as error:
+        except NoResponseError as error:
             return self._log_refusal(state, RefusedError("WITNESS-04", f"no answer: {error}"))
         except RefusedError as error:
             return self._log_refusal(state, error)
@@ -267,7 +267,7 @@ class Feeder:
             raise RefusedError(error.code, f"the witness was not contacted: {error.fact}") from error
 
     async def _explain_refusal(
-        self, state: WitnessState, offered: OfferedCheckpoint, growth: ConsistencyProof, answer: Answer
+        self, state: WitnessState, offered: OfferedCheckpoint, growth: ConsistencyProof, answer: HttpResponse
     ) -> RefusedError:
         """Return the error for a response that has neither cosignatures nor the witness's current size."""
         origin, pause = offered.checkpoint.origin, answer.retry_after

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import write_whole
+from glasslog_host.files import write_atomically
 from glasslog_trials.digits.perceptron import SHAPES, Tensors, from_bytes, to_bytes
 
 
@@ -26,7 +26,7 @@ def write_encoded(path: Path, tensors: Mapping[str, tuple[Sequence[int], bytes]]
         data += encoded
     text = json.dumps(header, separators=(",", ":")).encode()
     text += b" " * (-len(text) % 8)
-    write_whole(path, len(text).to_bytes(8, "little") + text + data)
+    write_atomically(path, len(text).to_bytes(8, "little") + text + data)
 
 
 def read_tensors(path: Path) -> Tensors:

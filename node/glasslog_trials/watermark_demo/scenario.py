@@ -16,8 +16,8 @@ from typing import Any
 import trio
 
 from glasslog.detection.grading import EVIDENCE_BOUND
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
+from glasslog_host.shell_commands import format_command
 from glasslog_lab.detection.watermark.plan import Choice
 from glasslog_trials.demo.commands import PATIENCE_SECONDS, glasslog, make_environment
 from glasslog_trials.fleet import Fleet
@@ -64,7 +64,7 @@ class WatermarkDemo:
 
     def format_test_command(self, suspect: Suspect) -> str:
         """Return the command that repeats a suspect's test from the files alone."""
-        return spell_command(*self._test_arguments(suspect, self.folder / "log"))
+        return format_command(*self._test_arguments(suspect, self.folder / "log"))
 
     async def play(self) -> None:
         """Run the whole demo.
@@ -252,4 +252,4 @@ def _plain(*words: object) -> list[str]:
 
 
 def _fail(words: Sequence[str], status: int, complaint: str) -> OperatingError:
-    return OperatingError("DEMO-09", f"`{spell_command(*words)}` ended with status {status}: {complaint}")
+    return OperatingError("DEMO-09", f"`{format_command(*words)}` ended with status {status}: {complaint}")

@@ -22,8 +22,8 @@ from glasslog_cli.output import (
     print_json,
 )
 from glasslog_cli.verdicts import print_with_verdict
-from glasslog_host.commands import spell_command
 from glasslog_host.contexts import describe_policy
+from glasslog_host.shell_commands import format_command
 
 _HEADLINES = {
     0: "ONE HISTORY: these copies agree. A split view shown to others is not ruled out",
@@ -139,6 +139,6 @@ def _describe_signed(signed: Mapping[str, object]) -> str:
     if "header" in signed:
         first, last, log = signed["first_leaf"], signed["last_leaf"], signed["log"]
         where = f"leaf {first}" if first == last else f"leaves {first} to {last}"
-        return f"{where} of {log}: {spell_command('log', 'prove', first, '-o', f'leaf-{first}.bundle', log=log)}"
+        return f"{where} of {log}: {format_command('log', 'prove', first, '-o', f'leaf-{first}.bundle', log=log)}"
     text = str(signed.get("line") or signed.get("vote"))
     return text if len(text) <= 100 else f"{text[:97]}..."

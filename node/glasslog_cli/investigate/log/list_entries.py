@@ -34,9 +34,9 @@ from glasslog_cli.output import (
     print_json,
     print_line,
 )
-from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed, Setting, describe_policy
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.shell_commands import format_command
 from glasslog_reader.files import load_policy
 from glasslog_reader.listing import CheckedLog, EntryFilter, ListedEntry, list_entries
 from glasslog_reader.sources import open_source
@@ -257,7 +257,7 @@ class _Listing:
             lines.append("  checked  each entry is in this copy of the log; no trust policy confirms the log")
         else:
             signed = f"{self.evaluation.counted} of {self.evaluation.known} validators of the policy signed"
-            audit = spell_command("audit", log=self.place.log, policy=self.place.policy)
+            audit = format_command("audit", log=self.place.log, policy=self.place.policy)
             lines.append(f"  checked  each entry is in the log that {signed}. For a full audit: {audit}")
         if self.published.by_tables:
             found = "through this copy's unsigned index, so entries that the index omits are not listed"

@@ -25,9 +25,9 @@ from glasslog_cli.verdicts import print_with_verdict
 from glasslog_cli.verify.audit import show_progress
 from glasslog_explorer.page import Copy, read_copies
 from glasslog_explorer.site import PAGE, POLICY
-from glasslog_host.commands import spell_command, spell_serving
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import ForkedError, refuse
+from glasslog_host.shell_commands import format_command, format_serve_command
 from glasslog_reader.files import load_policy
 from glasslog_reader.mirror.site import Site, SiteOptions
 from glasslog_reader.mirror.site_check import CheckedSite, check_site
@@ -107,9 +107,9 @@ def describe_site(site: Site, folder: Path, policy: Path | None) -> Iterator[str
     for wrong in site.false_statements:
         yield f"  SITE-05      {wrong.author} attested a different index for size {wrong.size}, in entry {wrong.index}"
     if site.false_statements:
-        step = spell_command("log", "mirror", "check", log=folder, policy=policy)
+        step = format_command("log", "mirror", "check", log=folder, policy=policy)
         yield f"               to find out which is wrong: {step}"
-    command, address = spell_serving(folder)
+    command, address = format_serve_command(folder)
     yield f"Next: serve the folder as it is. To see it at {address}: {command}"
 
 
@@ -190,4 +190,4 @@ def _describe(mirrored: SyncResult, folder: Path, policy: Path | None) -> list[s
         lines.append(describe_policy(policy).line)
     if mirrored.site is not None:
         return [*lines, *describe_site(mirrored.site, folder, policy)]
-    return [*lines, f"Next: {spell_command('audit', log=folder, policy=policy)}, or serve the folder as it is"]
+    return [*lines, f"Next: {format_command('audit', log=folder, policy=policy)}, or serve the folder as it is"]

@@ -27,8 +27,8 @@ from glasslog_cli.output import (
 )
 from glasslog_cli.verdicts import describe_claims
 from glasslog_cli.verify.audit import show_audit_progress
-from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed, describe_policy
+from glasslog_host.shell_commands import format_command
 from glasslog_reader.auditing.auditor import open_auditor
 
 _SHOWN = 200  # hits printed as text; JSON has up to 10,000
@@ -90,7 +90,7 @@ def _read_competing_claims(
         if len(sought) != 1 or (root := sought.pop()) is None:
             return [], {}
         lineage = trace(claims, root)
-    step = spell_command("model", "assess", root.hex(), "--publisher", "NAME", log=log, policy=policy)
+    step = format_command("model", "assess", root.hex(), "--publisher", "NAME", log=log, policy=policy)
     value = lineage.to_value(report.date)
     lines = describe_claims(show_claims(lineage, report), f"Assess one claim with: {step}")
     return lines, {"claims": value["claims"], "contested": value["contested"]}
@@ -179,7 +179,7 @@ def _list_steps(
     if search.elsewhere:
         where = "1 other attestation has" if search.elsewhere == 1 else f"{search.elsewhere} other attestations have"
         for digest in digests.values():
-            step = spell_command("log", "search", digest.hex(), log=log, policy=policy)
+            step = format_command("log", "search", digest.hex(), log=log, policy=policy)
             lines.append(f"{where} this digest under another algorithm's name, or none. Next: {step}")
     if proofs:
         lines.append(describe_proofs(proofs, policy))
@@ -187,7 +187,7 @@ def _list_steps(
     if traced is not None:
         lines.append("This model's sources and their licences are in other attestations, which do not name it.")
         kept = [] if folder is None else ["--proofs", folder]
-        lines.append(f"Next: {spell_command('model', 'assess', traced, *kept, log=log, policy=policy)}")
+        lines.append(f"Next: {format_command('model', 'assess', traced, *kept, log=log, policy=policy)}")
     return lines
 
 

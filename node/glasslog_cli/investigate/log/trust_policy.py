@@ -19,9 +19,9 @@ from glasslog_cli.output import (
     print_json,
     print_line,
 )
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import refuse
-from glasslog_host.files import write_whole
+from glasslog_host.files import write_atomically
+from glasslog_host.shell_commands import format_command
 from glasslog_reader.files import read_policy_file
 
 _ADDRESS = re.compile(r"https?://[!\"$-~]+")  # excludes #, which starts a comment in a policy
@@ -46,11 +46,11 @@ def update(
     steps = [compare_epochs(*pair) for pair in pairwise(epochs)]
     kept = policy.with_name(f"{policy.name}.epoch-{epochs[0].number}") if steps and output is None else None
     if kept is not None:
-        write_whole(kept, trusted.format())
+        write_atomically(kept, trusted.format())
     if steps:
-        write_whole(output or policy, replace_validators(trusted, epochs[-1].policy).format())
+        write_atomically(output or policy, replace_validators(trusted, epochs[-1].policy).format())
     elif output is not None:
-        write_whole(output, trusted.format())
+        write_atomically(output, trusted.format())
     if json:
         paths = {"policy": str(output or policy), "kept": None if kept is None else str(kept)}
         notes = {"caution": caution or None, "unreached": unreached}
@@ -124,7 +124,7 @@ def show(
         for name, fingerprint in witnesses.items():
             print_line(f"    {name:<14} {fingerprint}")
         print_line("Only a witnessed checkpoint satisfies it. To check LOG, an address or a copy of the log:")
-        print_line(f"    {spell_command('log', 'witness', 'check', log='LOG', policy=policy)}")
+        print_line(f"    {format_command('log', 'witness', 'check', log='LOG', policy=policy)}")
     print_line()
     print_line("Before you trust this file, compare these fingerprints with those that each institute publishes.")
     print_line('If a tool takes a single log key, give it the "for tools" key of the validator that it reads from.')

@@ -22,10 +22,10 @@ from glasslog_cli.output import (
     print_json,
     print_line,
 )
-from glasslog_host.commands import spell_command
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.files import read_small
+from glasslog_host.shell_commands import format_command
 from glasslog_reader.files import read_checkpoint, read_policy_file
 from glasslog_reader.mirror.side_files import locate_witnessed, read_witnessed
 from glasslog_reader.sources import Upstream, open_source
@@ -136,7 +136,7 @@ def check(
     """Check that a policy's witnesses cosigned a checkpoint, and that the served log extends it."""
     rules = Policy.parse(read_policy_file(trusted))
     if select_validators(rules) == rules:
-        step = spell_command("log", "witness", "policy", policy=trusted, config="CONFIG")
+        step = format_command("log", "witness", "policy", policy=trusted, config="CONFIG")
         fact = f"{trusted} names no witness besides the log's validators"
         refuse("WITNESS-10", fact, f"create one that does: {step}, where CONFIG is a file with a [witnessing] table")
     with ExitStack() as stack:

@@ -13,9 +13,9 @@ from glasslog_cli.output import (
     print_error,
     print_result,
 )
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import refuse
-from glasslog_host.files import write_whole
+from glasslog_host.files import write_atomically
+from glasslog_host.shell_commands import format_command
 from glasslog_lab.datasets.options import ReaderNotes
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.plan import INPUTS
@@ -64,7 +64,7 @@ def apply(
             )
         listed = list_choices(pair[0], pair[1], plan, notes)
         _print_notes(notes)
-        step = spell_command(
+        step = format_command(
             "watermark", "init", plan=plan, use="dataset", model="ROOT", institute="NAME", vault="VAULT", node="CONFIG"
         )
         text = f"{plan / INPUTS}: {listed.chosen} choices in {listed.records} records. Next, create the key"
@@ -87,7 +87,7 @@ def apply(
         )
         return
     lines = list(answer_inputs(found, plan))
-    write_whole(output, lines)
+    write_atomically(output, lines)
     print_result(
         {"output": str(output), "choices": len(lines)},
         [f"{output}: {len(lines)} labels, chosen by the key"],

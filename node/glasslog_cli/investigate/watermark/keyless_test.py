@@ -23,10 +23,10 @@ from glasslog_cli.publish.destination import (
     emit_test_result,
     with_destination,
 )
-from glasslog_host.commands import spell_command
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.files import read_small, write_whole
+from glasslog_host.files import read_small, write_atomically
+from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 
 if TYPE_CHECKING:
@@ -295,10 +295,10 @@ def commit_day(
         "volumes": [{"unit": "answers", "amount": str(len(outputs))}],
         "sketches": [{"method": DAY_METHOD, "of": "answers", "commitment": {"digest": {"sha256": root}}}],
     }
-    write_whole(output, dumps(facts, indent=2).encode() + b"\n")
+    write_atomically(output, dumps(facts, indent=2).encode() + b"\n")
     if as_json:
         print_json({"output": str(output), "answers": len(outputs), "root": root})
         return
-    step = spell_command("attest", "usage", facts=output, subject="MODEL", agreement="ID", node="CONFIG")
+    step = format_command("attest", "usage", facts=output, subject="MODEL", agreement="ID", node="CONFIG")
     print_line(f"{output}: commits to {len(outputs):,} outputs of {date} with the root {root}")
     print_line(f"Next: log it, replacing the words in capitals: {step}")

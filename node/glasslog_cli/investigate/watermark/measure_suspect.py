@@ -17,9 +17,9 @@ from glasslog_cli.output import (
     print_line,
 )
 from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.files import read_small, write_whole
+from glasslog_host.files import read_small, write_atomically
+from glasslog_host.shell_commands import format_command
 from glasslog_lab.locations import is_url, mask_credentials
 from glasslog_lab.progress import show_steps
 
@@ -113,7 +113,7 @@ def measure(  # noqa: PLR0913 - a command's options
         name = "suspect"  # a table identifies the suspect only by digest
     else:
         table = _measure(suspect, plan, reference, output, model, interface_token, root, as_text=as_text)
-    write_whole(output, data := table.encode())
+    write_atomically(output, data := table.encode())
     if not to.as_json:
         print_error(f"{output}: {len(table):,} token pairs, measured at {table.about['places']:,} positions")
     shown = {"table": str(output), "sha256": sha256(data).hexdigest(), "pairs": len(table), **table.about}
@@ -135,7 +135,7 @@ def _check_named(watermark_id: str | None, examiner: str | None) -> None:
 
 
 def _print_logging_step(table: Path, plan: Path, watermark_id: str, examiner: str) -> None:
-    step = spell_command(
+    step = format_command(
         "watermark", "measure", table, "--attest", plan=plan, output=table, watermark=watermark_id, examiner=examiner
     )
     print_line(f"Next: log it before the secret is revealed, or it proves nothing: {step}")
@@ -231,13 +231,13 @@ def _seal(statement: Statement, table: Path, vault: Path, to: Destination, shown
         print_json({"measured": shown, "id": name, "item": str(sealed)})
         return
     print_line(f"sealed as {name}. Next: {step}")
-    opening = spell_command("vault", "reveal", name, vault=vault, output="pending.opening")
+    opening = format_command("vault", "reveal", name, vault=vault, output="pending.opening")
     print_line(f"To reveal it for the test: {opening}")
 
 
 def _print_next_steps(table: Path, watermark_id: str, *, is_sealed: bool) -> None:
     unlogged, pending = is_sealed or None, "BUNDLE" if is_sealed else None
-    opening = spell_command(
+    opening = format_command(
         "watermark",
         "reveal",
         watermark_id,
@@ -247,7 +247,7 @@ def _print_next_steps(table: Path, watermark_id: str, *, is_sealed: bool) -> Non
         output="CASE",
         unlogged=unlogged,
     )
-    testing = spell_command("watermark", "test", table, log="LOG", policy="POLICY", case="CASE", pending=pending)
+    testing = format_command("watermark", "test", table, log="LOG", policy="POLICY", case="CASE", pending=pending)
     print_line(f"Once it is in the log, the watermark's owner reveals the secret: {opening}")
     print_line(f"Then test the table: {testing}")
     print_line(

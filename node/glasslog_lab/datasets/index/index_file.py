@@ -29,7 +29,7 @@ from glasslog.codec import ArrayReader
 from glasslog.errors import DecodeError
 from glasslog.records import Blinding
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import cannot_read, write_whole
+from glasslog_host.files import cannot_read, write_atomically
 from glasslog_lab.datasets.index import keys
 from glasslog_lab.datasets.index.keys import IndexSection, KeysReader, KeysWriter, RecordRoots
 from glasslog_lab.datasets.record_schema import RecordShape, RecordShapes
@@ -278,4 +278,4 @@ def keep_manifest(path: Path, digest: bytes, files: Iterable[DatasetFile], blind
             with path.open("rb") as file:
                 if file_digest(file, sha256).digest() == digest:
                     return
-    write_whole(path, make_manifest(files, blinding))
+    write_atomically(path, make_manifest(files, blinding))

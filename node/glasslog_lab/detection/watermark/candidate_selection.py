@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from glasslog_host.errors import refuse
-from glasslog_host.files import write_whole
+from glasslog_host.files import write_atomically
 from glasslog_lab.datasets.canonical_json import Json, write
 from glasslog_lab.datasets.options import ReaderNotes
 from glasslog_lab.detection.watermark.input_files import read_values
@@ -61,7 +61,7 @@ def list_choices(first: Path | Location, second: Path | Location, folder: Path, 
         refuse("COINS-11", f"{first} and {second} have the same text in every record", "name two different versions")
     if not folder.exists():
         folder.mkdir(parents=True)
-    write_whole(folder / INPUTS, b"".join(lines.values()), replace=False)
+    write_atomically(folder / INPUTS, b"".join(lines.values()), replace=False)
     return PickCounts(records, len(lines))
 
 
@@ -91,7 +91,7 @@ def pick_versions(
                 kept = version if choice.candidates[0] == pick_candidate(key, *found) else other
             yield _encode_record(kept, records, plain=output.suffix == ".txt")
 
-    write_whole(output, choose())
+    write_atomically(output, choose())
     return PickCounts(records, len(chosen))
 
 

@@ -19,7 +19,7 @@ from weakref import WeakSet
 import numpy as np
 
 from glasslog_host.errors import lacks_package, refuse
-from glasslog_host.files import write_whole
+from glasslog_host.files import write_atomically
 from glasslog_host.installation import advise_packages
 from glasslog_host.text_files import quote
 from glasslog_lab.cache import Cache
@@ -263,7 +263,7 @@ def _find_local(name: str, *, with_weights: bool) -> tuple[str, str]:
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
     with show_transfer(sum(map(find_size, needed.values()))) as on_read:
         for file, place in needed.items():
-            write_whole(Path(folder, file), _read_chunks(file, place, on_read))
+            write_atomically(Path(folder, file), _read_chunks(file, place, on_read))
     return location.text, folder
 
 

@@ -18,7 +18,7 @@ from glasslog.detection.watermark.score_table import Table
 from glasslog.predicates.values import TENSORS, Commitment
 from glasslog.predicates.watermark import WatermarkPlan
 from glasslog_host.errors import refuse
-from glasslog_host.files import write_whole
+from glasslog_host.files import write_atomically
 from glasslog_host.text_files import quote
 from glasslog_lab.cache import Cache
 from glasslog_lab.detection.watermark.api_client import SAMPLES_MAX, ApiEndpoint, collect_outputs
@@ -233,7 +233,7 @@ class SuspectMeasurement:
             outputs = [*zip(left, self._count("prompts", suspect.write(left, self.plan.settings, seed)), strict=True)]
             rows += [json.dumps({"prompt": prompt, "answer": text}, ensure_ascii=False) for prompt, text in outputs]
             left = [prompt for prompt, text in outputs if read_output(prompt, text).problem]
-        write_whole(self.kept, "".join(f"{row}\n" for row in rows).encode())
+        write_atomically(self.kept, "".join(f"{row}\n" for row in rows).encode())
         return self._measure_answers(examination, self.kept, root, as_text=True)
 
     def _measure_answers(self, examination: Examination, path: Path, root: bytes | None, *, as_text: bool) -> Table:

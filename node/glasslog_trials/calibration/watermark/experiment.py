@@ -13,7 +13,7 @@ from numpy.typing import NDArray
 
 from glasslog.detection.watermark.score_table import Table
 from glasslog.detection.watermark.scoring import TEXT_LAYERS, correlate
-from glasslog_host.files import cannot_write, read_small, write_whole
+from glasslog_host.files import cannot_write, read_small, write_atomically
 from glasslog_lab.detection.watermark.pair_scores import Passage, Scores, Tokens, measure_passages
 from glasslog_trials.calibration.watermark.corpus import ROW, VOCABULARY, Rows, read_texts
 from glasslog_trials.calibration.watermark.model_training import LEARNT_FIRST, LEARNT_LAST, PROMPT, ModelFactory
@@ -135,7 +135,7 @@ def _examine(school: ModelFactory, folder: Path, student: Student) -> dict[str, 
     if not others:
         tables["by_model"] = measure_model(school, model)
     for way, table in tables.items():
-        write_whole(folder / f"{student.number}.{way}", table.encode())
+        write_atomically(folder / f"{student.number}.{way}", table.encode())
     key, other = school.key(student.teacher), school.key(sum(TEACHERS) - student.teacher)
     found = {way: round(correlate(table, key).z, 2) for way, table in tables.items()}
     return {**found, "other_teachers_key": round(correlate(tables.get("by_model", tables["by_text"]), other).z, 2)}

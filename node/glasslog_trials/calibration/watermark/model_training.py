@@ -13,7 +13,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from glasslog.detection.watermark.scoring import TEXT_LAYERS, derive_key
-from glasslog_host.files import write_whole
+from glasslog_host.files import write_atomically
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.logits_update import Watermarker
 from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Vocabulary
@@ -103,7 +103,7 @@ class ModelFactory:
         """Return the owner's tokenizer or, with ``others``, a different one for students."""
         path = self._folder / f"tokenizer-{others:d}.json"
         if not path.exists():
-            write_whole(path, learn_tokenizer(self._paragraphs[:_LEARNT_BY_TOKENIZER], within_words=not others))
+            write_atomically(path, learn_tokenizer(self._paragraphs[:_LEARNT_BY_TOKENIZER], within_words=not others))
         return load_tokenizer(path)
 
     def rows(self, part: str, *, others: bool = False) -> Rows:
@@ -176,7 +176,7 @@ class ModelFactory:
         if not path.exists():
             packed = BytesIO()
             np.savez(packed, **make())
-            write_whole(path, packed.getvalue())
+            write_atomically(path, packed.getvalue())
         with np.load(path) as kept:
             return dict(kept)
 

@@ -13,7 +13,7 @@ from typing import Any, Literal, NamedTuple, Self, TypeAlias
 from glasslog.detection.grading import EVIDENCE_BOUND
 from glasslog.detection.watermark.scoring import log10_p_bound
 from glasslog_host.errors import refuse
-from glasslog_host.files import read_small, write_whole
+from glasslog_host.files import read_small, write_atomically
 
 Part: TypeAlias = Literal["power", "null", "evasions"]
 """The experiment's parts: detection power, the null distribution under wrong keys, and evasion attacks."""
@@ -135,7 +135,7 @@ class Results:
         rows = ",\n".join(f"  {json.dumps(row)}" for row in self.students)
         about, wrong_keys = json.dumps(self.about), json.dumps(self.wrong_keys)
         text = f'{{"about": {about},\n "wrong_keys": {wrong_keys},\n "students": [\n{rows}\n]}}\n'
-        write_whole(self.path, text.encode())
+        write_atomically(self.path, text.encode())
 
     def summarise(self) -> Iterator[tuple[str, float, dict[str, ScoreSummary]]]:
         """Yield a summary for each evasion and share of watermarked training data, in the experiment's order."""

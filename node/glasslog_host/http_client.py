@@ -1,7 +1,7 @@
 """The HTTP client for logs, mirrors, witnesses and nodes, built on the standard library.
 
 Broken connections and "try later" statuses are retried a few times, honouring Retry-After. A call returns a complete
-response with any status, or raises an error that names the cause. Only ``KeptConnections`` needs closing.
+response with any status, or raises an error that names the cause. Only ``ConnectionPool`` needs closing.
 
 
 """
@@ -65,7 +65,7 @@ _NOTHING: Mapping[str, str] = MappingProxyType({})
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class HttpResponse:
     """A complete HTTP response from ``url``, after redirects. The body exceeds the size limit by at most a byte.
 
     ``retry_after`` is in seconds, and ``proxy`` names the proxy used, if any. ``received`` counts the header and body
@@ -90,7 +90,7 @@ class Answer:
         return "".join(letter for letter in title if letter.isprintable())[:60] or "without a title"
 
 
-class UnansweredError(Exception):
+class NoResponseError(Exception):
     """A request that got no complete response. ``proxy`` names the proxy used, if any."""
 
     def __init__(self, fact: str, proxy: str | None = None) -> None:
@@ -98,7 +98,7 @@ class UnansweredError(Exception):
         self.proxy = proxy
 
 
-class BrokenOffError(UnansweredError):
+class BrokenOffError(NoResponseError):
     """A connection that broke before the response was complete; a retry may succeed."""
 
 
@@ -125,7 +125,7 @@ def ask(
     headers: Mapping[str, str] = _NOTHING,
     ends: float | None = None,
     tries: int = TRIES,
-) -> Answer:
+) -> HttpResponse:
     """Send a GET, or a POST of ``body``, to an http or https URL, and return the response with any status.
 
     ``ends`` is a deadline on the monotonic clock for all attempts together. Only a GET follows redirects.
@@ -136,13 +136,13 @@ def ask(
     return _retry(lambda until: _ask_once(url, size_max, body, headers, until), ends, tries)
 
 
-def _retry(ask_once: Callable[[float], Answer], ends: float | None, tries: int) -> Answer:
+def _retry(ask_once: Callable[[float], HttpResponse], ends: float | None, tries: int) -> HttpResponse:
     attempt = 0
     while True:
         attempt += 1
         pause = PAUSE_SECONDS * 2 ** (attempt - 1) * random.uniform(0.75, 1.25)  # noqa: S311 - no secret
         until = time.monotonic() + ANSWER_SECONDS if ends is None else ends
-        answer: Answer | UnansweredError
+        answer: HttpResponse | NoResponseError
         try:
             answer = ask_once(until)
         except BrokenOffError as error:
@@ -152,13 +152,13 @@ def _retry(ask_once: Callable[[float], Answer], ends: float | None, tries: int) 
                 return answer
             pause = max(pause, answer.retry_after or 0.0)
         if attempt >= tries or pause > WAIT_SECONDS_MAX or (ends is not None and time.monotonic() + pause >= ends):
-            if isinstance(answer, UnansweredError):
+            if isinstance(answer, NoResponseError):
                 raise answer
             return answer
         time.sleep(pause)
 
 
-def _ask_once(url: str, size_max: int, body: bytes | None, headers: Mapping[str, str], ends: float) -> Answer:
+def _ask_once(url: str, size_max: int, body: bytes | None, headers: Mapping[str, str], ends: float) -> HttpResponse:
     proxies = _Proxies()
     handlers: list[BaseHandler] = [proxies]
     if body is None:
@@ -169,23 +169,23 @@ def _ask_once(url: str, size_max: int, body: bytes | None, headers: Mapping[str,
             return _read(response, response.url, size_max, proxies.used)
     except HTTPError as error:
         error.close()
-        raise UnansweredError(f"its redirect could not be followed ({error.code})", proxies.used) from error
+        raise NoResponseError(f"its redirect could not be followed ({error.code})", proxies.used) from error
     except (OSError, ValueError, http.client.HTTPException) as error:
         raise _explain(error, ends, proxies.used) from error
 
 
-def _explain(error: Exception, ends: float, proxy: str | None) -> UnansweredError:
+def _explain(error: Exception, ends: float, proxy: str | None) -> NoResponseError:
     reason = getattr(error, "reason", error)
     if time.monotonic() >= ends:
-        return UnansweredError("no complete response in time", proxy)
+        return NoResponseError("no complete response in time", proxy)
     if isinstance(reason, TimeoutError):
-        return UnansweredError(f"no data for {SILENCE_SECONDS:g} seconds", proxy)
+        return NoResponseError(f"no data for {SILENCE_SECONDS:g} seconds", proxy)
     if isinstance(reason, _BROKEN):
         return BrokenOffError("the connection broke off", proxy)
-    return UnansweredError(str(reason).lower() or type(reason).__name__, proxy)
+    return NoResponseError(str(reason).lower() or type(reason).__name__, proxy)
 
 
-def _read(response: http.client.HTTPResponse, url: str, size_max: int, proxy: str | None) -> Answer:
+def _read(response: http.client.HTTPResponse, url: str, size_max: int, proxy: str | None) -> HttpResponse:
     headers, announced = response.headers, response.length
     try:
         body = read_encoded(response, headers.get("content-encoding", ""), size_max)
@@ -196,7 +196,9 @@ def _read(response: http.client.HTTPResponse, url: str, size_max: int, proxy: st
         _require_whole(response)
     pause = _read_pause(headers.get("retry-after", ""), headers.get("date", ""))
     head = len(f"HTTP/1.1 200 {response.reason}\r\n\r\n") + sum(len(f"{k}: {v}\r\n") for k, v in headers.items())
-    return Answer(url, response.status, body, pause, proxy, head + (len(body) if announced is None else announced))
+    return HttpResponse(
+        url, response.status, body, pause, proxy, head + (len(body) if announced is None else announced)
+    )
 
 
 def _require_whole(response: http.client.HTTPResponse) -> None:
@@ -224,7 +226,7 @@ def _read_date(value: str) -> float | None:
         return None
 
 
-def is_here(host: str) -> bool:
+def is_local_host(host: str) -> bool:
     """Return whether a host name or address refers to this machine, without a DNS lookup."""
     name = host.rstrip(".").lower()
     if name in ("localhost", socket.gethostname().lower()) or name.endswith(".localhost"):
@@ -251,7 +253,7 @@ class _Proxies(ProxyHandler):
     def proxy_open(self, req: Request, proxy: str, type: str) -> object:  # noqa: A002 - the base class's name
         """Send a request through its proxy, unless it is for this machine or excepted by ``no_proxy``."""
         host = urlsplit(req.full_url).hostname or ""
-        if is_here(host) or proxy_bypass(host):
+        if is_local_host(host) or proxy_bypass(host):
             return None
         self.used = proxy.rpartition("@")[2].rstrip("/").rpartition("/")[2]  # without a password
         return super().proxy_open(req, proxy, type)
@@ -416,7 +418,9 @@ def _open_until(
 # --- one request to your own node ---------------------------------------------------------------
 
 
-def ask_node(address: str, path: str, *, body: bytes | None, headers: Mapping[str, str], timeout: float) -> Answer:
+def ask_node(
+    address: str, path: str, *, body: bytes | None, headers: Mapping[str, str], timeout: float
+) -> HttpResponse:
     """Send one GET, or a POST of ``body``, without retries, redirects or a proxy, which would see the token.
 
     ``address`` is ``unix:PATH`` or a URL, which may have a path prefix and a login. ``timeout`` is the longest silence.
@@ -430,8 +434,8 @@ def ask_node(address: str, path: str, *, body: bytes | None, headers: Mapping[st
             connection.connect()
             status, fields, data = _send(connection, quote(prefix + path, safe=_UNQUOTED), body, {**headers, **login})
     except (OSError, ValueError, http.client.HTTPException) as error:
-        raise UnansweredError(str(error) or type(error).__name__) from error
-    return Answer(address + path, status, data, headers=fields)
+        raise NoResponseError(str(error) or type(error).__name__) from error
+    return HttpResponse(address + path, status, data, headers=fields)
 
 
 def _open_node(address: str, timeout: float) -> tuple[http.client.HTTPConnection, str, dict[str, str]]:
@@ -469,7 +473,7 @@ def _send(
 # --- many requests to one server ----------------------------------------------------------------
 
 
-class KeptConnections:
+class ConnectionPool:
     """A thread-safe pool of keep-alive connections for GET requests under one base address.
 
     The address is ``http://``, ``https://`` or ``unix:PATH``. Proxied and redirected requests use ``ask``, with a new
@@ -482,7 +486,7 @@ class KeptConnections:
         self._idle: list[_Watched] = []
         self._lock = Lock()
 
-    def ask(self, path: str, *, size_max: int, headers: Mapping[str, str], ends: float | None = None) -> Answer:
+    def ask(self, path: str, *, size_max: int, headers: Mapping[str, str], ends: float | None = None) -> HttpResponse:
         """Return the response for a path below the address. Retries and errors are those of ``ask``."""
         answer = _retry(lambda until: self._ask_once(path, size_max, headers, until), ends, TRIES)
         with self._lock:
@@ -500,16 +504,16 @@ class KeptConnections:
             return True
         url = urlsplit(self._address)
         host = url.hostname or ""
-        return url.scheme not in getproxies() or is_here(host) or bool(proxy_bypass(host))
+        return url.scheme not in getproxies() or is_local_host(host) or bool(proxy_bypass(host))
 
-    def _ask_once(self, path: str, size_max: int, headers: Mapping[str, str], ends: float) -> Answer:
+    def _ask_once(self, path: str, size_max: int, headers: Mapping[str, str], ends: float) -> HttpResponse:
         try:
             answer = self._ask_directly(path, size_max, headers, ends) if self._is_direct else None
         except (OSError, ValueError, http.client.HTTPException) as error:
             raise _explain(error, ends, None) from error
         return answer or _ask_once(f"{self._address}/{path}", size_max, None, headers, ends)
 
-    def _ask_directly(self, path: str, size_max: int, headers: Mapping[str, str], ends: float) -> Answer | None:
+    def _ask_directly(self, path: str, size_max: int, headers: Mapping[str, str], ends: float) -> HttpResponse | None:
         """Return the response, or None for a redirect."""
         with self._lock:
             kept = self._idle.pop() if self._idle else None
@@ -528,7 +532,7 @@ class KeptConnections:
 
     def _exchange(
         self, connection: _Watched, path: str, size_max: int, headers: Mapping[str, str], ends: float
-    ) -> Answer | None:
+    ) -> HttpResponse | None:
         is_unix, is_reusable = isinstance(connection, _WatchedUnix), False
         connection.watch = _Watch(ends)
         try:

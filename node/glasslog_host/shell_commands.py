@@ -13,7 +13,7 @@ CALLED_AS = "GLASSLOG_COMMAND"
 """The environment variable in which ``deploy/run`` passes the command that starts an uninstalled glasslog."""
 
 
-def spell_command(*words: object, **options: object) -> str:
+def format_command(*words: object, **options: object) -> str:
     """Return a shell-quoted ``glasslog`` command with the given words and options.
 
     True gives a flag, False and None omit the option, and a tuple repeats it. Write placeholders in capitals.
@@ -23,7 +23,7 @@ def spell_command(*words: object, **options: object) -> str:
     return shlex.join([program, *map(_plain, [*words, *named])])
 
 
-def spell_serving(folder: Path) -> tuple[str, str]:
+def format_serve_command(folder: Path) -> tuple[str, str]:
     """Return a command that serves a folder on loopback, and its URL."""
     python = "python3" if os.name == "posix" and shutil.which("python3") else sys.executable
     words = [python, "-m", "http.server", "--bind", "127.0.0.1", "--directory", _plain(folder), "8000"]
