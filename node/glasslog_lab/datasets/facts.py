@@ -104,8 +104,8 @@ def read_croissant_facts(croissant: Croissant) -> tuple[Facts, list[str]]:
     notes, found = list(imported.notes), Facts()
     for dataset in imported.datasets[:1]:
         fields: Facts = {
-            "name": dataset.name, "version": dataset.version, "description": dataset.description, "license": dataset.license,
-            "identifier": dataset.uri, "languages": list(dataset.languages),
+            "name": dataset.name, "version": dataset.version, "description": dataset.description,
+            "license": dataset.license, "identifier": dataset.uri, "languages": list(dataset.languages),
             "derivedFrom": [*map(_as_resource, dataset.derived_from)],
         }  # fmt: skip
         for field in list_members(Dataset):

@@ -1,1 +1,1 @@
-"""FILL."""
+"""Digest a dataset in parallel, locally or on a cluster, with resumable progress and a cache."""

@@ -260,7 +260,7 @@ class _DialectDetector:
     def _ask_header(self, fit: _Fit, skip: int) -> NoReturn:
         above, below = fit.rows[0], fit.rows[fit.above]
         line, separator_name = skip + below.line, spell_separator(fit.separator)
-        fields = count(len(above.cells), "field")
+        fields = format_count(len(above.cells), "field")
         step = (
             f"use --skip-lines {line - 1} if line {line} names the columns; else name all in line {skip + above.line}"
         )
@@ -274,7 +274,7 @@ class _DialectDetector:
         self._ask(fact, f"use --separator {_WORDS[first]} or --separator {_WORDS[second]}")
 
 
-def count(number: int, what: str) -> str:
+def format_count(number: int, what: str) -> str:
     """Format a count with its noun, such as "2 fields"."""
     return f"{number} {what}{'s' if number != 1 else ''}"
 

@@ -22,7 +22,7 @@ from glasslog_lab.datasets.readers.csv_columns import Columns, CsvRowConverter, 
 from glasslog_lab.datasets.readers.csv_dialect import (
     Quoting,
     TableLayout,
-    count,
+    format_count,
     has_spaced_mark,
     spell_separator,
     tell_layout,
@@ -157,9 +157,8 @@ class _Rows:
         if lenient and is_blank(row[width:]) and not any(columns.names[len(row) :]):
             self._new = True
             return row[:width] + [""] * (width - len(row))
-        fact = (
-            f"{quote(self._name)} line {self._text.number}: {count(len(row), 'field')} under {count(width, 'column')}"
-        )
+        sizes = f"{format_count(len(row), 'field')} under {format_count(width, 'column')}"
+        fact = f"{quote(self._name)} line {self._text.number}: {sizes}"
         if len(row) > width:
             step = f"put text that holds {spell_separator(self._layout.separator)} between quotation marks"
             if width == 1:
