@@ -104,7 +104,7 @@ def show_reading(where: Where) -> Generator[Callable[[int], None]]:
     from glasslog_host.errors import OperatingError
     from glasslog_lab.locations import as_location
     from glasslog_lab.walking import find_size
-    from glasslog_lab.weights.joining import list_model
+    from glasslog_lab.weights.shards import list_model
 
     location = as_location(where)
 

@@ -19,8 +19,8 @@ from glasslog_api.audit_log import audit
 from glasslog_host.contexts import Context, edit_contexts
 from glasslog_host.errors import OperatingError
 from glasslog_lab.locations import resolve
-from glasslog_lab.weights.measuring import measure
-from glasslog_lab.weights.statement import make_model, state_model
+from glasslog_lab.weights.attestation import make_model, make_model_attestation
+from glasslog_lab.weights.measure import measure
 from support.audit_ledger import LAB, write_tiles_folder
 from support.claims_ledger import Step, Story, root
 from support.hub_server import Hub, serve_hub
@@ -44,7 +44,7 @@ def stored(tmp_path_factory: pytest.TempPathFactory) -> Path:
     (folder / "model/model.safetensors").write_bytes(make_safetensors({"a": make_given("F32", (2,))}))
     (folder / "train.jsonl").write_text('{"text": "1 + 1 = 2"}\n{"text": "2 + 2 = 4"}\n')
     base = pin_base("lab/public", COMMIT, root("public"))
-    statement, _ = state_model(make_model(measure(folder / "model"), license="MIT", base_model=(base,)))
+    statement, _ = make_model_attestation(make_model(measure(folder / "model"), license="MIT", base_model=(base,)))
     story = Story().add("model", Step(LAB, lambda _: statement))
     store(story, folder / "replica")
     (folder / "policy").write_bytes(story.world.policy.format())

@@ -16,7 +16,7 @@ from glasslog_cli.__main__ import run
 from glasslog_cli.app import build_app
 from glasslog_cli.options import DATASET_LOCATION_HELP, LOCATION_HELP
 from glasslog_lab.locations import resolve
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.measure import measure
 from support.fingerprint_models import make_model, save
 from support.hub_server import Hub, serve_hub
 from surface.commands import _walk

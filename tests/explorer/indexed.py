@@ -14,8 +14,8 @@ from glasslog.limits import BLOCK_ENTRIES_MAX
 from glasslog.search_index.shards import SMALL
 from glasslog.statement import encode_statement
 from glasslog_explorer.search_index import IndexState, ReadBundle, attest_index, update_index
-from glasslog_lab.weights.measuring import measure
-from glasslog_lab.weights.statement import make_model, state_model
+from glasslog_lab.weights.attestation import make_model, make_model_attestation
+from glasslog_lab.weights.measure import measure
 from glasslog_trials.bench.synthetic_log import ENTRY_BYTES, StatementMaker
 from support.audit_ledger import LAB, World
 from support.weights_files import make_given, make_safetensors
@@ -65,7 +65,7 @@ def make_long_mirror(folder: Path, model: Path, entries: int = 1_000_000) -> dic
 
     The statement of ``model`` stands in the middle of a full block, halfway. All four institutes state the index.
     """
-    stated = encode_statement(state_model(make_model(measure(model), name="needle-7B"))[0])
+    stated = encode_statement(make_model_attestation(make_model(measure(model), name="needle-7B"))[0])
     place = entries // 2 // BLOCK_ENTRIES_MAX * BLOCK_ENTRIES_MAX + BLOCK_ENTRIES_MAX // 2
     return write_long_mirror(folder, {place: stated}, entries)
 

@@ -17,7 +17,7 @@ from glasslog.predicates.values import TENSORS
 from glasslog_host.errors import OperatingError
 from glasslog_lab.derivation.linking import Link, Weights, link_model, link_start, redo
 from glasslog_lab.recorder.journal import list_journals
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.measure import measure
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")

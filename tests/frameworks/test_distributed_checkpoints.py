@@ -16,8 +16,8 @@ import pytest
 
 from glasslog_lab import cache as cache_module
 from glasslog_lab.cache import Cache
-from glasslog_lab.weights.contents import find_tensors
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.measure import measure
+from glasslog_lab.weights.tensor_access import find_tensors
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 pytestmark = pytest.mark.filterwarnings("ignore")

@@ -18,7 +18,7 @@ from glasslog_lab.recorder.inputs import BaseInput, read_inputs
 from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.recorder.states import read_states
 from glasslog_lab.recorder.torch import Attached, attach, find_model, list_tensors
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.measure import measure
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")

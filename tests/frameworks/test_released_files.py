@@ -22,7 +22,7 @@ from glasslog_cli.app import build_app
 from glasslog_lab.derivation.linking import Weights, redo
 from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.recorder.states import states_folder
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.measure import measure
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")

@@ -43,7 +43,7 @@ from glasslog_lab.detection.fingerprint.model_matching import ModelMatch, match_
 from glasslog_lab.detection.fingerprint.significance import MATCH, compare_signs, sidak_correction
 from glasslog_lab.detection.fingerprint.simhash import EPOCH, choose, count_signs, draw_directions, read_signs
 from glasslog_lab.weights.files import OpenFile
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.measure import measure
 from support.fingerprint_models import LAYERS, OTHER, OWNER, Weights, draw, make_model, quantise, save
 from support.weights_files import (
     Given,

@@ -18,7 +18,7 @@ from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.recorder.statements import run_statement
 from glasslog_lab.sealing.vault import Vault
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.measure import measure
 from support.audit_ledger import World, write_tiles_folder
 from support.fingerprint_models import OWNER, make_model, quantise, save
 from support.weights_files import (

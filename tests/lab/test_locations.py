@@ -17,9 +17,9 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.installation import advise_extra
 from glasslog_lab.datasets.measure import measure_dataset
 from glasslog_lab.locations import HubPin, Where, is_metadata, mask_credentials, resolve
-from glasslog_lab.weights.contents import find_tensors
 from glasslog_lab.weights.files import list_entries
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.measure import measure
+from glasslog_lab.weights.tensor_access import find_tensors
 from support.hub_server import Hub, serve_hub
 from support.weights_files import make_given, make_safetensors, onnx_of, tensors_of
 

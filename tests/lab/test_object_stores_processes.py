@@ -21,9 +21,9 @@ from glasslog_lab.cache import Cache
 from glasslog_lab.datasets.measure import ExecutionOptions, measure_dataset
 from glasslog_lab.locations import Where, resolve
 from glasslog_lab.object_stores import ObjectReader, StoredObject
-from glasslog_lab.weights.contents import find_tensors
 from glasslog_lab.weights.files import list_entries
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.measure import measure
+from glasslog_lab.weights.tensor_access import find_tensors
 from support.s3_server import BUCKET, LIMITED_KEY, S3Server, serve_s3
 from support.weights_files import make_given, make_onnx, make_safetensors, onnx_external, torch_zip_of
 

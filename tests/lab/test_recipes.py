@@ -21,7 +21,7 @@ from glasslog_lab.derivation.linking import Link, Weights, link_average, link_mo
 from glasslog_lab.derivation.planner import Planner
 from glasslog_lab.derivation.recipe import Node, Recipe, TensorSet
 from glasslog_lab.locations import Where, resolve
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.measure import measure
 from support.weights_files import Given, make_safetensors
 
 LORA = "base_model.model.layer.lora_"

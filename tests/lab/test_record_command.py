@@ -15,7 +15,7 @@ import pytest
 
 from glasslog_api.attest.dataset import attest_dataset
 from glasslog_lab.recorder.inputs import BaseInput, RunInputs
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.measure import measure
 from support.hub_server import Hub, serve_hub
 from support.weights_files import make_raw_safetensors
 

@@ -19,7 +19,7 @@ from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_lab.derivation.linking import Weights, link_start, redo
 from glasslog_lab.recorder.journal import BOUNDARY, MAGIC, RECORD, START, frame
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.measure import measure
 from support.weights_files import Given, make_given, make_safetensors, tensors_of
 
 STEPS = 7

@@ -18,13 +18,13 @@ from glasslog.predicates.model import Model as ModelPredicate
 from glasslog.statement import encode_statement, from_json, to_json
 from glasslog.tensors import content_root
 from glasslog_host.errors import OperatingError
-from glasslog_lab.weights import hashing
-from glasslog_lab.weights.comparing import compare_tensors
+from glasslog_lab.weights.attestation import make_model, make_model_attestation, write_manifest
+from glasslog_lab.weights.diff import compare_tensors
 from glasslog_lab.weights.files import OpenFile, list_files, open_file
-from glasslog_lab.weights.hashing import RunHasher, hash_file
-from glasslog_lab.weights.measuring import ModelMeasured, measure
-from glasslog_lab.weights.sides import list_digests
-from glasslog_lab.weights.statement import make_model, state_model, write_manifest
+from glasslog_lab.weights.hashing import file_digests
+from glasslog_lab.weights.hashing.file_digests import RunHasher, hash_file
+from glasslog_lab.weights.measure import ModelMeasurement, measure
+from glasslog_lab.weights.model_identity import list_digests
 from support.weights_files import (
     Given,
     Model,
@@ -145,7 +145,7 @@ def test_optimizer_state_is_kept_apart(tmp_path: Path) -> None:
     assert found.content_root == content_root(tensors_of(MODEL))
     assert [tensor.name for tensor in found.optimizer] == ["optimizer.state.0.exp_avg"]
     assert found.optimizer_root is not None
-    statement: Any = state_model(make_model(found))[0]
+    statement: Any = make_model_attestation(make_model(found))[0]
     assert statement["predicate"]["optimizerRoot"]["digest"] != statement["predicate"]["contentRoot"]["digest"]
     (tmp_path / "model.safetensors").write_bytes(make_safetensors(MODEL))
     (tmp_path / "again").mkdir()
@@ -493,8 +493,8 @@ def test_runs_are_hashed_whatever_the_windows(pairs: list[tuple[int, int]], cuts
 def test_digests_do_not_depend_on_window_or_threads(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, window: int, alone: int
 ) -> None:
-    monkeypatch.setattr(hashing, "WINDOW_BYTES", window)
-    monkeypatch.setattr(hashing, "SLOT_BYTES", window)
+    monkeypatch.setattr(file_digests, "WINDOW_BYTES", window)
+    monkeypatch.setattr(file_digests, "SLOT_BYTES", window)
     data = bytes(range(251)) * 2
     (tmp_path / "f").write_bytes(data)
     counts = list[int]()
@@ -502,7 +502,7 @@ def test_digests_do_not_depend_on_window_or_threads(
         found = hash_file(
             file,
             [(3, 77), (77, 78), (502, 502)],
-            hashing.DIGESTS,
+            file_digests.DIGESTS,
             counts.append,
             has_spare_core=lambda: len(counts) >= alone,
         )
@@ -524,8 +524,8 @@ def test_only_what_is_asked_for_is_computed(tmp_path: Path) -> None:
 # --- statements -----------------------------------------------------------------------------------
 
 
-def state(measured: ModelMeasured, **facts: Any) -> Any:
-    statement = state_model(make_model(measured, **facts))[0]
+def state(measured: ModelMeasurement, **facts: Any) -> Any:
+    statement = make_model_attestation(make_model(measured, **facts))[0]
     assert from_json(to_json(statement)) == statement
     ModelPredicate.read(statement)
     return statement
@@ -556,8 +556,8 @@ def test_more_files_than_a_statement_holds_go_into_a_list(tmp_path: Path) -> Non
         (tmp_path / str(number)).write_bytes(b"%d" % number)
     model = make_model(measure(tmp_path))
     with pytest.raises(OperatingError, match="MODEL-03"):
-        state_model(model)
-    statement, listed = state_model(model, manifest=True)
+        make_model_attestation(model)
+    statement, listed = make_model_attestation(model, manifest=True)
     subject: Any = statement["subject"]
     assert listed == write_manifest(model.files)
     assert subject == [{"name": "files.ndjson", "digest": {"sha256": sha256(listed or b"").digest()}}]
@@ -567,8 +567,8 @@ def test_more_files_than_a_statement_holds_go_into_a_list(tmp_path: Path) -> Non
     (tmp_path / "model.safetensors").write_bytes(make_safetensors(MODEL))
     model = make_model(measure(tmp_path))
     with pytest.raises(OperatingError, match="MODEL-03"):
-        state_model(model)
-    statement, listed = state_model(model, manifest=True)
+        make_model_attestation(model)
+    statement, listed = make_model_attestation(model, manifest=True)
     assert len((listed or b"").splitlines()) == 471
     assert ModelPredicate.read(statement).content_root is not None
 

@@ -19,9 +19,9 @@ import glasslog
 from glasslog_lab import cache as cache_module
 from glasslog_lab import walking
 from glasslog_lab.cache import MAGIC, Cache, find_cache_folder, is_reusable
-from glasslog_lab.weights import known
-from glasslog_lab.weights.measuring import ModelMeasured, measure
-from glasslog_lab.weights.statement import make_model
+from glasslog_lab.weights.attestation import make_model
+from glasslog_lab.weights.hashing import digest_cache
+from glasslog_lab.weights.measure import ModelMeasurement, measure
 from support.example_counts import few
 from support.weights_files import Given, make_npy, make_onnx, make_safetensors, onnx_external
 
@@ -50,7 +50,7 @@ def find_record(cache: Cache) -> Path:
     return record
 
 
-def look(model: Path, cache: Cache) -> ModelMeasured:
+def look(model: Path, cache: Cache) -> ModelMeasurement:
     """What is found with the cache, which must be what is found without."""
     with_cache, without = measure(model, cache=cache), measure(model)
     assert with_cache.content_root == without.content_root
@@ -180,7 +180,7 @@ def test_data_beside_is_part_of_what_must_not_change(
     tmp_path: Path, cache: Cache, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(cache_module, "SETTLED_NS", 0)
-    monkeypatch.setattr(known, "KEPT_BYTES_MIN", 0)
+    monkeypatch.setattr(digest_cache, "KEPT_BYTES_MIN", 0)
     folder = tmp_path / "model"
     folder.mkdir()
     one = Given("U8", (4,), b"1234")

@@ -15,8 +15,9 @@ from pathlib import Path
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.weights import checkpoints, layout, measuring, pickles, pytorch, zips
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights import measure as measuring
+from glasslog_lab.weights.measure import measure
+from glasslog_lab.weights.readers import checkpoints, pytorch, safe_pickle, tensor_layout, zip_archive
 from support.weights_files import (
     field,
     gguf_pair,
@@ -183,12 +184,12 @@ def test_values_within_themselves_end(tmp_path: Path, monkeypatch: pytest.Monkey
 
 
 def test_opcodes_are_counted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(pickles, "OPCODES_MAX", 1_000)
+    monkeypatch.setattr(safe_pickle, "OPCODES_MAX", 1_000)
     assert refuse(tmp_path, "m.pt", torch(b"N0" * 501 + b"N")).code == "WEIGHTS-31"
 
 
 def test_tensors_are_counted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(layout, "TENSORS_MAX", 1)
+    monkeypatch.setattr(tensor_layout, "TENSORS_MAX", 1)
     assert refuse(tmp_path, "m.npz", make_npz(MODEL)).code == "WEIGHTS-15"
 
 
@@ -315,7 +316,7 @@ def test_zip_with_a_wide_and_a_narrow_directory(tmp_path: Path, field_at: int | 
 
 
 def test_zip_bomb(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(zips, "UNPACKED_FREE", 1 << 20)
+    monkeypatch.setattr(zip_archive, "UNPACKED_FREE", 1 << 20)
     monkeypatch.setattr(pytorch, "PACKED_PICKLE_BYTES_MAX", 1 << 19)
     bomb = make_zip(lambda file: file.writestr("m/data/0", bytes(4 << 20)), packed=True)
     assert len(bomb) < 16 << 10

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.measure import measure
 from lab.test_weights_hostile import refuse
 from lab.test_weights_readers import expect, read
 from support.weights_files import Given, make_given, make_hdf5, pack

@@ -13,11 +13,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.weights import sources
-from glasslog_lab.weights.layout import Strided
-from glasslog_lab.weights.measuring import measure
-from glasslog_lab.weights.sources import read_source
-from glasslog_lab.weights.windows import MemoryWindow
+from glasslog_lab.weights.measure import measure
+from glasslog_lab.weights.readers import tensor_bytes
+from glasslog_lab.weights.readers.random_access import MemoryWindow
+from glasslog_lab.weights.readers.tensor_bytes import read_source
+from glasslog_lab.weights.readers.tensor_layout import StridedBytes
 from support.weights_files import (
     Given,
     Sides,
@@ -66,17 +66,17 @@ def swap(data: bytes, width: int) -> bytes:
 
 
 @st.composite
-def views(draw: st.DrawFn) -> Strided:
+def views(draw: st.DrawFn) -> StridedBytes:
     shape = tuple(draw(st.lists(st.integers(1, 5), max_size=4)))
     strides = tuple(draw(st.lists(st.integers(0, 30), min_size=len(shape), max_size=len(shape))))
     item = draw(st.sampled_from([1, 2, 4, 8, 16]))
     reach = (sum((side - 1) * step for side, step in zip(shape, strides, strict=True)) + 1) * item
     begin = draw(st.integers(0, 3))
     halves = draw(st.sampled_from([1, item])) if item < 16 else draw(st.sampled_from([1, 8]))
-    return Strided("f", begin, begin + reach, item, shape, strides, halves)
+    return StridedBytes("f", begin, begin + reach, item, shape, strides, halves)
 
 
-def gather(source: Strided, data: bytes) -> bytes:
+def gather(source: StridedBytes, data: bytes) -> bytes:
     """What the strides mean, element by element."""
     places = [0]
     for side, step in zip(source.shape, source.strides, strict=True):
@@ -87,9 +87,9 @@ def gather(source: Strided, data: bytes) -> bytes:
 
 
 @given(views(), st.sampled_from([8, 100, 64 << 20]))
-def test_any_view_is_gathered(view: Strided, held: int) -> None:
+def test_any_view_is_gathered(view: StridedBytes, held: int) -> None:
     data = Random(1).randbytes(view.end)
-    kept, sources.GATHERED_BYTES_MAX = sources.GATHERED_BYTES_MAX, held
+    kept, tensor_bytes.GATHERED_BYTES_MAX = tensor_bytes.GATHERED_BYTES_MAX, held
     try:
         found = b"".join(read_source(view, MemoryWindow(data)))
     except OperatingError as error:
@@ -97,16 +97,16 @@ def test_any_view_is_gathered(view: Strided, held: int) -> None:
             return  # rows across one another, in less memory than they reach over
         raise
     finally:
-        sources.GATHERED_BYTES_MAX = kept
+        tensor_bytes.GATHERED_BYTES_MAX = kept
     assert found == gather(view, data)
 
 
 def test_view_too_wide_to_hold_is_gathered_by_rows_or_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sources, "GATHERED_BYTES_MAX", 16)
+    monkeypatch.setattr(tensor_bytes, "GATHERED_BYTES_MAX", 16)
     data = bytes(range(64))
-    by_rows = Strided("f", 0, 62, 1, (4, 7), (16, 2))
+    by_rows = StridedBytes("f", 0, 62, 1, (4, 7), (16, 2))
     assert b"".join(read_source(by_rows, MemoryWindow(data))) == gather(by_rows, data)
-    across = Strided("f", 0, 64, 1, (8, 8), (1, 8))
+    across = StridedBytes("f", 0, 64, 1, (8, 8), (1, 8))
     with pytest.raises(OperatingError, match="WEIGHTS-16"):
         list(read_source(across, MemoryWindow(data)))
 

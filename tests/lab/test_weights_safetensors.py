@@ -12,9 +12,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.weights.dtypes import SAFETENSORS_BITS
-from glasslog_lab.weights.layout import TENSORS_MAX, Placed, Span
-from glasslog_lab.weights.safetensors import HEADER_BYTES_MAX, parse_header, parse_length
+from glasslog_lab.weights.readers.dtypes import SAFETENSORS_BITS
+from glasslog_lab.weights.readers.safetensors import HEADER_BYTES_MAX, parse_header, parse_length
+from glasslog_lab.weights.readers.tensor_layout import TENSORS_MAX, Span, TensorLocation
 
 
 def describe(dtype: str, shape: list[int], begin: int, end: int) -> dict[str, object]:
@@ -24,20 +24,20 @@ def describe(dtype: str, shape: list[int], begin: int, end: int) -> dict[str, ob
 ONE = describe("U8", [4], 0, 4)
 
 
-def parse(header: bytes, data_size: int) -> list[tuple[Placed, Span]]:
+def parse(header: bytes, data_size: int) -> list[tuple[TensorLocation, Span]]:
     """The tensors of a header, each with its bytes, which are counted from the header's end."""
     read = parse_header("m", header, 0, data_size).tensors
     return [(one, one.source) for one in read if isinstance(one.source, Span)]
 
 
-Layout = tuple[dict[str, object], list[tuple[Placed, Span]]]
+Layout = tuple[dict[str, object], list[tuple[TensorLocation, Span]]]
 
 
 @st.composite
 def layouts(draw: st.DrawFn) -> Layout:
     """A header and the tensors it describes, in the order of their bytes."""
     names = draw(st.lists(st.text(st.characters(exclude_categories=["Cs"])), unique=True, max_size=6))
-    spans = list[tuple[Placed, Span]]()
+    spans = list[tuple[TensorLocation, Span]]()
     end = 0
     for name in names:
         if name == "__metadata__":
@@ -48,7 +48,7 @@ def layouts(draw: st.DrawFn) -> Layout:
         if bits % 8:
             shape, bits = [*shape, 4], bits * 4  # a whole number of bytes
         span = Span("m", end, end + bits // 8)
-        spans.append((Placed(name, dtype, tuple(shape), span), span))
+        spans.append((TensorLocation(name, dtype, tuple(shape), span), span))
         end += bits // 8
     header: dict[str, object] = {
         one.name: describe(one.dtype, list(one.shape), span.begin, span.end) for one, span in spans

@@ -24,9 +24,10 @@ from glasslog_lab import cache as cache_module
 from glasslog_lab import walking
 from glasslog_lab.cache import Cache
 from glasslog_lab.walking import SMALL_BYTES, read_small_file
-from glasslog_lab.weights import measuring, small_files
-from glasslog_lab.weights.measuring import measure
-from glasslog_lab.weights.statement import check_room, make_model, state_model, write_manifest
+from glasslog_lab.weights import measure as measuring
+from glasslog_lab.weights.attestation import check_room, make_model, make_model_attestation, write_manifest
+from glasslog_lab.weights.hashing import file_digests
+from glasslog_lab.weights.measure import measure
 from support.weights_files import Given, make_npy, make_safetensors
 
 COUNT = 20
@@ -37,7 +38,7 @@ POINTER = b"version https://git-lfs.github.com/spec/v1\noid sha256:00\nsize 1\n"
 def model(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A model that counts as one of many files, written long ago."""
     monkeypatch.setattr(cache_module, "SETTLED_NS", 0)
-    for module in (measuring, small_files):
+    for module in (measuring, file_digests):
         monkeypatch.setattr(module, "BATCH_FILES", 4)
     folder = tmp_path / "model"
     (folder / "é").mkdir(parents=True)
@@ -85,7 +86,7 @@ def test_one_of_many_files_is_taken_as_one_of_few(
 
 
 def test_files_that_make_wait_are_read_by_threads(model: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(small_files, "_count_waits", itertools.count(step=100).__next__)
+    monkeypatch.setattr(file_digests, "_count_waits", itertools.count(step=100).__next__)
     counts = list[int]()
     files = measure(model, threads=2, on_read=counts.append).files
     contents = [(model / file.name).read_bytes() for file in files]
@@ -153,13 +154,13 @@ def test_too_many_files_are_refused_before_they_are_read(tmp_path: Path, count: 
     if tensors:
         (tmp_path / "m.safetensors").write_bytes(make_safetensors({"w": Given("U8", (2,), b"12")}))
     if count in {64, 300}:
-        assert state_model(make_model(measure(tmp_path, on_listed=check_room)))[1] is None
+        assert make_model_attestation(make_model(measure(tmp_path, on_listed=check_room)))[1] is None
         return
     counts = list[int]()
     with pytest.raises(OperatingError, match="MODEL-03") as early:
         measure(tmp_path, on_listed=check_room, on_read=counts.append)
     with pytest.raises(OperatingError) as late:
-        state_model(make_model(measure(tmp_path)))
+        make_model_attestation(make_model(measure(tmp_path)))
     assert (str(early.value), counts) == (str(late.value), [])
 
 

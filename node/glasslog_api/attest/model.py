@@ -34,11 +34,11 @@ from glasslog_host.text_files import quote
 from glasslog_lab.cache import Cache, find_cache_folder
 from glasslog_lab.collecting import collecting_seldom
 from glasslog_lab.locations import Location, as_location
+from glasslog_lab.weights.attestation import check_facts, check_room, make_model, make_model_attestation
 from glasslog_lab.weights.files import list_files, open_file
-from glasslog_lab.weights.hashing import DIGESTS, hash_file
-from glasslog_lab.weights.joining import READING
-from glasslog_lab.weights.measuring import ModelMeasured, measure
-from glasslog_lab.weights.statement import check_facts, check_room, make_model, state_model
+from glasslog_lab.weights.hashing.file_digests import DIGESTS, hash_file
+from glasslog_lab.weights.measure import ModelMeasurement, measure
+from glasslog_lab.weights.shards import READING
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -174,12 +174,12 @@ class _Reader:
     cache: bool
     on_progress: OnProgress | None
 
-    def read_model(self, location: Location, *, has_manifest: bool) -> ModelMeasured:
+    def read_model(self, location: Location, *, has_manifest: bool) -> ModelMeasurement:
         options: dict[str, Any] = {} if has_manifest else {"on_listed": check_room}
         options |= {"main": self.main, "weights": self.weights, "follow": self.follow, "as_files": self.as_files}
         return self._measure(location, digests=self.digests or DIGESTS, **options)
 
-    def read_source(self, location: Location) -> ModelMeasured:
+    def read_source(self, location: Location) -> ModelMeasurement:
         return self._measure(location, digests=("tensors",), follow=True)
 
     def check(self) -> None:
@@ -188,7 +188,7 @@ class _Reader:
         if not 1 <= self.reading <= READING:
             refuse("MODEL-05", f"unknown reading version {self.reading}", f"choose from 1 to {READING}")
 
-    def _measure(self, location: Location, **how: Any) -> ModelMeasured:  # noqa: ANN401  passed on to measure
+    def _measure(self, location: Location, **how: Any) -> ModelMeasurement:  # noqa: ANN401  passed on to measure
         cache, on_read = Cache(find_cache_folder()) if self.cache else None, report_reading(location, self.on_progress)
         return measure(location, cache=cache, on_read=on_read, reading=self.reading, **how)
 
@@ -205,7 +205,7 @@ def _attest(
     location = as_location(model)
     measured = reader.read_model(location, has_manifest=outputs.manifest is not None)
     if outputs.tensors is not None and not measured.read:
-        from glasslog_lab.weights.sides import require_tensors
+        from glasslog_lab.weights.model_identity import require_tensors
 
         require_tensors(location, measured)
     origin: ModelOrigin | None = None
@@ -224,7 +224,7 @@ def _attest(
 
 
 def _build_statement(
-    measured: ModelMeasured, facts: dict[str, Any], tensors: Path | None, manifest: Path | None
+    measured: ModelMeasurement, facts: dict[str, Any], tensors: Path | None, manifest: Path | None
 ) -> Statement:
     """Return the model's statement, and write the lists of its tensors and files if they are asked for."""
     if tensors is not None:
@@ -233,7 +233,7 @@ def _build_statement(
         evidence = Resource(name=tensors.name, digest=digest, media_type="application/cbor")
         facts = facts | {"evidence": (*facts.get("evidence", ()), evidence)}
     model = make_model(measured, **{key: value for key, value in facts.items() if value is not None})
-    statement, listed = state_model(model, manifest=manifest is not None)
+    statement, listed = make_model_attestation(model, manifest=manifest is not None)
     if listed is not None and manifest is not None:
         write_atomically(manifest, listed)
     return statement

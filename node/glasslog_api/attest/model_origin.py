@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from glasslog_lab.derivation.linking import Link, Weights
     from glasslog_lab.derivation.runs import Run
     from glasslog_lab.derivation.state_search import Search
-    from glasslog_lab.weights.measuring import ModelMeasured
+    from glasslog_lab.weights.measure import ModelMeasurement
 
 OPERATIONS = "cast", "merged-adapter", "average", "moving-average"
 """The operations that change values, which a caller can name. The others are always found by the planner."""
@@ -74,11 +74,11 @@ def check_request(request: OriginRequest, base_model: object) -> list[Run]:
 
 def find_model_origin(
     location: Location,
-    measured: ModelMeasured,
+    measured: ModelMeasurement,
     request: OriginRequest,
     runs: Sequence[Run],
     bases: Sequence[Resource],
-    read: Callable[[Location], ModelMeasured],
+    read: Callable[[Location], ModelMeasurement],
 ) -> ModelOrigin:
     """Return a model's origin. ``bases`` are the references given by the caller; ``read`` hashes a source.
 

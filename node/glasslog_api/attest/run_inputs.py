@@ -16,7 +16,7 @@ from glasslog_host.files import cannot_write, hold_lock, make_private_folder
 from glasslog_lab.cache import Cache, find_cache_folder
 from glasslog_lab.locations import Location, Where, resolve
 from glasslog_lab.recorder.inputs import BaseInput, DatasetInput, RunInputs
-from glasslog_lab.weights.measuring import ModelMeasured, measure
+from glasslog_lab.weights.measure import ModelMeasurement, measure
 
 
 def measure_inputs(
@@ -40,7 +40,7 @@ def measure_inputs(
     return RunInputs(base_input, tuple({dataset.root: dataset for dataset in datasets}.values()))
 
 
-def measure_base(location: Location, on_progress: OnProgress) -> tuple[bytes, ModelMeasured]:
+def measure_base(location: Location, on_progress: OnProgress) -> tuple[bytes, ModelMeasurement]:
     """Return a base model's content root and tensors.
 
     Raises:

@@ -37,8 +37,8 @@ from glasslog_api.publish.provenance import Provenance
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.recorder.statements import RunDetails, journal_statements
-from glasslog_lab.weights.measuring import ModelMeasured
-from glasslog_lab.weights.statement import make_model, state_model
+from glasslog_lab.weights.attestation import make_model, make_model_attestation
+from glasslog_lab.weights.measure import ModelMeasurement
 from glasslog_reader.searching.query import Entry
 
 if TYPE_CHECKING:
@@ -117,7 +117,7 @@ class ReleasePlan:
     name: str
     version: str
     license: str
-    measured: ModelMeasured
+    measured: ModelMeasurement
     own: OwnEntries
     on_note: OnNote
     history: Sequence[tuple[LoggedRelease, set[str]]]
@@ -145,7 +145,7 @@ class ReleasePlan:
         if (earlier := self.earlier) is None:
             return
         files = make_model(self.measured).files
-        manifest = state_model(make_model(self.measured), manifest=True)[1]
+        manifest = make_model_attestation(make_model(self.measured), manifest=True)[1]
         is_same = {(file.name, file.digest["sha256"]) for file in files} == {
             (file.name, file.digest.get("sha256")) for file in earlier.model.files
         } or read_digest(earlier.model.manifest, "sha256") == sha256(manifest or b"").digest()
@@ -198,7 +198,7 @@ class ReleasePlan:
         if base is not None and read_digest(parent, TENSORS) != read_digest(base, TENSORS):
             fields["base_model"] = (base,)
         model = make_model(self.measured, name=self.name, version=self.version, license=self.license, **fields)
-        statement, manifest = state_model(model, manifest=True)
+        statement, manifest = make_model_attestation(model, manifest=True)
         if self.earlier is not None and statement_id(statement) != self.earlier.model_entry.id:
             if is_named:
                 self._refuse_change("another lineage")

@@ -22,7 +22,7 @@ from glasslog_lab.locations import Location, resolve
 from glasslog_lab.recorder.environment import DATASETS, SAME_RUN
 from glasslog_lab.recorder.inputs import RunInputs, read_inputs
 from glasslog_lab.recorder.journal import Journal, list_journals, read_journal, read_start
-from glasslog_lab.weights.measuring import ModelMeasured
+from glasslog_lab.weights.measure import ModelMeasurement
 
 RECORDS_FOLDER = "glasslog-records"
 _ADAPTER_CONFIG = "adapter_config.json"
@@ -64,10 +64,12 @@ class ProvenanceFinder:
     """The search for one model's provenance. ``read`` hashes the tensors at a location."""
 
     location: Location
-    measured: ModelMeasured
-    read: Callable[[Location], ModelMeasured]
+    measured: ModelMeasurement
+    read: Callable[[Location], ModelMeasurement]
     on_note: OnNote
-    _bases: dict[str, tuple[Location, ModelMeasured]] = field(default_factory=dict[str, tuple[Location, ModelMeasured]])
+    _bases: dict[str, tuple[Location, ModelMeasurement]] = field(
+        default_factory=dict[str, tuple[Location, ModelMeasurement]]
+    )
 
     def find(self, run: Path | bool | None, base: str | None, adapters: Sequence[Path]) -> Provenance:
         """Return the provenance. ``run`` is a journal or a folder of them, None to search, or False for no run.
@@ -165,7 +167,7 @@ class ProvenanceFinder:
         recipes = () if link.recipe is None else (link.recipe,)
         return Provenance(base_reference=reference, fields=dict(link.fields), recipes=recipes)
 
-    def _open_base(self, named: str) -> tuple[Location, ModelMeasured]:
+    def _open_base(self, named: str) -> tuple[Location, ModelMeasurement]:
         if named not in self._bases:
             location = resolve(named, weights_only=True)
             self._bases[named] = location, self.read(location)
@@ -197,7 +199,7 @@ class ProvenanceFinder:
         yield from (folder for folder in folders if folder.is_dir() and folder.resolve() != path)
 
 
-def _cite(location: Location, measured: ModelMeasured) -> Resource:
+def _cite(location: Location, measured: ModelMeasurement) -> Resource:
     """Return how attestations cite a base model. A local path is private, so only its content root is given."""
     cause = f": {measured.no_root}" if measured.no_root else ""
     step = "give the base's weights with --base; `glasslog attest model --base-model` also takes an attestation"

@@ -49,9 +49,9 @@ from glasslog_host.text_files import quote
 from glasslog_lab.client import Client
 from glasslog_lab.locations import Location, is_metadata, resolve
 from glasslog_lab.progress import READING_BYTES, count_steps
+from glasslog_lab.weights.attestation import check_facts
 from glasslog_lab.weights.files import Progress, list_entries
-from glasslog_lab.weights.measuring import ModelMeasured, measure
-from glasslog_lab.weights.statement import check_facts
+from glasslog_lab.weights.measure import ModelMeasurement, measure
 from glasslog_reader.precheck import precheck
 
 TIMEOUT_SECONDS = 600.0
@@ -293,7 +293,7 @@ def _check_facts(project: Project, name: str | None, licence: str | None, descri
     return facts
 
 
-def _measure(request: _Request) -> ModelMeasured:
+def _measure(request: _Request) -> ModelMeasurement:
     """Hash the model. Recorder files in its folder are rejected, because uploading it would leak their secrets."""
     location = request.location
     for entry in list_entries(location, skip=is_metadata):
@@ -375,10 +375,10 @@ def _add_attestations(plan: ReleasePlan, request: _Request, datasets: ReleaseDat
     plan.statements[:0] = datasets.statements
 
 
-def _find_provenance(request: _Request, measured: ModelMeasured, *, is_optional: bool) -> Provenance:
+def _find_provenance(request: _Request, measured: ModelMeasurement, *, is_optional: bool) -> Provenance:
     """Find run and base. For a release that is already logged, their files may be gone."""
 
-    def read(location: Location) -> ModelMeasured:
+    def read(location: Location) -> ModelMeasurement:
         return measure(location, digests=("tensors",), skip=is_metadata, on_read=request.count_bytes(location))
 
     try:
@@ -390,7 +390,7 @@ def _find_provenance(request: _Request, measured: ModelMeasured, *, is_optional:
         return Provenance()
 
 
-def _take_fingerprint(request: _Request, measured: ModelMeasured) -> Statement | None:
+def _take_fingerprint(request: _Request, measured: ModelMeasurement) -> Statement | None:
     from glasslog_lab.detection.fingerprint.attestations import make_fingerprint_attestation
     from glasslog_lab.detection.fingerprint.extraction import compute_fingerprint
 

@@ -26,7 +26,7 @@ from glasslog_api.publish.plan import OwnEntries
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import pack
-from glasslog_lab.weights.measuring import ModelMeasured
+from glasslog_lab.weights.measure import ModelMeasurement
 from glasslog_reader.lookup import Lookup, open_lookup
 from glasslog_reader.searching.query import Entry
 
@@ -160,7 +160,7 @@ def _fetch_json(client: Client, path: str) -> dict[str, Any]:
 
 
 def make_proof(
-    lookup: Lookup, entries: Iterable[Entry], release: Entry, measured: ModelMeasured, attachments: Iterable[bytes]
+    lookup: Lookup, entries: Iterable[Entry], release: Entry, measured: ModelMeasurement, attachments: Iterable[bytes]
 ) -> ModelProof:
     """Return the proof of a release from its lineage's entries, with those attachments that the entries cite.
 

@@ -13,7 +13,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.derivation.linking import Weights, redo
 from glasslog_lab.derivation.recipe import Recipe
 from glasslog_lab.locations import resolve
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.measure import measure
 from glasslog_reader.searching.query import Entry
 
 

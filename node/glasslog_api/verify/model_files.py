@@ -21,10 +21,10 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.locations import STANDARD_WEIGHTS, Location, is_metadata
 from glasslog_lab.progress import READING_BYTES, count_steps
+from glasslog_lab.weights.attestation import write_manifest
 from glasslog_lab.weights.files import list_entries
-from glasslog_lab.weights.hashing import Digest
-from glasslog_lab.weights.measuring import ModelMeasured, measure
-from glasslog_lab.weights.statement import write_manifest
+from glasslog_lab.weights.hashing.file_digests import Digest
+from glasslog_lab.weights.measure import ModelMeasurement, measure
 
 MAIN_FILE = {"role": "main"}
 """The annotation of the ``evidence`` entry that names the file with the model, in a folder that has several."""
@@ -39,7 +39,7 @@ _LFS_POINTER_BYTES_MAX = 1_024
 class _Reading:
     """The result of one pass over the files. ``error`` says why their tensors could not be read."""
 
-    measured: ModelMeasured
+    measured: ModelMeasurement
     error: OperatingError | None = None
 
 
@@ -112,7 +112,7 @@ class ModelFiles:
         ]
         return self._compare_tensors(released, proof, _Reading(measured)) or added
 
-    def read_weights(self, released: LoggedRelease) -> ModelMeasured:
+    def read_weights(self, released: LoggedRelease) -> ModelMeasurement:
         """Return the tensors here, taken from the release's main file if it names one."""
         main = _find_main(released.model)
         reading = self._read(self.entries, {"blake3", "tensors"}, main if main in self.entries else None)
@@ -190,12 +190,12 @@ class ModelFiles:
             if known_names == selected and algorithms <= known_algorithms and known_main == main:
                 return known
 
-        def run(**options: Any) -> ModelMeasured:  # noqa: ANN401  passed to measure
+        def run(**options: Any) -> ModelMeasurement:  # noqa: ANN401  passed to measure
             return measure(
                 self.location, skip=lambda name: name not in selected, on_read=self._count(selected), **options
             )
 
-        def run_for_tensors() -> ModelMeasured:
+        def run_for_tensors() -> ModelMeasurement:
             try:
                 return run(digests=algorithms, main=main)
             except OperatingError as error:
@@ -217,7 +217,7 @@ class ModelFiles:
         return count_steps(self._on_progress, READING_BYTES, sum(self.entries[name].size or 0 for name in names))
 
 
-def cite_main(measured: ModelMeasured, main: str) -> Resource:
+def cite_main(measured: ModelMeasurement, main: str) -> Resource:
     """Return the ``evidence`` entry that tells verifiers which file holds the model."""
     digest = next(file.digest for file in measured.files if file.name == main)
     return Resource(name=main, digest=dict(digest), annotations=dict(MAIN_FILE))
@@ -227,7 +227,7 @@ def _find_main(model: Model) -> str | None:
     return next((resource.name for resource in model.evidence if resource.annotations == MAIN_FILE), None)
 
 
-def _digest_manifest(measured: ModelMeasured) -> bytes:
+def _digest_manifest(measured: ModelMeasurement) -> bytes:
     files = sorted(measured.files, key=lambda file: file.name.encode())
     listed = tuple(File(name=file.name, bytes=file.size, digest=dict(file.digest)) for file in files)
     return sha256(write_manifest(listed)).digest()

@@ -167,7 +167,7 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
         make_findings,
     )
     from glasslog_lab.detection.fingerprint.model_matching import match_weights
-    from glasslog_lab.weights.sides import require_tensors
+    from glasslog_lab.weights.model_identity import require_tensors
 
     check_destination(to)
     with as_operating():

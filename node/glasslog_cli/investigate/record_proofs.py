@@ -26,7 +26,7 @@ from glasslog.records import (
     encode_proof,
     verify_proof,
 )
-from glasslog.records.questions import FILE_BYTES_MAX, TextAnswer, encode_answer, parse_answer, parse_question
+from glasslog.records.text_lookup import FILE_BYTES_MAX, TextAnswer, encode_answer, parse_answer, parse_question
 from glasslog.statement import JSON_BYTES_MAX, from_json
 from glasslog_cli.options import JsonFlag, location_argument
 from glasslog_cli.output import (

@@ -76,7 +76,7 @@ def _read_location(word: str) -> values.Resource | None:
     if not (is_url(word) or (word.strip() and Path(word).is_dir())) or word.lower().startswith(("http:", "https:")):
         return None
     from glasslog_lab.progress import show_reading
-    from glasslog_lab.weights.measuring import measure
+    from glasslog_lab.weights.measure import measure
 
     location = resolve(word, weights_only=True)
     with show_reading(location) as on_read:

@@ -33,9 +33,9 @@ from glasslog_lab.progress import show_reading, show_stages
 
 if TYPE_CHECKING:
     from glasslog_lab.cache import Cache
-    from glasslog_lab.weights.closeness import Closeness
-    from glasslog_lab.weights.comparing import Difference
-    from glasslog_lab.weights.sides import KnownModel
+    from glasslog_lab.weights.diff import Difference
+    from glasslog_lab.weights.distance import TensorDistance
+    from glasslog_lab.weights.model_identity import KnownModel
 
 EXIT_DIFFERENT = 1
 EXIT_NO_ORIGIN = 1
@@ -181,9 +181,9 @@ def diff(
 
     Exit status: 0 identical tensors, 1 different.
     """
-    from glasslog_lab.weights.comparing import compare_tensors
+    from glasslog_lab.weights.diff import compare_tensors
 
-    measured: list[Closeness] | None = None
+    measured: list[TensorDistance] | None = None
     left, right = (as_location(where, weights_only=main is None) for where in (first, second))
     old, new = (_read_side(side, main=main, follow=follow_links, cache=cache) for side in (left, right))
     facts: dict[str, Any] = {"same": old.root == new.root, "roots": [old.root.hex(), new.root.hex()]}
@@ -211,19 +211,19 @@ def diff(
         )
     print_result(facts | {"line": line}, line.split("\n"), json=json)
     if measured and not json:
-        from glasslog_lab.weights.closeness import describe_closeness
+        from glasslog_lab.weights.distance import describe_distances
 
-        print_lines(f"  {line}" for line in describe_closeness(measured))
+        print_lines(f"  {line}" for line in describe_distances(measured))
     if not facts["same"]:
         raise typer.Exit(EXIT_DIFFERENT)
 
 
 def _measure_closeness(
     first: Location, second: Location, found: Difference, *, main: str | None, follow: bool
-) -> list[Closeness] | None:
+) -> list[TensorDistance] | None:
     """Return the distances between differing tensors; None if their values or NumPy are unavailable."""
-    from glasslog_lab.weights.contents import find_tensors
-    from glasslog_lab.weights.sides import is_document
+    from glasslog_lab.weights.model_identity import is_document
+    from glasslog_lab.weights.tensor_access import find_tensors
 
     if is_document(first) or is_document(second):
         return None
@@ -232,12 +232,12 @@ def _measure_closeness(
 
         print_error(f"Distances were not measured, because NumPy is not installed. Next: {advise_extra('detect')}")
         return None
-    from glasslog_lab.weights.closeness import measure_closeness, pair_names
+    from glasslog_lab.weights.distance import measure_distance, pair_names
 
     names = [(name, name) for name in (*found.values, *found.shapes)]
     names += pair_names(found.only_first, found.only_second)
     old, new = (find_tensors(path, main=main, follow=follow) for path in (first, second))
-    measured = [measure_closeness(old[a], new[b]) for a, b in names if a in old and b in new]
+    measured = [measure_distance(old[a], new[b]) for a, b in names if a in old and b in new]
     return [near for near in measured if near is not None]
 
 
@@ -282,7 +282,7 @@ def verify_tensor(
     from glasslog.errors import ProtocolError
     from glasslog.tensors import PROOF_BYTES_MAX, TensorProof
     from glasslog.tensors import verify_tensor as verify
-    from glasslog_lab.weights.sides import read_root
+    from glasslog_lab.weights.model_identity import read_root
 
     trusted = read_root(root, statement)
     data = read_small(proof, PROOF_BYTES_MAX)
@@ -306,10 +306,10 @@ def verify_tensor(
 
 
 def _read_side(path: Location, *, main: str | None, follow: bool, cache: bool) -> KnownModel:
-    from glasslog_lab.weights.sides import read_side
+    from glasslog_lab.weights.model_identity import identify_model
 
     with show_reading(path) as on_read:
-        side = read_side(path, main=main, follow=follow, cache=_open_cache(cache), on_read=on_read)
+        side = identify_model(path, main=main, follow=follow, cache=_open_cache(cache), on_read=on_read)
     if side.reused:
         print_error(f"digests of {quote(str(path))} came from the cache")
     return side
@@ -323,8 +323,8 @@ def _open_cache(enabled: bool) -> Cache | None:
 
 def _hash_content(path: Location, name: str) -> bytes:
     """Return the BLAKE3 of the named tensor in a model, or of the whole file if it has no tensors."""
-    from glasslog_lab.weights.measuring import measure
-    from glasslog_lab.weights.sides import require_tensors
+    from glasslog_lab.weights.measure import measure
+    from glasslog_lab.weights.model_identity import require_tensors
 
     with show_reading(path) as on_read:
         measured = measure(path, digests=("tensors",), on_read=on_read)

@@ -277,7 +277,7 @@ def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | 
     from glasslog_api.attest.run_inputs import measure_base
     from glasslog_lab.derivation.weights import Weights
     from glasslog_lab.locations import is_url, resolve
-    from glasslog_lab.weights.containers import is_weights
+    from glasslog_lab.weights.readers.dispatch import is_weights
 
     path = Path(word)
     is_local = bool(word) and (os.path.isdir(path) or (os.path.isfile(path) and is_weights(path.name)))  # noqa: PTH112, PTH113  raise nothing

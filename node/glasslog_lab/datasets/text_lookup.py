@@ -16,7 +16,7 @@ from typing import Literal, NamedTuple, TypeAlias
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.values import RECORDS
 from glasslog.records import Exclusion, Inclusion, record_digest
-from glasslog.records.questions import Asked, TextAnswer
+from glasslog.records.text_lookup import Asked, TextAnswer
 from glasslog.records.unicode import is_newer
 from glasslog.sentences import say
 from glasslog_lab.datasets.index.index_file import DatasetFile, IndexMetadata

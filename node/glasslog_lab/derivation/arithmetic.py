@@ -11,7 +11,7 @@ from typing import Any, TypeAlias
 
 import numpy as np
 
-from glasslog_lab.weights.dtypes import BITS
+from glasslog_lab.weights.readers.dtypes import BITS
 
 Array: TypeAlias = Any  # mypy and pyright disagree about NumPy's own array types
 Interval: TypeAlias = tuple[Array, Array]

@@ -23,7 +23,7 @@ from glasslog_lab.derivation.tensor_matching import list_namesakes
 from glasslog_lab.derivation.tensor_names import has_lora, is_adapter
 from glasslog_lab.derivation.verifier import UnmergedError, Verdict, redo
 from glasslog_lab.derivation.weights import Weights
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.measure import measure
 
 __all__ = ["Link", "Start", "Weights", "link_average", "link_files", "link_found", "link_model", "link_start", "redo"]
 

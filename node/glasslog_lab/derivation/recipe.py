@@ -12,7 +12,7 @@ from glasslog import codec
 from glasslog.errors import ProtocolError
 from glasslog.tensors import Tensor, content_root, decode_list, encode_list
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab.weights.dtypes import BITS
+from glasslog_lab.weights.readers.dtypes import BITS
 
 LABEL = "glasslog/recipe/v1"
 BYTES_MAX = 64 << 20

@@ -16,7 +16,7 @@ from urllib.parse import unquote
 from glasslog import merkle
 from glasslog.tensors import Tensor
 from glasslog_lab.derivation.tensor_names import PEFT_PREFIX, list_splits, parse_lora, plain
-from glasslog_lab.weights.measuring import ModelMeasured
+from glasslog_lab.weights.measure import ModelMeasurement
 
 Tensors: TypeAlias = Sequence[Tensor]
 
@@ -75,7 +75,7 @@ def guess_states(
             yield from _tie([replace(tensor, name=prefix + tensor.name) for tensor in state], ties)
 
 
-def is_state(measured: ModelMeasured, ties: str, root: bytes | None) -> bool:
+def is_state(measured: ModelMeasurement, ties: str, root: bytes | None) -> bool:
     """Return whether a saved model is the state with this root, apart from ties and a prefix (K14)."""
     guesses = guess_states(measured.tensors, ties or None, measured.metadata) if measured.tensors else ()
     return any(compute_root(tensors) == root for tensors in guesses)

@@ -12,14 +12,14 @@ from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.derivation.recipe import TensorSet
 from glasslog_lab.locations import Where, as_location
-from glasslog_lab.weights.contents import Held, find_tensors
-from glasslog_lab.weights.measuring import ModelMeasured
+from glasslog_lab.weights.measure import ModelMeasurement
+from glasslog_lab.weights.tensor_access import StoredTensor, find_tensors
 
 
 class Weights:
     """A stored model, adapter or checkpoint, with its measured digests."""
 
-    def __init__(self, where: Where, measured: ModelMeasured) -> None:
+    def __init__(self, where: Where, measured: ModelMeasurement) -> None:
         self.location, self.measured = as_location(where), measured
         self.label = quote(self.location.text)
 
@@ -29,7 +29,7 @@ class Weights:
         return TensorSet(self.measured.tensors)
 
     @cached_property
-    def _held(self) -> Mapping[str, Held]:
+    def _held(self) -> Mapping[str, StoredTensor]:
         """The location of each tensor, omitting files that were not measured."""
         names = {file.name for file in self.measured.files}
         return find_tensors(self.location, main=self.measured.main, follow=True, skip=lambda name: name not in names)

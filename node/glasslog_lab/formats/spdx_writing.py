@@ -26,7 +26,7 @@ from glasslog_lab.formats.bill import (
 )
 from glasslog_lab.formats.dsse import dump_json
 from glasslog_lab.formats.facts import Digests
-from glasslog_lab.weights.containers import is_weights
+from glasslog_lab.weights.readers.dispatch import is_weights
 
 _CONTEXT = "https://spdx.org/rdf/3.0.1/spdx-context.jsonld"
 _OURS = "urn:spdx:glasslog:"

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, cast
 
 from glasslog import codec, merkle
 from glasslog.tensors import TENSOR_DOMAIN, Tensor
-from glasslog_lab.weights.dtypes import BITS, byte_count
+from glasslog_lab.weights.readers.dtypes import BITS, byte_count
 
 if TYPE_CHECKING:
     from blake3 import blake3

@@ -14,7 +14,7 @@ from importlib import import_module
 from typing import Any
 
 from glasslog_lab.recorder.digests import Memory, new_hasher
-from glasslog_lab.weights.dtypes import TORCH_DTYPES
+from glasslog_lab.weights.readers.dtypes import TORCH_DTYPES
 
 _CAST_ELEMENTS = 1 << 20  # cast at a time, so that a large tensor is never copied whole
 _INSIDE = {"DistributedDataParallel": "module", "DataParallel": "module", "OptimizedModule": "_orig_mod"}

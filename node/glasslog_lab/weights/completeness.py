@@ -13,10 +13,16 @@ from glasslog.tensors import Tensor
 from glasslog_host.text_files import quote
 from glasslog_lab.locations import Location
 from glasslog_lab.names import split_suffix
-from glasslog_lab.weights.containers import UNFINISHED, is_looked_into, is_unread_checkpoint, is_weights, name_unread
 from glasslog_lab.weights.files import HashedFile, list_siblings
-from glasslog_lab.weights.joining import FoundModel
-from glasslog_lab.weights.layout import Owner
+from glasslog_lab.weights.readers.dispatch import (
+    UNFINISHED,
+    is_looked_into,
+    is_unread_checkpoint,
+    is_weights,
+    name_unread,
+)
+from glasslog_lab.weights.readers.tensor_layout import Owner
+from glasslog_lab.weights.shards import FoundModel
 
 _CONSOLIDATE = "consolidate the checkpoint into one state dict first"
 _RANK = re.compile(

@@ -14,8 +14,8 @@ from glasslog_lab.detection.fingerprint.extraction import PUBLIC, SEALED, comput
 from glasslog_lab.detection.fingerprint.matrix_comparison import compare_weights
 from glasslog_lab.detection.fingerprint.matrix_sampling import Matrix, Rows, list_matrices
 from glasslog_lab.locations import Location
-from glasslog_lab.weights.measuring import measure
-from glasslog_lab.weights.numbers import Array, read_numbers
+from glasslog_lab.weights.dequantize import Array, read_numbers
+from glasslog_lab.weights.measure import measure
 from glasslog_trials.calibration.labels import describe
 from glasslog_trials.digits.weights_file import write_encoded
 

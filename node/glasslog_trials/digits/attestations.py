@@ -20,9 +20,9 @@ from glasslog_lab.datasets.measure import DatasetMeasurement
 from glasslog_lab.datasets.normal_form import NORMAL_FORM
 from glasslog_lab.recorder.journal import Journal
 from glasslog_lab.recorder.statements import PUBLISHABLE, RunDetails, run_statement, segment_statement
-from glasslog_lab.weights.measuring import measure
-from glasslog_lab.weights.statement import make_model
-from glasslog_lab.weights.statement import state_model as state_weights
+from glasslog_lab.weights.attestation import make_model
+from glasslog_lab.weights.attestation import make_model_attestation as state_weights
+from glasslog_lab.weights.measure import measure
 from glasslog_trials.digits import perceptron
 from glasslog_trials.digits.training import NAME
 

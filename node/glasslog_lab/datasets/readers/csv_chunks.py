@@ -25,7 +25,7 @@ from glasslog_lab.datasets.chunks import (
     merge_native_rows,
 )
 from glasslog_lab.datasets.readers.csv_columns import CsvRowConverter
-from glasslog_lab.datasets.readers.csv_dialect import Quoting, spell_spaced_mark
+from glasslog_lab.datasets.readers.csv_dialect import Quoting, make_spaced_quote_pattern
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX, Record
 from glasslog_lab.datasets.software import has_native_extension
 
@@ -84,7 +84,7 @@ class RegularRowSyntax:
         if (nul := data.find(b"\0", start, end)) >= 0:
             end = nul
         if self.unspaced and (
-            spaced := re.compile(spell_spaced_mark(self.separator).encode()).search(data, start, end)
+            spaced := re.compile(make_spaced_quote_pattern(self.separator).encode()).search(data, start, end)
         ):
             end = spaced.start()
         try:

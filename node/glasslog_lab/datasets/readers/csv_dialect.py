@@ -64,7 +64,7 @@ _NOTED = {
 
 
 @dataclass(frozen=True, slots=True)
-class TableLayout:
+class CsvDialect:
     """The dialect of a CSV file. ``skip`` counts the lines before the first row, a header if ``header`` is true.
 
     ``columns`` is None if the file's start is not a table; the reader then reports the faulty line.
@@ -97,9 +97,9 @@ class _Fit(NamedTuple):
     above: int
 
 
-def tell_layout(
+def detect_dialect(
     name: str, head: bytes, options: CsvOptions, usual: str, notes: ReaderNotes, *, whole: bool
-) -> TableLayout:
+) -> CsvDialect:
     """Detect the dialect of a table that begins with ``head``; ``whole`` is true if that is the entire file.
 
     Raises:
@@ -121,7 +121,7 @@ class _DialectDetector:
         self._separator = options.between
         self._quoting = None if options.quote is None else _BY_OPTION[options.quote]
 
-    def detect(self, text: str, line_end: str) -> TableLayout:
+    def detect(self, text: str, line_end: str) -> CsvDialect:
         lines = [line + line_end for line in text.split(line_end)]
         lines = [*lines[:-1], lines[-1][:-1]] if self._whole else lines[:-1]
         skip = self._options.skip or 0
@@ -130,9 +130,9 @@ class _DialectDetector:
         fit = self._choose(lines[skip:]) or self._fit_column(lines[skip:])
         sure = self._quoting is not None
         if not fit.rows:
-            return TableLayout(fit.separator, fit.quoting, skip, line_end, self._options.header is not False, sure=sure)
+            return CsvDialect(fit.separator, fit.quoting, skip, line_end, self._options.header is not False, sure=sure)
         if fit.separator not in {self._usual, self._separator}:
-            self._notes.add(f"its fields are separated by {spell_separator(fit.separator)}", self._name)
+            self._notes.add(f"its fields are separated by {name_separator(fit.separator)}", self._name)
         if fit.quoting not in {_DOUBLED, self._quoting}:
             self._notes.add(_NOTED[fit.quoting], self._name)
         at = self._find_header(fit, skip)
@@ -140,7 +140,7 @@ class _DialectDetector:
         first = fit.rows[at or 0].line - 1
         if any(line.strip("\r\n") for line in lines[skip : skip + first]):
             skip += first
-        return TableLayout(fit.separator, fit.quoting, skip, line_end, at is not None, columns, sure)
+        return CsvDialect(fit.separator, fit.quoting, skip, line_end, at is not None, columns, sure)
 
     # --- separators and quotation marks ----------------------------------------------------------
 
@@ -168,7 +168,7 @@ class _DialectDetector:
         return None
 
     def _list_quotings(self, lines: list[str], separator: str) -> Iterator[Quoting]:
-        spaced = any(' "' in line and has_spaced_mark(line, separator) for line in lines)
+        spaced = any(' "' in line and has_spaced_quote(line, separator) for line in lines)
         if self._quoting is not None:
             yield _SPACED if self._quoting == _DOUBLED and spaced else self._quoting
             return
@@ -186,7 +186,7 @@ class _DialectDetector:
         if not rows and self._separator is None:
             for rare in _RARE:
                 if (fit := self._fit(lines, rare)) is not None and not fit.above:
-                    fact = f"seems to have {spell_separator(rare)} between its fields"
+                    fact = f"seems to have {name_separator(rare)} between its fields"
                     self._ask(fact, f"use --separator {_WORDS[rare]} if it has, or --quote none if quotes are text")
         if not rows or any(_count_named(row.cells) > 1 for row in rows):
             return _Fit(separator, quoting, [], 0)
@@ -259,7 +259,7 @@ class _DialectDetector:
 
     def _ask_header(self, fit: _Fit, skip: int) -> NoReturn:
         above, below = fit.rows[0], fit.rows[fit.above]
-        line, separator_name = skip + below.line, spell_separator(fit.separator)
+        line, separator_name = skip + below.line, name_separator(fit.separator)
         fields = format_count(len(above.cells), "field")
         step = (
             f"use --skip-lines {line - 1} if line {line} names the columns; else name all in line {skip + above.line}"
@@ -270,7 +270,7 @@ class _DialectDetector:
         self._ask(f"has {fields} in line {skip + above.line}, and {len(below.cells)} from line {line} on", step)
 
     def _ask_separator(self, first: str, second: str) -> NoReturn:
-        fact = f"can be read with {spell_separator(first)} or {spell_separator(second)} between its fields"
+        fact = f"can be read with {name_separator(first)} or {name_separator(second)} between its fields"
         self._ask(fact, f"use --separator {_WORDS[first]} or --separator {_WORDS[second]}")
 
 
@@ -279,18 +279,18 @@ def format_count(number: int, what: str) -> str:
     return f"{number} {what}{'s' if number != 1 else ''}"
 
 
-def spell_separator(separator: str) -> str:
+def name_separator(separator: str) -> str:
     """Return a separator's name for messages, such as "a comma"."""
     word = _WORDS.get(separator)
     return quote(separator) if word is None else f"a {word}"
 
 
-def has_spaced_mark(line: str, separator: str) -> bool:
+def has_spaced_quote(line: str, separator: str) -> bool:
     """Return whether a line has spaces between a separator and an opening quote."""
-    return re.search(spell_spaced_mark(separator), line) is not None
+    return re.search(make_spaced_quote_pattern(separator), line) is not None
 
 
-def spell_spaced_mark(separator: str) -> str:
+def make_spaced_quote_pattern(separator: str) -> str:
     """Return a pattern for an opening quote after spaces. Quotes inside a field are doubled, so an odd run opens."""
     between = re.escape(separator)
     return rf'{between} +"(?:"")*[^"{between}\r\n]'

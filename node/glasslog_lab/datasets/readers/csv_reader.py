@@ -20,12 +20,12 @@ from glasslog_lab.datasets.readers.csv_chunks import (
 )
 from glasslog_lab.datasets.readers.csv_columns import Columns, CsvRowConverter, is_blank, is_total
 from glasslog_lab.datasets.readers.csv_dialect import (
+    CsvDialect,
     Quoting,
-    TableLayout,
+    detect_dialect,
     format_count,
-    has_spaced_mark,
-    spell_separator,
-    tell_layout,
+    has_spaced_quote,
+    name_separator,
 )
 from glasslog_lab.datasets.readers.source_files import ByteStream
 from glasslog_lab.datasets.readers.text_encoding import TEXT_HEAD_BYTES, read_utf8, refuse_encoding
@@ -46,12 +46,12 @@ def read_table(name: str, stream: ByteStream, usual: str, options: ReadOptions, 
     allow_long_fields()
     stream, converted = read_utf8(name, stream, options, notes)
     if options.reading == 1:
-        layout = TableLayout(options.table.between or usual, sure=True)
+        layout = CsvDialect(options.table.between or usual, sure=True)
         return _Rows(name, _Lines(name, stream, layout, None), layout, None, new=False).read(options, notes)
     size = TEXT_HEAD_BYTES
     while len(head := stream.peek(size)) == size <= RECORD_BYTES_MAX and b"\n" not in head and b"\r" not in head:
         size *= 16  # a very long header
-    layout = tell_layout(name, head, options.table, usual, notes, whole=len(head) < size)
+    layout = detect_dialect(name, head, options.table, usual, notes, whole=len(head) < size)
     legacy = _LegacyParse(usual) if layout.differs(usual) and not converted else None
     return _Rows(name, _Lines(name, stream, layout, legacy), layout, legacy, new=converted).read(options, notes)
 
@@ -62,7 +62,7 @@ class _Rows:
     Runs of regular rows are passed on unparsed. All other rows are parsed here, so only this class reports errors.
     """
 
-    def __init__(self, name: str, text: _Lines, layout: TableLayout, legacy: _LegacyParse | None, *, new: bool) -> None:
+    def __init__(self, name: str, text: _Lines, layout: CsvDialect, legacy: _LegacyParse | None, *, new: bool) -> None:
         self._name, self._text, self._layout, self._legacy, self._new = name, text, layout, legacy, new
         self._rows = layout.quoting.read(text, layout.separator)
         self._last = list[str]()  # the last record's row, or else the first row
@@ -160,7 +160,7 @@ class _Rows:
         sizes = f"{format_count(len(row), 'field')} under {format_count(width, 'column')}"
         fact = f"{quote(self._name)} line {self._text.number}: {sizes}"
         if len(row) > width:
-            step = f"put text that holds {spell_separator(self._layout.separator)} between quotation marks"
+            step = f"put text that holds {name_separator(self._layout.separator)} between quotation marks"
             if width == 1:
                 fact += f", {quote(columns.names[0])}"
                 step = f"remove the lines around the table that are not its rows; or {step}"
@@ -196,7 +196,7 @@ class _Rows:
 class _Lines:
     """An iterator over a table's decoded lines, with their line ends, which limits the bytes of one row."""
 
-    def __init__(self, name: str, stream: ByteStream, layout: TableLayout, legacy: _LegacyParse | None) -> None:
+    def __init__(self, name: str, stream: ByteStream, layout: CsvDialect, legacy: _LegacyParse | None) -> None:
         self._name, self._layout, self._legacy = name, layout, legacy
         self._chunks, self._end = stream.chunks(), layout.line_end.encode()
         self._buffer, self._at = b"", 0
@@ -281,7 +281,7 @@ class _Lines:
         separator = self._layout.separator
         if self.could_be_unquoted and text.count(separator) != self._width - 1:
             self.could_be_unquoted = False
-        if self._spaced is not None and self._spaced in text and has_spaced_mark(text, separator):
+        if self._spaced is not None and self._spaced in text and has_spaced_quote(text, separator):
             fact = f"{quote(self._name)} line {self.number} has a space before a quotation mark, unlike earlier lines"
             raise OperatingError("DATA-18", fact, "remove the space, or rewrite the file with a CSV library")
 

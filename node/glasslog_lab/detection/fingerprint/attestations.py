@@ -17,7 +17,7 @@ from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.detection.fingerprint.extraction import MATRICES_MAX, MatrixSigns, ModelFingerprint
 from glasslog_lab.detection.fingerprint.simhash import EPOCH, SIDE_MAX, TAKEN, count_signs
-from glasslog_lab.weights.numbers import Array
+from glasslog_lab.weights.dequantize import Array
 
 METHOD = "matrices-v1"
 _FIRST = "first weights"

@@ -13,10 +13,10 @@ from glasslog_lab.detection.fingerprint.matrix_sampling import Matrix, Rows, Sam
 from glasslog_lab.detection.fingerprint.significance import MATCH, compare_signs
 from glasslog_lab.detection.fingerprint.simhash import EPOCH, count_signs, read_signs
 from glasslog_lab.locations import Location, Where, as_location
+from glasslog_lab.weights.dequantize import Array
 from glasslog_lab.weights.files import Progress
-from glasslog_lab.weights.measuring import ModelMeasured, measure
-from glasslog_lab.weights.numbers import Array
-from glasslog_lab.weights.sides import require_tensors
+from glasslog_lab.weights.measure import ModelMeasurement, measure
+from glasslog_lab.weights.model_identity import require_tensors
 
 MATRICES_MAX = 24
 LEFT_MIN = 3  # minimum number of matrices for any conclusion
@@ -48,7 +48,7 @@ class MatrixSigns:
 class ModelFingerprint:
     """A model's fingerprint and digests. ``left_out`` counts the omitted matrices by shape."""
 
-    measured: ModelMeasured
+    measured: ModelMeasurement
     root: bytes
     matrices: Sequence[MatrixSigns]
     left_out: Mapping[tuple[int, int], int]
@@ -118,7 +118,7 @@ def _is_uninformative(matrix: MatrixSigns, before: Sequence[MatrixSigns], epoch:
     return is_duplicate or name_formula(matrix.rows, matrix.columns, matrix.signs, epoch) is not None
 
 
-def _describe_few(path: Location, measured: ModelMeasured, listed: Sequence[Matrix], count: int) -> str:
+def _describe_few(path: Location, measured: ModelMeasurement, listed: Sequence[Matrix], count: int) -> str:
     has = f"{quote(str(path))} has {count} matrices suitable for a fingerprint, but {LEFT_MIN} are needed"
     if listed and measured.packing is None:
         return has

@@ -10,7 +10,7 @@ import numpy as np
 
 from glasslog_lab.detection.fingerprint.significance import MATCH, compare_signs
 from glasslog_lab.detection.fingerprint.simhash import choose, read_signs
-from glasslog_lab.weights.numbers import Array
+from glasslog_lab.weights.dequantize import Array
 
 Formula = Callable[[Array, Array, int, int], Array]  # (row, column, rows, columns) -> value
 _MIRRORED = ("the identity", "a triangle", "a Hadamard matrix")  # transposing gives the same matrix or its complement

@@ -14,9 +14,9 @@ from glasslog_lab.detection.fingerprint.matrix_sampling import Matrix, Rows, Sam
 from glasslog_lab.detection.fingerprint.significance import MATCH, RowProjections, compare_signs, sidak_correction
 from glasslog_lab.detection.fingerprint.simhash import EPOCH, count_signs, draw_directions, read_signs
 from glasslog_lab.locations import Where, as_location
+from glasslog_lab.weights.dequantize import Array, read_numbers
 from glasslog_lab.weights.files import Progress
-from glasslog_lab.weights.measuring import ModelMeasured, measure
-from glasslog_lab.weights.numbers import Array, read_numbers
+from glasslog_lab.weights.measure import ModelMeasurement, measure
 
 
 @dataclass(slots=True)
@@ -52,7 +52,7 @@ class Match:
 class WeightComparison:
     """A suspect's digests, and its match with each matrix of each fingerprint."""
 
-    measured: ModelMeasured
+    measured: ModelMeasurement
     matches: Sequence[Sequence[Match]]
 
 

@@ -12,9 +12,9 @@ import numpy as np
 
 from glasslog_lab.detection.fingerprint.simhash import SIDE_MAX, choose
 from glasslog_lab.locations import Where
-from glasslog_lab.weights.contents import find_tensors
-from glasslog_lab.weights.layout import TensorBytes
-from glasslog_lab.weights.numbers import COUNTS, PACKINGS, Array, read_numbers
+from glasslog_lab.weights.dequantize import COUNTS, PACKINGS, Array, read_numbers
+from glasslog_lab.weights.readers.tensor_layout import TensorBytes
+from glasslog_lab.weights.tensor_access import find_tensors
 
 T = TypeVar("T")
 

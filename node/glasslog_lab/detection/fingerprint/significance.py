@@ -7,7 +7,7 @@ from typing import cast
 
 import numpy as np
 
-from glasslog_lab.weights.numbers import Array
+from glasslog_lab.weights.dequantize import Array
 
 MATCH = 6.0
 """The z-score above which two matrices match."""

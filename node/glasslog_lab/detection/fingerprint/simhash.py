@@ -11,7 +11,7 @@ from hashlib import shake_256
 
 import numpy as np
 
-from glasslog_lab.weights.numbers import Array
+from glasslog_lab.weights.dequantize import Array
 
 EPOCH = "public-1"
 TAKEN = 48  # rows, and as many columns, per matrix

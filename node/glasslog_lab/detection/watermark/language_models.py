@@ -30,7 +30,7 @@ from glasslog_lab.locations import STANDARD_WEIGHTS, is_configuration, is_url, m
 from glasslog_lab.progress import show_transfer
 from glasslog_lab.walking import Place, find_size
 from glasslog_lab.weights.files import Progress, list_files, open_file
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.measure import measure
 
 Torch: TypeAlias = Any  # torch and transformers are optional
 

@@ -168,11 +168,11 @@ def find_given_model(word: str, what: str) -> tuple[str, str | None]:
     if _ROOT.fullmatch(word.strip()) or not (is_url(word) or (word and Path(word).is_dir())):
         return find_model(word, Path(), what)
     from glasslog_lab.progress import show_reading
-    from glasslog_lab.weights.sides import read_side
+    from glasslog_lab.weights.model_identity import identify_model
 
     location = resolve(word, weights_only=True)
     with show_reading(location) as on_read:
-        return read_side(location, cache=None, on_read=on_read).root.hex(), location.name
+        return identify_model(location, cache=None, on_read=on_read).root.hex(), location.name
 
 
 def _attesting() -> str:

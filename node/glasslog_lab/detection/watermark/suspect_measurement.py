@@ -36,7 +36,7 @@ from glasslog_lab.detection.watermark.plan import TOKENIZER, Plan, describe_plan
 from glasslog_lab.detection.watermark.tokenization import PASSAGE_TOKENS, Tokenizer, split_outputs, split_texts
 from glasslog_lab.locations import is_url
 from glasslog_lab.progress import Steps, tell_nobody
-from glasslog_lab.weights.containers import is_weights
+from glasslog_lab.weights.readers.dispatch import is_weights
 
 _MODEL_NAME = re.compile(r"\w[\w.-]*(?:/\w[\w.-]*)?")
 _FILES = (".csv", ".gz", ".json", ".jsonl", ".ndjson", ".parquet", ".table", ".tsv", ".txt", ".zip")

@@ -10,14 +10,14 @@ from random import Random
 from glasslog.errors import ProtocolError
 from glasslog.tensors import TensorProof, content_root, decode_list, encode_list, prove_tensor
 from glasslog_host.errors import OperatingError
-from glasslog_lab.weights.containers import read_container
-from glasslog_lab.weights.dtypes import SAFETENSORS_BITS
-from glasslog_lab.weights.joining import read_index
-from glasslog_lab.weights.layout import Chunked, Span, TensorBytes
-from glasslog_lab.weights.pickles import read_pickle
-from glasslog_lab.weights.safetensors import read_safetensors
-from glasslog_lab.weights.sources import read_source
-from glasslog_lab.weights.windows import Cursor, MemoryWindow
+from glasslog_lab.weights.readers.dispatch import read_container
+from glasslog_lab.weights.readers.dtypes import SAFETENSORS_BITS
+from glasslog_lab.weights.readers.random_access import Cursor, MemoryWindow
+from glasslog_lab.weights.readers.safe_pickle import read_pickle
+from glasslog_lab.weights.readers.safetensors import read_safetensors
+from glasslog_lab.weights.readers.tensor_bytes import read_source
+from glasslog_lab.weights.readers.tensor_layout import ChunkedBytes, Span, TensorBytes
+from glasslog_lab.weights.shards import read_index
 from support.weights_files import (
     Given,
     gguf_pair,
@@ -100,7 +100,11 @@ def run_container(name: str, data: bytes) -> None:
         return
     for tensor in container.tensors:
         check_source(tensor.source, name, len(data))
-        if tensor.source.length > WORK_BYTES_MAX or tensor.source.file != name or isinstance(tensor.source, Chunked):
+        if (
+            tensor.source.length > WORK_BYTES_MAX
+            or tensor.source.file != name
+            or isinstance(tensor.source, ChunkedBytes)
+        ):
             continue
         pieces = list(read_source(tensor.source, window))
         with accepted():
@@ -110,7 +114,7 @@ def run_container(name: str, data: bytes) -> None:
 
 
 def check_source(source: TensorBytes, name: str, size: int) -> None:
-    if isinstance(source, Chunked):
+    if isinstance(source, ChunkedBytes):
         for chunk in source.chunks:
             assert 0 <= chunk.begin <= chunk.end <= BESIDE_BYTES, "bytes outside the file"
             assert ".." not in chunk.file.split("/"), "a file outside the folder"

@@ -10,10 +10,19 @@ from collections.abc import Iterator
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.weights.checkpoints import AVERAGE, TRAINING, TensorPlace, arrange, find_model
-from glasslog_lab.weights.dtypes import TORCH_DTYPES, byte_count
-from glasslog_lab.weights.layout import TENSORS_MAX, ByteRun, Container, Pieces, Placed, Span, TensorBytes, check_shape
-from glasslog_lab.weights.windows import Cursor, Window
+from glasslog_lab.weights.readers.checkpoints import AVERAGE, TRAINING, TensorPlace, arrange, find_model
+from glasslog_lab.weights.readers.dtypes import TORCH_DTYPES, byte_count
+from glasslog_lab.weights.readers.random_access import Cursor, Window
+from glasslog_lab.weights.readers.tensor_layout import (
+    TENSORS_MAX,
+    ByteRun,
+    Container,
+    ScatteredBytes,
+    Span,
+    TensorBytes,
+    TensorLocation,
+    check_shape,
+)
 
 _BAD = "WEIGHTS-72"
 _ITEMS_MAX = 5_000_000
@@ -56,10 +65,10 @@ def read_flax(name: str, window: Window) -> Container | None:
         training = head in _OPTIMIZER or TRAINING.search(head) is not None
         places.append(TensorPlace(path, training, head if AVERAGE.search(head) and not training else None))
     names, metadata = arrange(places, nested=True)
-    tensors = list[Placed]()
+    tensors = list[TensorLocation]()
     for (title, owner), (_, dtype, shape, runs) in zip(names, arrays, strict=True):
-        source: TensorBytes = Span(name, *runs[0]) if len(runs) == 1 else Pieces(name, runs)
-        tensors.append(Placed(title, dtype, shape, source, owner))
+        source: TensorBytes = Span(name, *runs[0]) if len(runs) == 1 else ScatteredBytes(name, runs)
+        tensors.append(TensorLocation(title, dtype, shape, source, owner))
     return Container("msgpack", tuple(tensors), metadata, find_model(places, names, metadata))
 
 

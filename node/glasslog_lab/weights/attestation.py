@@ -18,8 +18,8 @@ from glasslog.statement import Statement
 from glasslog.tensors import CONTENT_ROOT
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.weights.containers import is_looked_into
-from glasslog_lab.weights.measuring import ModelMeasured
+from glasslog_lab.weights.measure import ModelMeasurement
+from glasslog_lab.weights.readers.dispatch import is_looked_into
 
 MANIFEST_NAME = "files.ndjson"
 MANIFEST_TYPE = "application/x-ndjson"
@@ -50,12 +50,12 @@ def check_room(names: Collection[str], digests: Collection[str]) -> None:
     may_have_root = any(is_looked_into(name) or name.endswith((".distcp", ".pth.tar")) for name in names)
     root = bytes(32) if "tensors" in digests and may_have_root else None
     files = tuple(File(name=name, bytes=0, digest=digest) for name in names)
-    state_model(
+    make_model_attestation(
         Model(name="-", format="-", content_root=_commit(root), files=files)
     )  # the smallest possible attestation
 
 
-def make_model(measured: ModelMeasured, **facts: Any) -> Model:  # noqa: ANN401  the predicate's own fields
+def make_model(measured: ModelMeasurement, **facts: Any) -> Model:  # noqa: ANN401  the predicate's own fields
     """Build the model predicate from a measurement and ``facts``, the declared fields such as ``license``.
 
     Raises:
@@ -80,7 +80,7 @@ def make_model(measured: ModelMeasured, **facts: Any) -> Model:  # noqa: ANN401 
     return Model(**stated | facts)
 
 
-def state_model(model: Model, *, manifest: bool = False) -> tuple[Statement, bytes | None]:
+def make_model_attestation(model: Model, *, manifest: bool = False) -> tuple[Statement, bytes | None]:
     """Return a model's attestation, and with ``manifest`` a separate file list if the files do not fit.
 
     The list has a JSON line per file, in bytewise name order; the attestation has its SHA-256.

@@ -13,13 +13,22 @@ from math import prod
 
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.weights.checkpoints import list_tensors
-from glasslog_lab.weights.dtypes import BITS, SWAP
-from glasslog_lab.weights.layout import NO_HINTS, Container, Deflated, Owner, Placed, Span, Strided, TensorBytes
-from glasslog_lab.weights.pickles import Persistent, Value, is_dict, is_list, is_tuple, read_pickle
-from glasslog_lab.weights.torch_tensors import Storage, TensorValue, read_storage
-from glasslog_lab.weights.windows import Cursor, MemoryWindow, Window
-from glasslog_lab.weights.zips import DEFLATED, ZipEntry, read_directory, read_member
+from glasslog_lab.weights.readers.checkpoints import list_tensors
+from glasslog_lab.weights.readers.dtypes import BITS, SWAP
+from glasslog_lab.weights.readers.random_access import Cursor, MemoryWindow, Window
+from glasslog_lab.weights.readers.safe_pickle import PersistentId, Value, is_dict, is_list, is_tuple, read_pickle
+from glasslog_lab.weights.readers.tensor_layout import (
+    NO_HINTS,
+    Container,
+    DeflatedBytes,
+    Owner,
+    Span,
+    StridedBytes,
+    TensorBytes,
+    TensorLocation,
+)
+from glasslog_lab.weights.readers.torch_tensors import Storage, TensorValue, read_storage
+from glasslog_lab.weights.readers.zip_archive import DEFLATED, ZipEntry, read_directory, read_member
 
 PICKLE_BYTES_MAX = 256 << 20
 PACKED_PICKLE_BYTES_MAX = 32 << 20
@@ -56,7 +65,7 @@ def _read_zip(name: str, window: Window) -> Container | None:
     order = members.get(f"{root}/byteorder")
     swapped = order is not None and _read_order(read_member(window, order, 16))
     script = f"{root}/constants.pkl" in members
-    listed, metadata, hints = list[Placed](), dict[str, str](), NO_HINTS
+    listed, metadata, hints = list[TensorLocation](), dict[str, str](), NO_HINTS
     for pickle, folder, prefix in (("data", "data", ""), ("constants", "constants", "CONSTANTS.c")):
         if (entry := members.get(f"{root}/{pickle}.pkl")) is None:
             continue
@@ -79,7 +88,7 @@ def _read_legacy(name: str, window: Window) -> Container:
     magic, version, system = read_pickle(cursor), read_pickle(cursor), read_pickle(cursor)
     if magic != _LEGACY_MAGIC or version != _LEGACY_VERSION or not is_dict(system):
         refuse("WEIGHTS-34", "has an unknown version of PyTorch's legacy format")
-    persistent = list[Persistent]()
+    persistent = list[PersistentId]()
     tensors, metadata, hints = list_tensors(read_pickle(cursor, persistent))
     keys = read_pickle(cursor)
     if not is_list(keys) or not all(isinstance(key, str) for key in keys):
@@ -120,7 +129,9 @@ def _find_member(members: dict[str, ZipEntry], path: str, storage: Storage) -> _
     return member.begin, member.end, member.size if member.method == DEFLATED else -1
 
 
-def _read_places(cursor: Cursor, keys: list[str], persistent: list[Persistent], *, swapped: bool) -> dict[str, _Place]:
+def _read_places(
+    cursor: Cursor, keys: list[str], persistent: list[PersistentId], *, swapped: bool
+) -> dict[str, _Place]:
     """Return the byte range of each storage in a legacy file, whose counts use the file's byte order."""
     widths = dict[str, int]()
     for storage in (read_storage(reference.pid) for reference in persistent):
@@ -142,11 +153,11 @@ def _read_places(cursor: Cursor, keys: list[str], persistent: list[Persistent], 
 
 def _place(
     name: str, tensors: list[tuple[str, TensorValue, Owner]], find: Callable[[Storage], _Place], *, swapped: bool
-) -> list[Placed]:
-    placed = list[Placed]()
+) -> list[TensorLocation]:
+    placed = list[TensorLocation]()
     for title, tensor, owner in tensors:
         source = _make_source(name, tensor, find(tensor.storage), swapped=swapped)
-        placed.append(Placed(title, tensor.dtype, tensor.shape, source, owner))
+        placed.append(TensorLocation(title, tensor.dtype, tensor.shape, source, owner))
     return placed
 
 
@@ -162,13 +173,13 @@ def _make_source(name: str, tensor: TensorValue, place: _Place, *, swapped: bool
     if unpacked >= 0:
         if not dense or skip + count > unpacked:
             refuse("WEIGHTS-16", "holds a view of a storage that is compressed in the zip")
-        return Deflated(name, begin, end, skip, count, unpacked, swap)
+        return DeflatedBytes(name, begin, end, skip, count, unpacked, swap)
     last = skip + (sum((side - 1) * step for side, step in zip(shape, strides, strict=True)) + 1) * item
     if begin + last > end:
         refuse("WEIGHTS-36", f"a tensor ends {begin + last - end} bytes past its storage")
     if dense and swap == 1:
         return Span(name, begin + skip, begin + skip + count)
-    return Strided(name, begin + skip, begin + last, item, shape, strides, swap)
+    return StridedBytes(name, begin + skip, begin + last, item, shape, strides, swap)
 
 
 def _squeeze(shape: tuple[int, ...], strides: tuple[int, ...]) -> tuple[tuple[int, ...], tuple[int, ...]]:

@@ -13,9 +13,18 @@ from math import prod
 from typing import Any, NamedTuple, cast
 
 from glasslog_host.errors import refuse
-from glasslog_lab.weights.layout import AVERAGES, NO_HINTS, TENSORS_MAX, WEIGHTS, Hints, Owner
-from glasslog_lab.weights.pickles import Global, Made, OddKey, Value, is_dict, is_holder, is_list, is_tuple
-from glasslog_lab.weights.torch_tensors import TensorValue, read_tensor
+from glasslog_lab.weights.readers.safe_pickle import (
+    Global,
+    OddKey,
+    PickledCall,
+    Value,
+    is_dict,
+    is_holder,
+    is_list,
+    is_tuple,
+)
+from glasslog_lab.weights.readers.tensor_layout import AVERAGES, NO_HINTS, TENSORS_MAX, WEIGHTS, Hints, Owner
+from glasslog_lab.weights.readers.torch_tensors import TensorValue, read_tensor
 
 STATE_DICT_KEYS = ("state_dict", "model_state_dict")
 MODEL_KEYS = frozenset({"model", "model_state", "module", "net", "network", "weights", "params"})
@@ -72,7 +81,7 @@ def list_tensors(root: Value) -> tuple[list[tuple[str, TensorValue, Owner]], dic
 
 
 def _is_array(value: Value) -> bool:
-    if not isinstance(value, Made) or not isinstance(value.maker, Global):
+    if not isinstance(value, PickledCall) or not isinstance(value.maker, Global):
         return False
     return value.maker.module.partition(".")[0] in ("numpy", "jax") and value.maker.name in _ARRAY_MAKERS
 
@@ -95,7 +104,7 @@ def _find_parallelism(root: Value) -> str | None:
     if not is_dict(root):
         return None
     args = root.get("args") if "checkpoint_version" in root else None
-    settings = args.states[0] if isinstance(args, Made) and args.states and is_dict(args.states[0]) else root
+    settings = args.states[0] if isinstance(args, PickledCall) and args.states and is_dict(args.states[0]) else root
     if "mp_world_size" in root and is_list(root.get("num_experts")) and root["num_experts"]:
         return "num_experts"
     sizes = {key: size for key in _PARALLEL_SIZES if isinstance(size := settings.get(key), int)}
@@ -103,7 +112,7 @@ def _find_parallelism(root: Value) -> str | None:
 
 
 def _is_mapping(root: Value) -> bool:
-    return is_dict(root) or (isinstance(root, Made) and bool(root.entries))
+    return is_dict(root) or (isinstance(root, PickledCall) and bool(root.entries))
 
 
 def _walk(root: Value) -> Iterator[tuple[TensorPlace, TensorValue | None]]:
@@ -119,7 +128,7 @@ def _walk(root: Value) -> Iterator[tuple[TensorPlace, TensorValue | None]]:
             refuse("WEIGHTS-31", f"the pickle's values are reached by more than {VISITS_MAX} paths")
         if not is_holder(value) or id(value) in above:
             continue
-        if isinstance(value, Made) and (tensor := read_tensor(value)) is not None:
+        if isinstance(value, PickledCall) and (tensor := read_tensor(value)) is not None:
             tensors += 1
             if tensors > TENSORS_MAX:
                 refuse("WEIGHTS-15", f"holds more than {TENSORS_MAX} tensors")
@@ -145,9 +154,9 @@ def _key_matches(pattern: re.Pattern[str], root: Value, name: str, child: Value)
     """Return whether a top-level key matches ``pattern``; a lone tensor counts only next to a state dict."""
     if not _is_mapping(root) or pattern.search(name) is None:
         return False
-    if not isinstance(child, Made) or read_tensor(child) is None:
+    if not isinstance(child, PickledCall) or read_tensor(child) is None:
         return True
-    entries = root.entries if isinstance(root, Made) else root
+    entries = root.entries if isinstance(root, PickledCall) else root
     return any(_is_mapping(entries.get(key)) for key in (*STATE_DICT_KEYS, *MODEL_KEYS))
 
 
@@ -155,7 +164,7 @@ def _is_training_state(value: Value) -> bool:
     """Return whether a value looks like ``Optimizer.state_dict()`` or the state of random number generators."""
     if is_tuple(value) and len(value) > 1 and value[0] == "MT19937" and _is_array(value[1]):  # numpy.random.get_state()
         return True
-    entries: object = value.entries if isinstance(value, Made) else value
+    entries: object = value.entries if isinstance(value, PickledCall) else value
     if not is_dict(entries):
         return False
     return entries.keys() >= _STATE or entries.keys() >= _RANDOM
@@ -169,7 +178,7 @@ def _children(value: Value) -> Iterator[tuple[str, Value]]:
     elif is_list(value) or is_tuple(value):
         for at, child in enumerate(value):
             yield str(at), child
-    elif isinstance(value, Made):
+    elif isinstance(value, PickledCall):
         yield from _children(value.entries)
         yield from _children(value.items)
         for state in value.states:
@@ -197,7 +206,7 @@ def _state_children(state: Value) -> Iterator[tuple[str, Value]]:
 
 def _list_hidden(value: Value) -> set[str]:
     """Return the names of the non-persistent buffers, which PyTorch omits from a state dict."""
-    if not isinstance(value, Made):
+    if not isinstance(value, PickledCall):
         return set()
     listed = [*value.items]
     if is_tuple(value.args):

@@ -15,9 +15,9 @@ from typing import NoReturn, cast
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.weights.dtypes import SAFETENSORS_BITS
-from glasslog_lab.weights.layout import DIMENSIONS_MAX, TENSORS_MAX, Container, Placed, Span
-from glasslog_lab.weights.windows import Window
+from glasslog_lab.weights.readers.dtypes import SAFETENSORS_BITS
+from glasslog_lab.weights.readers.random_access import Window
+from glasslog_lab.weights.readers.tensor_layout import DIMENSIONS_MAX, TENSORS_MAX, Container, Span, TensorLocation
 
 HEADER_BYTES_MAX = 20_000_000  # a fifth of the reference implementation's limit: parsing takes ten times the memory
 PREFIX_BYTES = 8
@@ -60,12 +60,12 @@ def parse_header(name: str, header: bytes, start: int, size: int) -> Container:
     texts = cast("dict[str, object]", metadata).values() if isinstance(metadata, dict) else [None]
     if not all(isinstance(text, str) for text in texts):
         refuse("TENSOR-05", "__metadata__ is not a map from text to text")
-    placed, last = list[Placed](), 0
+    placed, last = list[TensorLocation](), 0
     for begin, end, title, dtype, shape in sorted(_parse_tensor(title, entry) for title, entry in described.items()):
         if begin != last:
             kind = "overlaps the tensor before it" if begin < last else "leaves a hole before it"
             refuse("TENSOR-09", f"tensor {quote(title)} at byte {begin} {kind}, which ends at {last}")
-        placed.append(Placed(title, dtype, shape, Span(name, start + begin, start + end)))
+        placed.append(TensorLocation(title, dtype, shape, Span(name, start + begin, start + end)))
         last = end
     if start + last != size:
         refuse("TENSOR-09", f"the tensors end at byte {last} of {size - start}")

@@ -10,9 +10,9 @@ from typing import Any
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.weights.dtypes import BITS, TORCH_DTYPES, TORCH_STORAGES
-from glasslog_lab.weights.layout import AbsentWeightsError, check_shape
-from glasslog_lab.weights.pickles import Global, Made, Persistent, is_list, is_tuple
+from glasslog_lab.weights.readers.dtypes import BITS, TORCH_DTYPES, TORCH_STORAGES
+from glasslog_lab.weights.readers.safe_pickle import Global, PersistentId, PickledCall, is_list, is_tuple
+from glasslog_lab.weights.readers.tensor_layout import AbsentWeightsError, check_shape
 
 _BAD = "WEIGHTS-33"
 _UNSUPPORTED = "WEIGHTS-16"
@@ -44,7 +44,7 @@ class TensorValue:
     strides: tuple[int, ...]
 
 
-def read_tensor(value: Made) -> TensorValue | None:
+def read_tensor(value: PickledCall) -> TensorValue | None:
     """Return the tensor that a pickled call would build; None if it would build something else.
 
     Raises:
@@ -68,7 +68,7 @@ def read_tensor(value: Made) -> TensorValue | None:
     return _read(value.args, is_typed=maker.name == _PLAIN[-1])
 
 
-def _check_present(value: Made, maker: Global) -> None:
+def _check_present(value: PickledCall, maker: Global) -> None:
     if maker.name == "_rebuild_meta_tensor_no_storage":
         raise AbsentWeightsError(_UNSUPPORTED, "holds tensors on the meta device, which have no values")
     args = list(value.args) if maker.name == "_rebuild_from_type_v2" and is_tuple(value.args) else []
@@ -106,7 +106,7 @@ def _storage_dtype(kind: str) -> str | None:
     return TORCH_STORAGES[kind]
 
 
-def _unwrap(value: Made, maker: Global) -> Made | None:
+def _unwrap(value: PickledCall, maker: Global) -> PickledCall | None:
     args = value.args
     if not is_tuple(args) or not args:
         return None
@@ -114,15 +114,15 @@ def _unwrap(value: Made, maker: Global) -> Made | None:
     if (maker.module == "torch._utils" and maker.name in _WRAPPED) or (
         maker.module == "torch.nn.parameter" and maker.name in ("Parameter", "Buffer")
     ):
-        return parts[0] if isinstance(parts[0], Made) else None
+        return parts[0] if isinstance(parts[0], PickledCall) else None
     if maker.module in ("torch._tensor", "torch._utils") and maker.name == "_rebuild_from_type_v2" and len(parts) > 2:
-        return Made(parts[0], parts[2])
+        return PickledCall(parts[0], parts[2])
     return None
 
 
 def _read(args: Any, *, is_typed: bool) -> TensorValue:  # noqa: ANN401 - an untrusted value
     match args if is_tuple(args) else ():
-        case (Persistent(pid=pid), int(offset), shape, strides, *rest):
+        case (PersistentId(pid=pid), int(offset), shape, strides, *rest):
             storage, more = read_storage(pid), rest[2:]  # skip requires_grad and the hooks
         case _:
             raise OperatingError(_BAD, "a tensor is not described by storage, offset, size and stride")
@@ -145,7 +145,7 @@ def _read(args: Any, *, is_typed: bool) -> TensorValue:  # noqa: ANN401 - an unt
 
 def read_sizes(value: Any) -> tuple[int, ...]:  # noqa: ANN401 - an untrusted value
     """Return a pickled shape, offset or stride; raises OperatingError WEIGHTS-33."""
-    if isinstance(value, Made) and value.is_a("torch", "Size") and is_tuple(value.args) and value.args:
+    if isinstance(value, PickledCall) and value.is_a("torch", "Size") and is_tuple(value.args) and value.args:
         return read_sizes(value.args[0])
     if is_list(value):
         return read_sizes(tuple(value))

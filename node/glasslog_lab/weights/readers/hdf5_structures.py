@@ -6,8 +6,8 @@ import struct
 from collections.abc import Iterator
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab.weights.dtypes import BITS
-from glasslog_lab.weights.windows import Window
+from glasslog_lab.weights.readers.dtypes import BITS
+from glasslog_lab.weights.readers.random_access import Window
 
 BAD = "WEIGHTS-71"
 NOWHERE = (1 << 64) - 1  # HDF5's undefined address
@@ -27,7 +27,7 @@ class UnreadError(Exception):
     """The file is valid, but uses an HDF5 feature that is not supported."""
 
 
-class Parts:
+class MetadataReader:
     """A budgeted reader of the HDF5 metadata in bytes ``[begin, end)`` of a file."""
 
     def __init__(self, window: Window, begin: int, end: int) -> None:
@@ -159,13 +159,13 @@ def read_link(data: bytes) -> tuple[str, int]:
     end = at + width + length
     if len(data) < end + 8:
         refuse(BAD, "has a link that is cut short")
-    return Parts.text(data[at + width : end]), int.from_bytes(data[end : end + 8], "little")
+    return MetadataReader.text(data[at + width : end]), int.from_bytes(data[end : end + 8], "little")
 
 
 class LinkHeap:
     """A fractal heap of links: rows of blocks that double in size, addressed by heap offset."""
 
-    def __init__(self, parts: Parts, at: int) -> None:
+    def __init__(self, parts: MetadataReader, at: int) -> None:
         self._parts = parts
         head = parts.expect(at, b"FRHP", 144)
         self._id_bytes, filters, _, object_max = struct.unpack("<2HBI", head[5:14])

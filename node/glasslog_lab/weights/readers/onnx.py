@@ -12,22 +12,22 @@ from typing import NamedTuple
 
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.weights.dtypes import BITS, ONNX_DTYPES, byte_count, refuse_type
-from glasslog_lab.weights.layout import (
+from glasslog_lab.weights.readers.dtypes import BITS, ONNX_DTYPES, byte_count, refuse_type
+from glasslog_lab.weights.readers.protobuf import BYTES, CODE, FIELDS_MAX, FIXED32, FIXED64, VARINT, Field, Message
+from glasslog_lab.weights.readers.random_access import Window
+from glasslog_lab.weights.readers.tensor_layout import (
     DIMENSIONS_MAX,
     TENSORS_MAX,
     Container,
     Owner,
-    Pieces,
-    Placed,
+    ScatteredBytes,
     Span,
     TensorBytes,
+    TensorLocation,
     Varints,
     check_shape,
     is_below,
 )
-from glasslog_lab.weights.protobuf import BYTES, CODE, FIELDS_MAX, FIXED32, FIXED64, VARINT, Field, Message
-from glasslog_lab.weights.windows import Window
 
 DEPTH_MAX = 16
 _BAD = "WEIGHTS-51"
@@ -65,7 +65,7 @@ def read_onnx(name: str, window: Window, find_size: FindSize) -> Container:
     """
     model = Message(window, 0, window.size, [FIELDS_MAX])
     metadata, waiting = _read_model(model)
-    placed = list[Placed]()
+    placed = list[TensorLocation]()
     while waiting:
         graph = waiting.pop()
         if graph.depth > DEPTH_MAX:
@@ -103,7 +103,9 @@ def _read_model(model: Message) -> tuple[dict[str, str], list[_Graph]]:
     return metadata, graphs
 
 
-def _read_graph(name: str, graph: _Graph, placed: list[Placed], waiting: list[_Graph], find_size: FindSize) -> None:
+def _read_graph(
+    name: str, graph: _Graph, placed: list[TensorLocation], waiting: list[_Graph], find_size: FindSize
+) -> None:
     message, number = graph.message, 0
     for field in message.fields():
         if field.number == 5 and graph.nodes == 1:
@@ -117,7 +119,13 @@ def _read_graph(name: str, graph: _Graph, placed: list[Placed], waiting: list[_G
 
 
 def _read_node(
-    name: str, graph: _Graph, node: Message, number: int, placed: list[Placed], waiting: list[_Graph], find: FindSize
+    name: str,
+    graph: _Graph,
+    node: Message,
+    number: int,
+    placed: list[TensorLocation],
+    waiting: list[_Graph],
+    find: FindSize,
 ) -> None:
     attributes, output, title, kind = list[Field](), None, "", ""
     for field in node.fields():
@@ -196,7 +204,7 @@ class _Parts:
 
 def read_tensor(
     name: str, message: Message, prefix: str, title: str | None, owner: Owner, find_size: FindSize
-) -> Placed | None:
+) -> TensorLocation | None:
     """Locate a TensorProto's tensor, named ``prefix`` plus ``title`` or its own name; None for a string tensor.
 
     Raises:
@@ -226,7 +234,7 @@ def read_tensor(
         refuse(_BAD, f"tensor {quote(full)} is kept in two places")
     else:
         source = _place(name, full, dtype, filled[0], parts.runs[filled[0]], count)
-    return Placed(full, dtype, shape, source, owner)
+    return TensorLocation(full, dtype, shape, source, owner)
 
 
 def _place(name: str, full: str, dtype: str, number: int, runs: list[Field], count: int) -> TensorBytes:
@@ -247,7 +255,7 @@ def _place(name: str, full: str, dtype: str, number: int, runs: list[Field], cou
     single = FIXED32 if width == 4 else FIXED64
     if any(field.kind not in (BYTES, single) for field in runs) or total != length:
         refuse(_BAD, f"tensor {quote(full)} has {total} bytes, its shape needs {length}")
-    return Span(name, *places[0]) if len(places) == 1 else Pieces(name, places)
+    return Span(name, *places[0]) if len(places) == 1 else ScatteredBytes(name, places)
 
 
 def _list_lengths(dtype: str, length: int) -> tuple[int, ...]:

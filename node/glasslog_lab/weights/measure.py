@@ -24,12 +24,14 @@ from glasslog_lab.cache import Cache
 from glasslog_lab.locations import Location, Skip, Where, as_location
 from glasslog_lab.names import Spellings
 from glasslog_lab.walking import SMALL_BYTES, FileKey, Place, find_size
-from glasslog_lab.weights.archives import check_members
 from glasslog_lab.weights.completeness import describe_packing
-from glasslog_lab.weights.containers import as_unread, describe_unread, read_container, read_tensor_bytes
-from glasslog_lab.weights.files import HashedFile, HashedTensor, OpenFile, Progress, open_file
-from glasslog_lab.weights.hashing import DIGESTS, Digest, Sink, hash_file
-from glasslog_lab.weights.joining import (
+from glasslog_lab.weights.files import HashedFile, HashedTensor, OpenFile, Progress, check_members, open_file
+from glasslog_lab.weights.hashing.digest_cache import DigestCache
+from glasslog_lab.weights.hashing.file_digests import BATCH_FILES, DIGESTS, Digest, Sink, hash_file, hash_small_files
+from glasslog_lab.weights.model_selection import ONLY_STATE, Selection, drop_bookkeeping
+from glasslog_lab.weights.readers.dispatch import as_unread, describe_unread, read_container, read_tensor_bytes
+from glasslog_lab.weights.readers.tensor_layout import DISTRIBUTED, ByteRun, ChunkedBytes, Container, Span, TensorBytes
+from glasslog_lab.weights.shards import (
     READING,
     FoundModel,
     choose_model,
@@ -41,13 +43,9 @@ from glasslog_lab.weights.joining import (
     set_aside,
     take_weights,
 )
-from glasslog_lab.weights.known import FileCache
-from glasslog_lab.weights.layout import DISTRIBUTED, ByteRun, Chunked, Container, Span, TensorBytes
-from glasslog_lab.weights.selecting import ONLY_STATE, Selection, narrow
-from glasslog_lab.weights.small_files import BATCH_FILES, hash_small_files
 
 if TYPE_CHECKING:
-    from glasslog_lab.weights.windows import Opener
+    from glasslog_lab.weights.readers.random_access import Opener
 
 CONTENT_FREE_BYTES = 1 << 30  # tensors may add up to this many bytes, whatever their file's size
 CONTENT_RATIO_MAX = 8  # plus this multiple of the file's size
@@ -56,7 +54,7 @@ _SMALL_OBJECT_BYTES = 4 << 20
 
 
 @dataclass(frozen=True)
-class ModelMeasured:
+class ModelMeasurement:
     """The result of measuring a model. ``tensors`` and ``optimizer`` are sorted bytewise by name, ``files`` by path.
 
     ``format`` is the tensors' file format, or ``files`` if none were read. ``metadata`` comes from that file and is in
@@ -141,7 +139,7 @@ def measure(  # noqa: PLR0913  independent keyword options
     threads: int | None = None,
     watchers: Mapping[TensorBytes, Sink] | None = None,
     reading: int = READING,
-) -> ModelMeasured:
+) -> ModelMeasurement:
     """Digest the model in the file, folder or shard index at ``path``, without running any of its code.
 
     Args:
@@ -167,7 +165,7 @@ def measure(  # noqa: PLR0913  independent keyword options
     listed = list_model(location, follow=follow, as_files=as_files, skip=skip, reading=reading)
     on_listed(listed.keys(), requested)
     cores = 1 if threads == 1 else os.cpu_count() or 1
-    known = None if cache is None or location.objects is not None else FileCache(cache)
+    known = None if cache is None or location.objects is not None else DigestCache(cache)
     files = _Job(listed, requested, known, on_read, as_files, cores, watchers or {}).run(location, threads)
     model, earlier = FoundModel(), FoundModel()
     if "tensors" in requested and reading == 1:
@@ -175,10 +173,10 @@ def measure(  # noqa: PLR0913  independent keyword options
     elif "tensors" in requested:
         with suppress(OperatingError):
             earlier = _choose_by_name(location, files, main, weights)[1]
-        files = set_aside([*map(narrow, files)], main)
+        files = set_aside([*map(drop_bookkeeping, files)], main)
         files = files if weights is None else take_weights(files, weights)
         model = Selection(location, listed, files).choose(main)
-    return ModelMeasured(
+    return ModelMeasurement(
         name=location.name,
         format=model.format,
         tensors=tuple(sort_tensors(model.tensors)),
@@ -214,7 +212,7 @@ class _Job:
 
     places: Mapping[str, Place]
     digests: frozenset[Digest]
-    cache: FileCache | None
+    cache: DigestCache | None
     on_progress: Progress
     as_files: bool
     cores: int
@@ -404,7 +402,7 @@ class _Job:
 
     def _check_length(self, file: OpenFile, sources: Collection[TensorBytes]) -> None:
         """Refuse tensors that add up to far more bytes than their files, as many views of one storage can."""
-        shards = {chunk.file for source in sources if isinstance(source, Chunked) for chunk in source.chunks}
+        shards = {chunk.file for source in sources if isinstance(source, ChunkedBytes) for chunk in source.chunks}
         room = {name: self._find_size(name) for name in {source.file for source in sources} | shards}
         most = CONTENT_FREE_BYTES + CONTENT_RATIO_MAX * sum(room.values())
         total = sum(source.length for source in sources)

@@ -11,9 +11,9 @@ from typing import Any
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.weights.dtypes import GGML_TYPES, refuse_type
-from glasslog_lab.weights.layout import TENSORS_MAX, Container, Placed, Span, check_shape
-from glasslog_lab.weights.windows import Cursor, Window
+from glasslog_lab.weights.readers.dtypes import GGML_TYPES, refuse_type
+from glasslog_lab.weights.readers.random_access import Cursor, Window
+from glasslog_lab.weights.readers.tensor_layout import TENSORS_MAX, Container, Span, TensorLocation, check_shape
 
 MAGIC = b"GGUF"
 _SHORT = "WEIGHTS-40"
@@ -142,8 +142,8 @@ class _Reader:
 
 def _place(
     name: str, infos: list[tuple[str, str, tuple[int, ...], int, int]], start: int, alignment: int, size: int
-) -> list[Placed]:
-    placed, end = list[Placed](), start
+) -> list[TensorLocation]:
+    placed, end = list[TensorLocation](), start
     for title, dtype, shape, offset, length in sorted(infos, key=lambda info: info[3:]):
         begin = start + offset
         if offset % alignment or begin < end:
@@ -153,7 +153,7 @@ def _place(
         end = begin + length
         if end > size:
             refuse(_SHORT, f"ends early: tensor {quote(title)} ends at byte {end} of {size}")
-        placed.append(Placed(title, dtype, shape, Span(name, begin, end)))
+        placed.append(TensorLocation(title, dtype, shape, Span(name, begin, end)))
     if size - end >= alignment and infos:
         refuse("WEIGHTS-42", f"has {size - end} bytes after its last tensor")
     return placed

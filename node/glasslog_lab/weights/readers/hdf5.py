@@ -14,32 +14,32 @@ from typing import NamedTuple
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.weights.dtypes import BITS, SWAP, byte_count
-from glasslog_lab.weights.hdf5_parts import (
+from glasslog_lab.weights.readers.dtypes import BITS, SWAP, byte_count
+from glasslog_lab.weights.readers.hdf5_structures import (
     BAD,
     NAME_BYTES_MAX,
     NOWHERE,
     Kind,
     LinkHeap,
-    Parts,
+    MetadataReader,
     UnreadError,
     read_link,
     read_shape,
     read_type,
 )
-from glasslog_lab.weights.layout import (
+from glasslog_lab.weights.readers.random_access import Window
+from glasslog_lab.weights.readers.tensor_layout import (
     TENSORS_MAX,
     Container,
     Owner,
-    Placed,
     Span,
-    Strided,
+    StridedBytes,
     TensorBytes,
+    TensorLocation,
     check_shape,
     list_strides,
 )
-from glasslog_lab.weights.windows import Window
-from glasslog_lab.weights.zips import STORED, read_directory
+from glasslog_lab.weights.readers.zip_archive import STORED, read_directory
 
 SIGNATURE = b"\x89HDF\r\n\x1a\n"
 WEIGHTS_NAME = "model.weights.h5"  # the entry of a ``.keras`` archive
@@ -72,7 +72,7 @@ def read_hdf5(name: str, window: Window) -> Container | None:
         if member is None or member.method != STORED:
             return None
         begin, end = member.begin, member.end
-    parts = Parts(window, begin, end)
+    parts = MetadataReader(window, begin, end)
     try:
         return Container("hdf5", tuple(_walk(name, parts, _find_root(parts))))
     except UnreadError:
@@ -81,7 +81,7 @@ def read_hdf5(name: str, window: Window) -> Container | None:
         raise OperatingError(BAD, "has a truncated header message") from error
 
 
-def _find_root(parts: Parts) -> int:
+def _find_root(parts: MetadataReader) -> int:
     """Return the offset of the root group's header."""
     head = parts.read(0, 16)
     if head[:8] != SIGNATURE:
@@ -105,7 +105,7 @@ def _find_root(parts: Parts) -> int:
     return root
 
 
-def _walk(name: str, parts: Parts, root: int) -> Iterator[Placed]:
+def _walk(name: str, parts: MetadataReader, root: int) -> Iterator[TensorLocation]:
     waiting: list[tuple[tuple[str, ...], int, frozenset[int]]] = [((), root, frozenset())]
     found = 1
     while waiting:
@@ -125,7 +125,7 @@ def _walk(name: str, parts: Parts, root: int) -> Iterator[Placed]:
                     refuse("WEIGHTS-15", f"holds more than {_OBJECTS_MAX} groups and datasets")
 
 
-def _read_messages(parts: Parts, at: int) -> Iterator[_Message]:
+def _read_messages(parts: MetadataReader, at: int) -> Iterator[_Message]:
     """Yield the messages of an object's header, in either of its two forms."""
     head = parts.read(at, 16)
     second = head[:4] == b"OHDR"
@@ -159,7 +159,7 @@ def _read_messages(parts: Parts, at: int) -> Iterator[_Message]:
             here += front + length
 
 
-def _list_links(parts: Parts, messages: list[_Message]) -> Iterator[tuple[str, int]]:
+def _list_links(parts: MetadataReader, messages: list[_Message]) -> Iterator[tuple[str, int]]:
     """Yield the name and offset of each object in a group."""
     for message in messages:
         if message.kind == _SYMBOLS:
@@ -173,7 +173,7 @@ def _list_links(parts: Parts, messages: list[_Message]) -> Iterator[tuple[str, i
                 yield from LinkHeap(parts, heap).list_links(index)
 
 
-def _read_symbols(parts: Parts, tree: int, heap: int) -> Iterator[tuple[str, int]]:
+def _read_symbols(parts: MetadataReader, tree: int, heap: int) -> Iterator[tuple[str, int]]:
     """Yield the entries of a symbol table, whose nodes are in a B-tree and whose names are in a heap."""
     head = parts.expect(heap, b"HEAP", 32)
     size, _, names = struct.unpack("<3Q", head[8:32])
@@ -199,7 +199,9 @@ def _read_symbols(parts: Parts, tree: int, heap: int) -> Iterator[tuple[str, int
             refuse(BAD, f"has no node of a group at byte {at}, where a link points")
 
 
-def _read_dataset(name: str, parts: Parts, path: tuple[str, ...], messages: list[_Message]) -> Placed | None:
+def _read_dataset(
+    name: str, parts: MetadataReader, path: tuple[str, ...], messages: list[_Message]
+) -> TensorLocation | None:
     """Locate an HDF5 dataset; return None if it holds text or has a null dataspace."""
     kinds = {message.kind: message for message in messages}
     if not path or not {_DATASPACE, _DATATYPE} <= kinds.keys():
@@ -222,14 +224,16 @@ def _read_dataset(name: str, parts: Parts, path: tuple[str, ...], messages: list
     return _place(name, path, kind, shape, start, start + needed)
 
 
-def _place(file: str, path: tuple[str, ...], kind: Kind, shape: tuple[int, ...], begin: int, end: int) -> Placed:
+def _place(
+    file: str, path: tuple[str, ...], kind: Kind, shape: tuple[int, ...], begin: int, end: int
+) -> TensorLocation:
     (dtype, swapped), (top, *below) = kind, path
     source: TensorBytes = Span(file, begin, end)
     if swapped and end > begin:
         item = BITS[dtype] // 8
-        source = Strided(file, begin, end, item, shape, list_strides(shape), SWAP.get(dtype, item))
+        source = StridedBytes(file, begin, end, item, shape, list_strides(shape), SWAP.get(dtype, item))
     name = "/".join(below if top == _MODEL and below else path)
-    return Placed(name, dtype, shape, source, Owner.OPTIMIZER if top in _TRAINING else Owner.MODEL)
+    return TensorLocation(name, dtype, shape, source, Owner.OPTIMIZER if top in _TRAINING else Owner.MODEL)
 
 
 def _read_layout(message: _Message) -> tuple[int, int]:

@@ -13,24 +13,32 @@ from typing import Any, NoReturn, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.weights.checkpoints import AVERAGE, TRAINING, TensorPlace, arrange, find_model
-from glasslog_lab.weights.dtypes import BITS, TORCH_DTYPES
-from glasslog_lab.weights.layout import DISTRIBUTED, Chunk, Chunked, Container, Placed, check_shape, is_below
-from glasslog_lab.weights.pickles import (
+from glasslog_lab.weights.readers.checkpoints import AVERAGE, TRAINING, TensorPlace, arrange, find_model
+from glasslog_lab.weights.readers.dtypes import BITS, TORCH_DTYPES
+from glasslog_lab.weights.readers.pytorch import read_pytorch
+from glasslog_lab.weights.readers.random_access import Cursor, Opener, Window
+from glasslog_lab.weights.readers.safe_pickle import (
     MEMORY_MAX,
     Global,
-    Made,
     OddKey,
+    PickledCall,
     Value,
     is_dict,
     is_list,
     is_tuple,
     read_pickle,
 )
-from glasslog_lab.weights.pytorch import read_pytorch
-from glasslog_lab.weights.sources import CHUNK_BYTES, read_source
-from glasslog_lab.weights.torch_tensors import read_sizes
-from glasslog_lab.weights.windows import Cursor, Opener, Window
+from glasslog_lab.weights.readers.tensor_bytes import CHUNK_BYTES, read_source
+from glasslog_lab.weights.readers.tensor_layout import (
+    DISTRIBUTED,
+    ChunkedBytes,
+    Container,
+    ShardChunk,
+    TensorLocation,
+    check_shape,
+    is_below,
+)
+from glasslog_lab.weights.readers.torch_tensors import read_sizes
 
 METADATA_MEMORY_MAX = 2 << 30
 SIDE_BY_SIDE_MAX = 256  # chunks that share a row; each keeps a file open while the row is read
@@ -38,7 +46,7 @@ _MEMORY_PER_BYTE = 64
 _BAD = "WEIGHTS-34"
 
 # The read order of a tensor: steps of (element count, chunk) or (repeat count, nested plan).
-_Plan: TypeAlias = "list[tuple[int, Chunk | _Plan]]"
+_Plan: TypeAlias = "list[tuple[int, ShardChunk | _Plan]]"
 
 
 def read_metadata(name: str, window: Window, find_size: Callable[[str], int]) -> Container:
@@ -54,15 +62,17 @@ def read_metadata(name: str, window: Window, find_size: Callable[[str], int]) ->
     if not is_dict(entries):
         _malformed("list of tensors")
     stored = _read_storage(name[: name.rfind("/") + 1], fields.get("storage_data"), keys, find_size)
-    places, sources = list[TensorPlace](), list[tuple[str, Chunked]]()
+    places, sources = list[TensorPlace](), list[tuple[str, ChunkedBytes]]()
     for key, entry in entries.items():
-        if isinstance(entry, Made) and entry.is_a("torch.distributed.checkpoint.metadata", "BytesStorageMetadata"):
+        if isinstance(entry, PickledCall) and entry.is_a(
+            "torch.distributed.checkpoint.metadata", "BytesStorageMetadata"
+        ):
             continue  # a value that is not a tensor
         sources.append(_read_tensor(name, str(key), _read_fields(entry), stored))
         places.append(_locate(str(key), paths.get(key) if is_dict(paths) else None, sources[-1][1].shape))
     names, metadata = arrange(places, nested=True)
     tensors = tuple(
-        Placed(title, dtype, source.shape, source, owner)
+        TensorLocation(title, dtype, source.shape, source, owner)
         for (title, owner), (dtype, source) in zip(names, sources, strict=True)
     )
     return Container(DISTRIBUTED, tensors, metadata, find_model(places, names, metadata))
@@ -105,15 +115,15 @@ def _read_storage(
 
 def _read_tensor(
     name: str, key: str, fields: dict[Any, Any], stored: dict[tuple[str, tuple[int, ...]], tuple[str, int, int]]
-) -> tuple[str, Chunked]:
+) -> tuple[str, ChunkedBytes]:
     properties, listed = fields.get("properties"), fields.get("chunks")
-    state = properties.states[0] if isinstance(properties, Made) and properties.states else None
+    state = properties.states[0] if isinstance(properties, PickledCall) and properties.states else None
     kind = state[0] if is_tuple(state) and state else _read_fields(properties).get("dtype")
     if not isinstance(kind, Global) or kind.name not in TORCH_DTYPES:
         refuse("WEIGHTS-16", f"the tensor {quote(key)} has an unknown type")
     if not is_list(listed):
         _malformed("list of chunks")
-    dtype, shape, chunks = TORCH_DTYPES[kind.name], read_sizes(fields.get("size")), dict[Chunk, None]()
+    dtype, shape, chunks = TORCH_DTYPES[kind.name], read_sizes(fields.get("size")), dict[ShardChunk, None]()
     check_shape(key, shape, _BAD)
     for chunk in map(_read_fields, listed):
         offsets, sizes = read_sizes(chunk.get("offsets")), read_sizes(chunk.get("sizes"))
@@ -124,15 +134,15 @@ def _read_tensor(
             refuse(_BAD, f"a chunk of {quote(key)} is outside the tensor")
         if (key, offsets) not in stored:
             refuse("WEIGHTS-52", f"no shard holds the chunk of {quote(key)} at {list(offsets)}")
-        chunks[Chunk(offsets, sizes, *stored[key, offsets])] = None
+        chunks[ShardChunk(offsets, sizes, *stored[key, offsets])] = None
     if sum(prod(chunk.sizes) for chunk in chunks) != prod(shape):
         refuse("WEIGHTS-52", f"the chunks of {quote(key)} do not add up to the tensor")
-    return dtype, Chunked(name, dtype, shape, tuple(chunks))
+    return dtype, ChunkedBytes(name, dtype, shape, tuple(chunks))
 
 
 def _read_fields(value: Value) -> dict[Any, Any]:
     """Return the attributes of a pickled dataclass."""
-    state = value.states[0] if isinstance(value, Made) and value.states else None
+    state = value.states[0] if isinstance(value, PickledCall) and value.states else None
     return state if is_dict(state) else _malformed("object")
 
 
@@ -140,7 +150,7 @@ def _malformed(what: str) -> NoReturn:
     refuse(_BAD, f"it has a malformed {what}")
 
 
-def read_chunked(source: Chunked, open_shard: Opener) -> Iterator[bytes]:
+def read_chunked(source: ChunkedBytes, open_shard: Opener) -> Iterator[bytes]:
     """Yield a tensor's canonical bytes. Row-major order visits each chunk front to back, so each is streamed once.
 
     Raises:
@@ -153,7 +163,7 @@ def read_chunked(source: Chunked, open_shard: Opener) -> Iterator[bytes]:
 
     def follow(plan: _Plan) -> Iterator[bytes]:
         for count, step in plan:
-            if isinstance(step, Chunk):
+            if isinstance(step, ShardChunk):
                 yield from streams[step].take(count * item)
             else:
                 for _ in range(count):
@@ -171,7 +181,7 @@ def read_chunked(source: Chunked, open_shard: Opener) -> Iterator[bytes]:
             stream.pieces.close()
 
 
-def _make_plan(chunks: Sequence[Chunk], shape: tuple[int, ...], axis: int) -> _Plan:
+def _make_plan(chunks: Sequence[ShardChunk], shape: tuple[int, ...], axis: int) -> _Plan:
     """Plan the reads for the axes from ``axis`` on, given the chunks that cover one index of the earlier axes."""
     if len(chunks) == 1 and chunks[0].sizes[axis:] == shape[axis:]:
         return [(prod(shape[axis:]), chunks[0])]
@@ -179,7 +189,7 @@ def _make_plan(chunks: Sequence[Chunk], shape: tuple[int, ...], axis: int) -> _P
         refuse(_BAD, "the chunks of a tensor overlap or leave a gap")
     spans = [(chunk.offsets[axis], chunk.offsets[axis] + chunk.sizes[axis]) for chunk in chunks]
     cuts = sorted({0, shape[axis], *(cut for span in spans for cut in span)})
-    numbers, groups = {cut: number for number, cut in enumerate(cuts)}, [list[Chunk]() for _ in cuts[1:]]
+    numbers, groups = {cut: number for number, cut in enumerate(cuts)}, [list[ShardChunk]() for _ in cuts[1:]]
     for chunk, (begin, end) in zip(chunks, spans, strict=True):
         for group in groups[numbers[begin] : numbers[end]]:
             group.append(chunk)
@@ -192,14 +202,14 @@ def _make_plan(chunks: Sequence[Chunk], shape: tuple[int, ...], axis: int) -> _P
     return plan
 
 
-def _read_chunk(chunk: Chunk, dtype: str, open_shard: Opener) -> Generator[bytes]:
+def _read_chunk(chunk: ShardChunk, dtype: str, open_shard: Opener) -> Generator[bytes]:
     with open_shard(chunk.file) as file:
         window = _Slice(file, chunk.begin, chunk.end - chunk.begin)
         try:
             container = read_pytorch(chunk.file, window)
         except OperatingError as error:
             raise OperatingError(error.code, f"its shard {quote(chunk.file)} is damaged: {error.fact}") from error
-        tensors = list[Placed]() if container is None else list(container.tensors)
+        tensors = list[TensorLocation]() if container is None else list(container.tensors)
         if [(tensor.dtype, tensor.shape) for tensor in tensors] != [(dtype, chunk.sizes)]:
             refuse(_BAD, f"its shard {quote(chunk.file)} does not have the listed chunk at byte {chunk.begin}")
         yield from read_source(tensors[0].source, window)

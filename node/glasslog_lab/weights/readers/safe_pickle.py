@@ -16,7 +16,7 @@ from typing import Any, Final, TypeAlias, TypeGuard
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.weights.windows import Cursor
+from glasslog_lab.weights.readers.random_access import Cursor
 
 MEMORY_MAX = 192 << 20  # the estimated bytes that one pickle's values may take
 OPCODES_MAX = 10_000_000
@@ -45,7 +45,7 @@ class Global:
 
 
 @dataclass(slots=True, eq=False)
-class Made:
+class PickledCall:
     """A call that the pickle would have made: callee, arguments, and the contents then added to its result."""
 
     maker: Value
@@ -60,7 +60,7 @@ class Made:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Persistent:
+class PersistentId:
     """A persistent ID, which the pickle leaves to its reader; PyTorch uses them for storages."""
 
     pid: Value
@@ -91,14 +91,14 @@ def is_dict(value: object) -> TypeGuard[dict[Any, Any]]:
     return isinstance(value, dict)
 
 
-def is_holder(value: object) -> TypeGuard[dict[Any, Any] | list[Any] | tuple[Any, ...] | Made]:
+def is_holder(value: object) -> TypeGuard[dict[Any, Any] | list[Any] | tuple[Any, ...] | PickledCall]:
     """Return whether a value can contain other values."""
-    return isinstance(value, dict | list | tuple | Made)
+    return isinstance(value, dict | list | tuple | PickledCall)
 
 
 def read_pickle(
     cursor: Cursor,
-    persistent: list[Persistent] | None = None,
+    persistent: list[PersistentId] | None = None,
     *,
     keys: list[Value] | None = None,
     memory_max: int | None = None,
@@ -132,7 +132,7 @@ class _Machine:
         self.memo = dict[int, Value]()
         self.spent = 0
         self.keys = keys
-        self.persistent = list[Persistent]()
+        self.persistent = list[PersistentId]()
 
     def run(self) -> Value:
         read, stop = self.cursor.read, b"."
@@ -223,7 +223,7 @@ class _Machine:
 
     def set_items(self, pairs: list[Value]) -> None:
         target = self.stack[-1]
-        entries = target.entries if isinstance(target, Made) else target
+        entries = target.entries if isinstance(target, PickledCall) else target
         if not isinstance(entries, dict) or len(pairs) % 2:
             raise ValueError
         self.pay(60 * len(pairs))
@@ -232,14 +232,14 @@ class _Machine:
 
     def append(self, values: list[Value]) -> None:
         target = self.stack[-1]
-        items = target.items if isinstance(target, Made) else target
+        items = target.items if isinstance(target, PickledCall) else target
         if not is_list(items):
             raise TypeError
         self.pay(16 * len(values))
         items.extend(values)
 
     def make(self, maker: Value, args: Value) -> None:
-        self.push(Made(maker, args), 300)
+        self.push(PickledCall(maker, args), 300)
 
     def reduce(self) -> None:
         args = self.pop()
@@ -248,7 +248,7 @@ class _Machine:
     def build(self) -> None:
         state = self.pop()
         target = self.stack[-1]
-        if not isinstance(target, Made):
+        if not isinstance(target, PickledCall):
             raise TypeError
         self.pay(16)
         target.states.append(state)
@@ -259,7 +259,7 @@ class _Machine:
         self.set_items(pairs)
 
     def build_set(self, name: str) -> None:
-        self.push(Made(Global("builtins", name), ()), 300)
+        self.push(PickledCall(Global("builtins", name), ()), 300)
 
     def frozen_set(self) -> None:
         values = self.pop_mark()
@@ -291,7 +291,7 @@ class _Machine:
         self.make(maker, args)
 
     def persist(self) -> None:
-        value = Persistent(self.pop())
+        value = PersistentId(self.pop())
         self.push(value, 80)
         self.persistent.append(value)
 

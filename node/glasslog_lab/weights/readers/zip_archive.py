@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.weights.windows import Window
+from glasslog_lab.weights.readers.random_access import Window
 
 STORED, DEFLATED = 0, 8
 DIRECTORY_BYTES_MAX = 32 << 20

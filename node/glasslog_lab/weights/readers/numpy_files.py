@@ -13,20 +13,20 @@ from typing import NamedTuple
 
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.weights.dtypes import BITS, NUMPY_DTYPES, SWAP, byte_count
-from glasslog_lab.weights.layout import (
+from glasslog_lab.weights.readers.dtypes import BITS, NUMPY_DTYPES, SWAP, byte_count
+from glasslog_lab.weights.readers.random_access import Window
+from glasslog_lab.weights.readers.tensor_layout import (
     DIMENSIONS_MAX,
     Container,
-    Deflated,
-    Placed,
+    DeflatedBytes,
     Span,
-    Strided,
+    StridedBytes,
     TensorBytes,
+    TensorLocation,
     check_shape,
     list_strides,
 )
-from glasslog_lab.weights.windows import Window
-from glasslog_lab.weights.zips import DEFLATED, STORED, ZipEntry, inflate, read_directory
+from glasslog_lab.weights.readers.zip_archive import DEFLATED, STORED, ZipEntry, inflate, read_directory
 
 MAGIC = b"\x93NUMPY"
 HEAD_BYTES = 12 + 65_536
@@ -60,7 +60,7 @@ def read_npy(name: str, window: Window) -> Container:
 
 def read_npz(name: str, window: Window) -> Container:
     """Return the arrays of a .npz file, named after their entries; raises as ``read_npy`` and ``read_directory``."""
-    placed = list[Placed]()
+    placed = list[TensorLocation]()
     for member in read_directory(window).values():
         head = bytearray()
         for piece in inflate(window, member):
@@ -116,7 +116,7 @@ def _read_shape(text: str) -> tuple[int, ...]:
     return tuple(int(side) for side in sides)
 
 
-def _place(name: str, title: str, header: _Header, member: ZipEntry) -> Placed:
+def _place(name: str, title: str, header: _Header, member: ZipEntry) -> TensorLocation:
     dtype, shape = header.dtype, header.shape
     item, length = BITS[dtype] // 8, byte_count(dtype, check_shape(title, shape, _BAD))
     if header.start + length != member.size:
@@ -128,8 +128,8 @@ def _place(name: str, title: str, header: _Header, member: ZipEntry) -> Placed:
     if member.method == DEFLATED:
         if is_turned:
             refuse("WEIGHTS-16", f"array {quote(title)} is column-major and compressed")
-        source = Deflated(name, member.begin, end, header.start, length, member.size, swap)
+        source = DeflatedBytes(name, member.begin, end, header.start, length, member.size, swap)
     elif is_turned or (swap > 1 and length):
         strides = tuple(accumulate((1, *shape[:-1]), int.__mul__)) if is_turned else list_strides(shape)
-        source = Strided(name, begin, end, item, shape, strides, swap)
-    return Placed(title, dtype, shape, source)
+        source = StridedBytes(name, begin, end, item, shape, strides, swap)
+    return TensorLocation(title, dtype, shape, source)

@@ -12,23 +12,23 @@ from glasslog_host.text_files import quote
 from glasslog_lab.locations import Skip, Where, as_location
 from glasslog_lab.names import Spellings, split_suffix
 from glasslog_lab.walking import FileKey, Place, find_size
-from glasslog_lab.weights.containers import read_container, read_tensor_bytes
 from glasslog_lab.weights.files import HashedFile, HashedTensor, open_file
-from glasslog_lab.weights.joining import is_index, list_model, read_index, set_aside
-from glasslog_lab.weights.layout import Placed
-from glasslog_lab.weights.selecting import Selection, narrow
+from glasslog_lab.weights.model_selection import Selection, drop_bookkeeping
+from glasslog_lab.weights.readers.dispatch import read_container, read_tensor_bytes
+from glasslog_lab.weights.readers.tensor_layout import TensorLocation
+from glasslog_lab.weights.shards import is_index, list_model, read_index, set_aside
 
 if TYPE_CHECKING:
-    from glasslog_lab.weights.numbers import Array
+    from glasslog_lab.weights.dequantize import Array
 
 _ELEMENTS = 1 << 18
 _TEXTS = frozenset({".json", ".jsonl", ".txt", ".md", ".py", ".jinja", ".yaml"})
 
 
-class Held(NamedTuple):
+class StoredTensor(NamedTuple):
     """A tensor in a model's files, which can be read on demand."""
 
-    placed: Placed
+    placed: TensorLocation
     find_place: Callable[[str], Place]
 
     def read_bytes(self) -> Iterator[bytes]:
@@ -41,7 +41,7 @@ class Held(NamedTuple):
         """Yield the elements in order, in equal batches for every dtype in ``PACKINGS``; raises as ``read_bytes``."""
         import numpy as np
 
-        from glasslog_lab.weights.numbers import PACKINGS, read_numbers
+        from glasslog_lab.weights.dequantize import PACKINGS, read_numbers
 
         packing, rest = PACKINGS[self.placed.dtype], bytearray()
         whole = _ELEMENTS // packing.count * packing.size
@@ -56,7 +56,7 @@ class Held(NamedTuple):
 
 def find_tensors(
     path: Where, *, main: str | None = None, follow: bool = False, skip: Skip | None = None
-) -> Mapping[str, Held]:
+) -> Mapping[str, StoredTensor]:
     """Return the model's tensors at ``path`` by name, without digesting them; ``main`` and ``skip`` as for ``measure``.
 
     Raises:
@@ -69,7 +69,7 @@ def find_tensors(
     def find_place(name: str) -> Place:
         return places.get(spellings.find(name)) or refuse("WEIGHTS-52", f"names {quote(name)}, which is not there")
 
-    files, placed = list[HashedFile](), list[Placed]()
+    files, placed = list[HashedFile](), list[TensorLocation]()
     for name, place in places.items():
         # Opening an object costs a request.
         if location.objects is not None and split_suffix(name)[1] in _TEXTS and not is_index(name):
@@ -89,9 +89,9 @@ def find_tensors(
             listed = replace(
                 listed, format=container.format or None, metadata=container.metadata, hints=container.hints
             )
-        files.append(narrow(listed))
+        files.append(drop_bookkeeping(listed))
     model = Selection(location, places, set_aside(files, main), has_digests=False).choose(main)
     return {
-        tensor.name: Held(replace(placed[int.from_bytes(tensor.content)], name=tensor.name), find_place)
+        tensor.name: StoredTensor(replace(placed[int.from_bytes(tensor.content)], name=tensor.name), find_place)
         for tensor in model.tensors
     }

@@ -11,14 +11,14 @@ from statistics import median
 import numpy as np
 
 from glasslog_host.text_files import quote
-from glasslog_lab.weights.contents import Held
-from glasslog_lab.weights.numbers import PACKINGS
+from glasslog_lab.weights.dequantize import PACKINGS
+from glasslog_lab.weights.tensor_access import StoredTensor
 
 _SHOWN = 5
 
 
 @dataclass(frozen=True, slots=True)
-class Closeness:
+class TensorDistance:
     """The distance between a tensor of the first model and its counterpart, named ``second``, in the other.
 
     ``distance`` is the L2 norm of the difference relative to the first tensor's norm; None if that is 0 or not finite.
@@ -41,7 +41,7 @@ class Closeness:
         return f"{quote(self.name)}: {away} {_format_share(self.equal)} of its numbers are the same{alike}"
 
 
-def measure_closeness(first: Held, second: Held) -> Closeness | None:
+def measure_distance(first: StoredTensor, second: StoredTensor) -> TensorDistance | None:
     """Return the distance between two tensors; None if their shapes differ or their elements cannot be decoded.
 
     Pairs with a non-finite element are left out of the distance and the correlation.
@@ -58,7 +58,7 @@ def measure_closeness(first: Held, second: Held) -> Closeness | None:
             a, b = left[kept].astype("<f8"), right[kept].astype("<f8")
             sums += [len(a), a.sum(), b.sum(), a @ a, b @ b, a @ b, (a - b) @ (a - b)]
     distance, correlation = _conclude([float(total) for total in sums])
-    return Closeness(tensor.name, other.name, distance, equal / count, correlation)
+    return TensorDistance(tensor.name, other.name, distance, equal / count, correlation)
 
 
 def _conclude(sums: Sequence[float]) -> tuple[float | None, float | None]:
@@ -80,7 +80,7 @@ def pair_names(first: Iterable[str], second: Iterable[str]) -> Iterator[tuple[st
                 yield (name, short) if is_turned else (short, name)
 
 
-def describe_closeness(found: Sequence[Closeness]) -> Iterator[str]:
+def describe_distances(found: Sequence[TensorDistance]) -> Iterator[str]:
     """Yield a summary line, and a line for each of the most distant tensors."""
     middle = median(math.inf if distance.distance is None else distance.distance for distance in found) if found else 0
     if len(found) > 1:

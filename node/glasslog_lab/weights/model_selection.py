@@ -16,11 +16,11 @@ from glasslog_host.text_files import quote
 from glasslog_lab.locations import Location
 from glasslog_lab.walking import Place
 from glasslog_lab.weights.completeness import Gap, find_parts, list_gaps
-from glasslog_lab.weights.containers import describe_unread
 from glasslog_lab.weights.files import HashedFile, HashedTensor, open_file
-from glasslog_lab.weights.joining import FoundModel, choose_model, find_main, list_models, refuse_several, take_weights
-from glasslog_lab.weights.layout import AVERAGES, BOOKKEEPING, DISTRIBUTED, WEIGHTS, Hints, Owner
-from glasslog_lab.weights.pickles import is_dict, is_list
+from glasslog_lab.weights.readers.dispatch import describe_unread
+from glasslog_lab.weights.readers.safe_pickle import is_dict, is_list
+from glasslog_lab.weights.readers.tensor_layout import AVERAGES, BOOKKEEPING, DISTRIBUTED, WEIGHTS, Hints, Owner
+from glasslog_lab.weights.shards import FoundModel, choose_model, find_main, list_models, refuse_several, take_weights
 
 ONLY_STATE = "the files hold only training state"
 _PIPELINE, _MODULES = "model_index.json", "modules.json"  # these list components: diffusers, sentence-transformers
@@ -37,7 +37,7 @@ _CONFIGURED_BYTES = 1 << 20  # next to a model with a config.json, a smaller fil
 _RATIO_MAX = 16  # float32 weights with Adam's state are 6 times their bfloat16 export
 
 
-def narrow(file: HashedFile) -> HashedFile:
+def drop_bookkeeping(file: HashedFile) -> HashedFile:
     """Move a checkpoint's bookkeeping out of its model. If the model is one network, drop its key from the names."""
     key, bookkeeping = file.hints.model_key, file.hints.bookkeeping
     networks = tuple(f"{name}." for name in file.hints.networks)

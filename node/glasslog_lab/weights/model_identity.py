@@ -18,8 +18,8 @@ from glasslog_lab.cache import Cache
 from glasslog_lab.locations import Location, Where, as_location
 from glasslog_lab.names import split_suffix
 from glasslog_lab.weights.files import Progress
-from glasslog_lab.weights.joining import is_index
-from glasslog_lab.weights.measuring import ModelMeasured, measure
+from glasslog_lab.weights.measure import ModelMeasurement, measure
+from glasslog_lab.weights.shards import is_index
 
 _HEAD_BYTES = 64
 
@@ -34,7 +34,7 @@ class KnownModel:
     reused: int = 0  # files whose digests came from the cache
 
 
-def read_side(
+def identify_model(
     path: Where, *, main: str | None = None, follow: bool = False, cache: Cache | None, on_read: Progress
 ) -> KnownModel:
     """Identify the model at ``path``: weights are digested, while a tensor list or an attestation is trusted.
@@ -56,7 +56,7 @@ def is_document(path: Where) -> bool:
     return is_file and split_suffix(location.name)[1] in {".json", ".cbor"} and not is_index(location.name)
 
 
-def require_tensors(path: Path | Location, measured: ModelMeasured) -> bytes:
+def require_tensors(path: Path | Location, measured: ModelMeasurement) -> bytes:
     """Return a measurement's content root; raises OperatingError WEIGHTS-07 if no tensors were read."""
     if measured.content_root is None:
         refuse("WEIGHTS-07", f"no tensors are known of {quote(str(path))}: {measured.no_root}")
@@ -74,7 +74,7 @@ def list_digests(path: Where, on_read: Progress = lambda _count: None) -> Mappin
     return name_digests(path, measure_identity(path, on_read))
 
 
-def measure_identity(path: Location, on_read: Progress) -> ModelMeasured:
+def measure_identity(path: Location, on_read: Progress) -> ModelMeasurement:
     """Compute only the digests that ``name_digests`` needs; raises OperatingError as ``measure``."""
     try:
         return measure(path, digests=("sha256", "tensors"), on_read=on_read)
@@ -85,7 +85,7 @@ def measure_identity(path: Location, on_read: Progress) -> ModelMeasured:
         return replace(measured, no_root=error.fact)
 
 
-def name_digests(path: Location, measured: ModelMeasured) -> dict[str, bytes]:
+def name_digests(path: Location, measured: ModelMeasurement) -> dict[str, bytes]:
     """Return the identifying digests of a measured model by algorithm; raises OperatingError WEIGHTS-07 if none."""
     found = {} if measured.content_root is None else {TENSORS: measured.content_root}
     alone = len(measured.files) == 1

@@ -7,10 +7,18 @@ from collections.abc import Iterator
 from typing import Literal
 
 from glasslog_host.errors import refuse
-from glasslog_lab.weights.layout import Chunked, Deflated, Pieces, Span, Strided, TensorBytes, Varints
-from glasslog_lab.weights.protobuf import CODE, read_varint
-from glasslog_lab.weights.windows import Cursor, Window
-from glasslog_lab.weights.zips import inflate_raw
+from glasslog_lab.weights.readers.protobuf import CODE, read_varint
+from glasslog_lab.weights.readers.random_access import Cursor, Window
+from glasslog_lab.weights.readers.tensor_layout import (
+    ChunkedBytes,
+    DeflatedBytes,
+    ScatteredBytes,
+    Span,
+    StridedBytes,
+    TensorBytes,
+    Varints,
+)
+from glasslog_lab.weights.readers.zip_archive import inflate_raw
 
 CHUNK_BYTES = 1 << 20
 GATHERED_BYTES_MAX = 64 << 20  # the most of a file to buffer while gathering a strided tensor
@@ -27,20 +35,20 @@ def read_source(source: TensorBytes, window: Window) -> Iterator[bytes]:
     match source:
         case Span():
             yield from _read_run(window, source.begin, source.end)
-        case Pieces():
+        case ScatteredBytes():
             for begin, end in source.runs:
                 yield from _read_run(window, begin, end)
-        case Strided():
+        case StridedBytes():
             shape, strides, item = source.shape, source.strides, source.item
             if item not in _FORMATS:  # treat a 16-byte element as two adjacent halves
                 shape, strides, item = (*shape, 2), (*(2 * step for step in strides), 1), item // 2
             for piece in _gather(window, source.begin, shape, strides, item):
                 yield _swap(piece, source.swap)
-        case Deflated():
+        case DeflatedBytes():
             yield from _inflate(source, window)
         case Varints():
             yield from _read_varints(source, window)
-        case Chunked():
+        case ChunkedBytes():
             raise AssertionError("a chunked tensor spans several files")
 
 
@@ -93,7 +101,7 @@ def _swap(data: bytes, width: int) -> bytes:
     return swapped.tobytes()
 
 
-def _inflate(source: Deflated, window: Window) -> Iterator[bytes]:
+def _inflate(source: DeflatedBytes, window: Window) -> Iterator[bytes]:
     """Yield the tensor's part of a DEFLATE stream. The rest is inflated too, to verify the declared size."""
     skip, left, rest = source.skip, source.length, b""
     for piece in inflate_raw(window, source.begin, source.end, source.size):

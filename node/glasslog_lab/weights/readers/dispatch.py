@@ -15,19 +15,19 @@ from typing import TYPE_CHECKING, TypeAlias
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import on_one_line, quote
 from glasslog_lab.names import split_suffix
-from glasslog_lab.weights.layout import (
+from glasslog_lab.weights.readers.random_access import Opener, Window
+from glasslog_lab.weights.readers.tensor_layout import (
     DISTRIBUTED,
     AbsentWeightsError,
-    Chunked,
+    ChunkedBytes,
     Container,
     Hints,
     TensorBytes,
     check_names,
 )
-from glasslog_lab.weights.windows import Opener, Window
 
 if TYPE_CHECKING:
-    from glasslog_lab.weights.onnx import FindSize
+    from glasslog_lab.weights.readers.onnx import FindSize
 
 _Reader: TypeAlias = tuple[str, str]  # a module and its function
 
@@ -147,11 +147,11 @@ def _read_by_content(reader: _Reader, name: str, window: Window, find_size: Find
 
 def read_tensor_bytes(source: TensorBytes, window: Window, open_shard: Opener) -> Iterator[bytes]:
     """Yield a tensor's canonical bytes from ``window``, or from the shards of a distributed checkpoint."""
-    if isinstance(source, Chunked):
-        from glasslog_lab.weights.distributed import read_chunked
+    if isinstance(source, ChunkedBytes):
+        from glasslog_lab.weights.readers.distributed import read_chunked
 
         return read_chunked(source, open_shard)
-    from glasslog_lab.weights.sources import read_source
+    from glasslog_lab.weights.readers.tensor_bytes import read_source
 
     return read_source(source, window)
 

@@ -15,7 +15,7 @@ from typing import NamedTuple, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.weights.dtypes import BITS
+from glasslog_lab.weights.readers.dtypes import BITS
 
 TENSORS_MAX = 250_000  # per model; each costs about a kilobyte of memory
 DIMENSIONS_MAX = 64
@@ -50,7 +50,7 @@ class Span:
 
 
 @dataclass(frozen=True, slots=True)
-class Strided:
+class StridedBytes:
     """A strided view: elements of ``item`` bytes from offset ``begin``, with non-negative ``strides`` in elements.
 
     ``swap`` is the byte-swap width for big-endian files, and otherwise 1.
@@ -71,10 +71,10 @@ class Strided:
 
 
 @dataclass(frozen=True, slots=True)
-class Deflated:
+class DeflatedBytes:
     """Bytes ``[skip, skip + length)`` of the raw DEFLATE stream at ``[begin, end)``, which inflates to ``size``.
 
-    ``swap`` is as in ``Strided``.
+    ``swap`` is as in ``StridedBytes``.
     """
 
     file: str
@@ -102,7 +102,7 @@ class Varints:
 
 
 @dataclass(frozen=True, slots=True)
-class Pieces:
+class ScatteredBytes:
     """The concatenation of several byte ranges of a file, such as an unpacked protobuf list."""
 
     file: str
@@ -114,7 +114,7 @@ class Pieces:
         return sum(end - begin for begin, end in self.runs)
 
 
-class Chunk(NamedTuple):
+class ShardChunk(NamedTuple):
     """A rectangular block of a tensor, saved by ``torch.save`` into bytes ``[begin, end)`` of a shard."""
 
     offsets: tuple[int, ...]
@@ -125,13 +125,13 @@ class Chunk(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Chunked:
+class ChunkedBytes:
     """A tensor of a distributed checkpoint: ``file`` lists its chunks, which are in other files."""
 
     file: str
     dtype: str
     shape: tuple[int, ...]
-    chunks: tuple[Chunk, ...]
+    chunks: tuple[ShardChunk, ...]
 
     @property
     def length(self) -> int:
@@ -139,7 +139,7 @@ class Chunked:
         return prod(self.shape) * BITS[self.dtype] // 8
 
 
-TensorBytes: TypeAlias = Span | Strided | Deflated | Varints | Pieces | Chunked
+TensorBytes: TypeAlias = Span | StridedBytes | DeflatedBytes | Varints | ScatteredBytes | ChunkedBytes
 
 
 class Hints(NamedTuple):
@@ -172,7 +172,7 @@ class AbsentWeightsError(OperatingError):
 
 
 @dataclass(frozen=True, slots=True)
-class Placed:
+class TensorLocation:
     """A tensor in a weight file, with the location of its bytes."""
 
     name: str
@@ -187,7 +187,7 @@ class Container:
     """The contents of a weight file: its format, its tensors, and its metadata, which is never part of a root."""
 
     format: str
-    tensors: tuple[Placed, ...]
+    tensors: tuple[TensorLocation, ...]
     metadata: dict[str, str] = field(default_factory=dict[str, str])
     hints: Hints = NO_HINTS
 
@@ -213,7 +213,7 @@ def is_below(name: str) -> bool:
     return path.as_posix() == name and not path.is_absolute() and ".." not in path.parts and "\0" not in name
 
 
-def check_names(tensors: tuple[Placed, ...]) -> None:
+def check_names(tensors: tuple[TensorLocation, ...]) -> None:
     """Raise OperatingError WEIGHTS-14 for a duplicate or non-UTF-8 tensor name, WEIGHTS-15 for too many tensors."""
     if len(tensors) > TENSORS_MAX:
         refuse("WEIGHTS-15", f"holds {len(tensors)} tensors, at most {TENSORS_MAX} are read")

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab.weights.windows import Cursor, Window
+from glasslog_lab.weights.readers.random_access import Cursor, Window
 
 CODE = "WEIGHTS-50"
 FIELDS_MAX = 5_000_000

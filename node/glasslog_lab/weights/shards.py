@@ -22,10 +22,10 @@ from glasslog_host.text_files import on_one_line, quote
 from glasslog_lab.locations import STANDARD_WEIGHTS, Location, Skip, Where, as_location
 from glasslog_lab.names import Spellings
 from glasslog_lab.walking import Place, find_size
-from glasslog_lab.weights.containers import is_unread_model, is_weights, read_container
 from glasslog_lab.weights.files import HashedFile, HashedTensor, find_beside, list_files, list_siblings, open_file
-from glasslog_lab.weights.layout import AVERAGES, BOOKKEEPING, TENSORS_MAX, WEIGHTS, Owner, is_below
-from glasslog_lab.weights.windows import Window
+from glasslog_lab.weights.readers.dispatch import is_unread_model, is_weights, read_container
+from glasslog_lab.weights.readers.random_access import Window
+from glasslog_lab.weights.readers.tensor_layout import AVERAGES, BOOKKEEPING, TENSORS_MAX, WEIGHTS, Owner, is_below
 
 INDEX_SUFFIXES = (".safetensors.index.json", ".bin.index.json")
 INDEX_BYTES_MAX = 32 << 20

@@ -13,13 +13,13 @@ from glasslog.tensors import Tensor
 from glasslog_lab.cache import Cache, flush_writes, is_reusable
 from glasslog_lab.walking import SMALL_BYTES, FileKey, Place, PlainKey, glance_at_all, list_trusted_devices
 from glasslog_lab.weights.files import HashedFile, HashedTensor
-from glasslog_lab.weights.layout import Hints, Owner
+from glasslog_lab.weights.readers.tensor_layout import Hints, Owner
 
 KEPT_BYTES_MIN = SMALL_BYTES  # hashing a smaller file is faster than loading a record
 _NOT_OURS = (ValueError, KeyError, TypeError)  # a record with a valid checksum but a foreign structure
 
 
-class FileCache:
+class DigestCache:
     """The digest cache during one measurement. A file is recorded only if it was prepared before it was read."""
 
     def __init__(self, cache: Cache) -> None:
