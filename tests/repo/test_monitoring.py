@@ -14,7 +14,7 @@ import pytest
 import yaml
 
 from glasslog_node.operations.telemetry import Metrics
-from node.test_telemetry import NODE
+from node.operations.test_telemetry import NODE
 from support.paths import ROOT, SPECS
 
 RULES = ROOT / "deploy" / "prometheus-rules.yaml"

@@ -10,8 +10,8 @@ from glasslog_cli.node.status import describe_status
 from glasslog_node.operations.health import DAY_MS, forecast_full, measure_growth
 from glasslog_node.operations.status import status_value
 from glasslog_store import Store, create_guard, default_guard_path
+from node.operations.test_telemetry import NODE
 from node.store_world import World
-from node.test_telemetry import NODE
 
 FIRST_MS = 10_001  # when the first height of ``World`` ends; each later one does a millisecond later
 
