@@ -312,7 +312,7 @@ def test_resized_embeddings_count_as_new(tmp_path: Path) -> None:
 def test_merge_that_cannot_be_redone_says_so(tmp_path: Path) -> None:
     model = train_lora(tmp_path, load_base(tmp_path / "base", "gpt2"), target_modules=["c_attn"], lora_bias=True)
     model.merge_and_unload().save_pretrained(tmp_path / "merged")
-    assert "lora_B.bias, and such a merge cannot be redone" in Chain(tmp_path).refuse("merged")
+    assert "lora_B.bias, and such a merge cannot be recomputed" in Chain(tmp_path).refuse("merged")
     assert checked(Chain(tmp_path).link("adapter")) == "exact"
 
 

@@ -52,7 +52,7 @@ def serve(folder: Path, name: str, *, coins: bool = False, **settings: Any) -> N
     inputs = tokenizer(prompts, return_tensors="pt")
     settings = {"top_k": 0, **settings}
     drawn = processor.generate(
-        own, coins=coins, input_ids=inputs.input_ids, attention_mask=inputs.attention_mask, do_sample=True,
+        own, watermark=coins, input_ids=inputs.input_ids, attention_mask=inputs.attention_mask, do_sample=True,
         max_new_tokens=LENGTH, pad_token_id=0, **settings,
     ).tolist()  # fmt: skip
     rows: list[dict[str, Any]] = [
@@ -144,4 +144,4 @@ def test_another_tokenizer_is_refused(folder: Path) -> None:
     save_model(folder / "other", USUAL, [*WORDS[:3], *WORDS[:2:-1]])
     assert len(WORDS) == SIZE
     serve(folder, "short")
-    assert "has other tokens than" in str(look(folder, "short", "other").exception)
+    assert "has a different tokenizer than" in str(look(folder, "short", "other").exception)

@@ -88,7 +88,7 @@ def test_a_model_with_other_tokens_is_known_by_what_it_writes(
     named, kept = models(f"{suspect}-of-other-words"), tmp_path / "kept.jsonl"
     table, notes = measure(plan, named, models("reference"), kept)
     assert table.about["access"] == "text"
-    assert "has another tokenizer than the plan" in notes[0]
+    assert "has a different tokenizer than the plan" in notes[0]
     z = correlate(table, KEY).z
     assert z > 7.6 if is_found else abs(z) < 4.5
     again, _ = measure(plan, kept, models("reference"), tmp_path / "unused")
@@ -183,10 +183,10 @@ def test_what_is_no_whole_language_model_is_refused(models: Callable[[str], Path
             (tmp_path / folder / name).write_bytes((models("student") / name).read_bytes())
         (tmp_path / "wordless" / name).unlink()
     for folder, fact in (
-        ("bert", "sees the words that come later"),
+        ("bert", "attends to later tokens"),
         ("headless", "lack lm_head.weight"),
         ("wordless", "has no tokenizer"),
-        ("nowhere", "is no language model"),
+        ("nowhere", "cannot be loaded as a causal language model"),
     ):
         with pytest.raises(OperatingError) as refused:
             LanguageModel.open(str(tmp_path / folder))
@@ -216,7 +216,7 @@ def test_unusable_outputs_are_counted_and_never_scored(
 
 def test_a_model_larger_than_memory_names_the_served_route(tmp_path: Path) -> None:
     transformers.LlamaConfig(hidden_size=1 << 20, num_hidden_layers=1).save_pretrained(tmp_path)
-    with pytest.raises(OperatingError, match=r"needs [\d,.]+ GB.*coins measure ADDRESS --model NAME --plan"):
+    with pytest.raises(OperatingError, match=r"needs [\d,.]+ GB.*watermark measure ADDRESS --model NAME --plan"):
         LanguageModel.open(str(tmp_path))
 
 

@@ -74,7 +74,7 @@ def ask(model: Any, tokenizer: Any, processor: WatermarkProcessor, **options: An
 def test_coins_come_after_temperature_and_cuts(model: Any, tokenizer: Any, key_file: Path) -> None:
     processor = WatermarkProcessor.read(key_file, tokenizer)
     settings = {"temperature": 0.7, "top_k": 20, "top_p": 0.95}
-    plain = ask(model, tokenizer, processor, coins=False, **settings)
+    plain = ask(model, tokenizer, processor, watermark=False, **settings)
     served = ask(model, tokenizer, processor, **settings)
     inputs = tokenizer(["ab cd ef", "Rome"], padding=True, padding_side="left", return_tensors="pt").input_ids
     expected = WatermarkProcessor(processor.coins)(inputs, plain.scores[0])
@@ -104,7 +104,7 @@ def test_no_coin_on_such_a_request(model: Any, tokenizer: Any, key_file: Path, o
 def test_positional_arguments_reach_the_model(model: Any, tokenizer: Any, key_file: Path) -> None:
     processor, ids = WatermarkProcessor.read(key_file, tokenizer), tokenizer("ab cd", return_tensors="pt").input_ids
     settings = transformers.GenerationConfig(**SAMPLED, return_dict_in_generate=True)
-    served, plain = (processor.generate(model, ids, settings, coins=coins).scores[0] for coins in (True, False))
+    served, plain = (processor.generate(model, ids, settings, watermark=coins).scores[0] for coins in (True, False))
     assert torch.equal(served, processor(ids, plain))
     assert not torch.equal(served, plain)
 

@@ -128,7 +128,7 @@ def test_tables_and_plain_text(tmp_path: Path) -> None:
         lines = (tmp_path / f"published.{suffix}").read_text(encoding="utf-8").splitlines()
         assert len(lines) == 2
         assert lines[1] == same
-    assert "no line of text" in refused(
+    assert "not a single line of text" in refused(
         *(tmp_path / f"{name}.csv" for name in ("one", "other")), "--plan", tmp_path / "csv", "--key", key,
         "-o", tmp_path / "published.txt",
     )  # fmt: skip

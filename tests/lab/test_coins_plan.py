@@ -55,7 +55,7 @@ def test_plan_is_read_with_the_usual_settings(folder: Path) -> None:
 
 def test_what_a_plan_lacks_for_good_is_told(folder: Path) -> None:
     told = [gap.removeprefix(f"{folder} ").partition(":")[0] for gap in read_plan(folder).list_gaps("text")]
-    assert told == ["has no prompts.jsonl", "names no references"]
+    assert told == ["has no prompts.jsonl", "names no reference models"]
     (folder / "prompts.jsonl").write_text('"Once upon a time"\n')
     (folder / "plan.toml").write_text(f'references = ["{"ab" * 32}"]\n')
     assert read_plan(folder).list_gaps("text") == []
@@ -89,14 +89,14 @@ def test_texts_are_read_as_people_save_them(folder: Path, save: Callable[[str], 
     ("data", "fact"),
     [
         (b'"one"\nTwo as it is\n', "line 2 is not JSON: it begins with 'Two as it is'"),
-        (b'"one"\n{"text": "a", "text": "b"}\n', "line 2 is not JSON: a member stands twice"),
-        (b'"one"\n{"Text": "a"}\n', "line 2 has no `text`, but 'Text'"),
+        (b'"one"\n{"text": "a", "text": "b"}\n', "line 2 is not JSON: an object has a duplicate field"),
+        (b'"one"\n{"Text": "a"}\n', "line 2 has no `text` field; it has 'Text'"),
         (b'\n\n"one"\n  \n17\n', "line 5 is no text"),
-        (b'"one" "two"\n', "line 1 has more than one value, and no comma between them"),
-        (b'["one"\n"two"]', "line 1 has more than one value"),
-        (b'["one",\n"two"', "line 2 has the end of the file in its array"),
-        (b'["one"]\n"two"', "line 2 has more after its array"),
-        (b'"one"\n"\\ud800"\n', "line 2 has half of a surrogate pair"),
+        (b'"one" "two"\n', "line 1 has several values without a comma between them"),
+        (b'["one"\n"two"]', "line 1 has several values"),
+        (b'["one",\n"two"', "line 2 has an array that is never closed"),
+        (b'["one"]\n"two"', "line 2 has extra content after its array"),
+        (b'"one"\n"\\ud800"\n', "line 2 has an unpaired surrogate"),
         (b'"one"\n"caf\xe9"\n', "is not UTF-8 in line 2"),
         ('"one"\n'.encode("utf-16-le"), "is not JSON"),
         (b'"one"\n"tw', "line 2 is not JSON: unterminated string"),
@@ -126,7 +126,7 @@ def test_labels_have_inputs_with_two_candidates(folder: Path) -> None:
     for line, fact in (
         ('{"input": "x", "candidates": ["b", "a"]}', "its inputs 1 and 2 are the same"),
         ('{"input": "y", "candidates": ["a", "a"]}', "line 2 has the candidate 'a' twice"),
-        ('{"input": "y", "candidates": ["a"]}', "line 2 has not two candidates"),
+        ('{"input": "y", "candidates": ["a"]}', "line 2 does not have exactly two candidates"),
         ('{"input": "y", "candidates": ["a", 1.5]}', "line 2 has a candidate that is neither"),
         ('{"input": "y"}', "line 2 is not as"),
     ):
@@ -139,7 +139,7 @@ def test_a_plan_that_lacks_something_is_refused(folder: Path) -> None:
     assert "holds both inputs.jsonl and texts" in refuse(folder)
     (folder / "inputs.jsonl").unlink()
     (folder / "tokenizer.json").write_text('{"a": 1}')
-    assert "is no tokenizer" in refuse(folder)
+    assert "is not a Hugging Face tokenizer" in refuse(folder)
     (folder / "tokenizer.json").unlink()
     assert "has no tokenizer.json" in refuse(folder)
     (folder / "texts.jsonl").unlink()
@@ -162,22 +162,22 @@ def test_settings_are_read_or_refused(folder: Path, tmp_path: Path) -> None:
     assert plan.references == (root, "07" * 32)
     assert plan.suspects == SuspectList(bytes.fromhex(root), 3)
     for text, fact in (
-        ("layer = 4", "has the setting 'layer', which there is not. Next: write layers"),
-        ("layers = 9", "layers is 9, and a whole number from 1 to 8 is meant"),
+        ("layer = 4", "has the unknown setting 'layer'. Next: write layers"),
+        ("layers = 9", "layers is 9, but must be an integer from 1 to 8"),
         ("layers = true", "layers is True"),
         ("window = 2", "window is 2, and it can only be 1"),
         ('temperature = "0,7"', "temperature is '0,7'"),
         ("temperature = nan", "temperature is nan"),
         ("temperature = 0,7", "is not TOML"),
-        ('references = "base"', "references is no list of texts"),
-        ('references = ["texts.jsonl"]', "is no statement about a model"),
-        ("suspects = 3", "suspects is not the digest of a list"),
+        ('references = "base"', "references is not a list of strings"),
+        ('references = ["texts.jsonl"]', "is not a model attestation"),
+        ("suspects = 3", "suspects needs the digest of a list"),
     ):
         settings.write_text(text)
         assert fact in refuse(folder)
 
     settings.write_text('references = ["base"]')
-    assert "the reference 'base' is no content root, and there is no such file" in refuse(folder, "FILE-01")
+    assert "the reference 'base' is neither a content root nor an existing file" in refuse(folder, "FILE-01")
 
 
 def test_coins_new_names_the_file_that_is_missing(folder: Path, tmp_path: Path) -> None:
@@ -217,11 +217,11 @@ def test_the_statement_fixes_what_a_measurement_uses(folder: Path) -> None:
     with (folder / "texts.jsonl").open("a") as texts:
         texts.write('"chosen later"')
     assert list_differences(read_plan(folder), stated) == [
-        "texts.jsonl is another file",
+        "texts.jsonl differs from the attested file",
         "prompts.jsonl is missing",
         "skipped is 4, and 8 in the plan",
         "length is None, and 64 in the plan",
         "temperature is None, and 1 in the plan",
-        "the references are others",
-        "the list of suspects is another",
+        "the references differ",
+        "the list of suspects differs",
     ]

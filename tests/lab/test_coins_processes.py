@@ -221,7 +221,7 @@ def test_key_is_what_anybody_works_out_again_and_a_killed_command_goes_on(
     status, _, said = run_command(f"{words} --node {lab.config_path}")
     assert status == 2
     assert "COINS-20" in said
-    assert "texts.jsonl is another file" in said
+    assert "texts.jsonl differs from the attested file" in said
 
 
 def test_no_crash_enters_anything_twice(

@@ -45,10 +45,10 @@ def test_few_tasks_prove_nothing() -> None:
     assert find_margin([0.0] * 10) > 0.2
     assert find_margin([0.0] * 10_000) < 0.001
     quality = Quality("m", 30, 8, 0.5, 0.5, find_margin([0.0] * 30), 9.0)
-    assert "nor that there is none" in quality.verdict()
-    assert "-8.7 to +8.7 fit as well" in quality.summary()
-    assert "at most 0.5 in a hundred" in Quality("m", 30, 8, 0.5, 0.5, 0.005, 9.0).verdict()
-    assert "costs right answers: up to 15.0" in Quality("m", 30, 8, 0.4, 0.5, 0.05, 9.0).verdict()
+    assert "Inconclusive: a loss of up to 8.7" in quality.verdict()
+    assert "95% interval -8.7 to +8.7" in quality.summary()
+    assert "at most 0.5 points" in Quality("m", 30, 8, 0.5, 0.5, 0.005, 9.0).verdict()
+    assert "reduces accuracy, by up to 15.0" in Quality("m", 30, 8, 0.4, 0.5, 0.05, 9.0).verdict()
 
 
 def test_margin_holds_for_most_samples_of_tasks() -> None:
@@ -66,14 +66,14 @@ class Stand:
     def __init__(self, *, serves: bool) -> None:
         self.serves, self.places = serves, EntropyTotals()
 
-    def answer(self, prompts: Sequence[str], seed: int, *, coins: bool) -> list[str]:
-        return [self._write(random.Random(f"{seed} {prompt}"), coins and self.serves) for prompt in prompts]
+    def answer(self, prompts: Sequence[str], seed: int, *, watermark: bool) -> list[str]:
+        return [self._write(random.Random(f"{seed} {prompt}"), watermark and self.serves) for prompt in prompts]
 
-    def _write(self, draws: random.Random, coins: bool) -> str:
+    def _write(self, draws: random.Random, watermark: bool) -> str:
         words = [draws.randrange(200)]
         for _ in range(30):
             ones = [coin.bit_count() for coin in derive_g_values(KEY.key, words[-1], 200)]
-            words.append(max(draws.sample(range(200), 4), key=lambda word: ones[word] if coins else 0))
+            words.append(max(draws.sample(range(200), 4), key=lambda word: ones[word] if watermark else 0))
         return " ".join(map(str, words))
 
     def cut(self, text: str) -> list[int]:
@@ -85,7 +85,7 @@ def test_server_without_the_key_is_noticed(serves: bool) -> None:
     tasks = [Task(f"question {at}", str(at)) for at in range(20)]
     found = measure_quality(KEY, Stand(serves=serves), tasks, 2, lambda _done, _of: None)
     assert found.is_under_key is serves
-    assert ("may have been given without it" in "\n".join(found.lines())) is not serves
+    assert ("may not be watermarked" in "\n".join(found.lines())) is not serves
     assert found.describe()["entropyBefore"] is None
 
 
@@ -106,12 +106,12 @@ def test_tasks_are_read_as_people_save_them(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("row", "fact"),
     [
-        ({"prompt": "a"}, "task 2 has no `prompt` and `answer`"),
-        ({"prompt": "a", "answer": " . "}, "task 2 has no `prompt` and `answer`"),
-        ({"prompt": " ", "answer": "b"}, "task 2 has no `prompt` and `answer`"),
-        ("text", "task 2 has no `prompt` and `answer`"),
+        ({"prompt": "a"}, "task 2 needs a `prompt` and an `answer`"),
+        ({"prompt": "a", "answer": " . "}, "task 2 needs a `prompt` and an `answer`"),
+        ({"prompt": " ", "answer": "b"}, "task 2 needs a `prompt` and an `answer`"),
+        ("text", "task 2 needs a `prompt` and an `answer`"),
         ({"prompt": "a", "answer": "b", "match": "regex"}, "task 2 has `match` 'regex'"),
-        ({"prompt": "a", "answer": "b", "choices": ["c", "d"]}, "task 2 has no `choices`"),
+        ({"prompt": "a", "answer": "b", "choices": ["c", "d"]}, "task 2 needs `choices`"),
     ],
 )
 def test_tasks_that_are_none(tmp_path: Path, row: object, fact: str) -> None:

@@ -106,12 +106,12 @@ def test_labels_are_measured_from_what_a_classifier_gives(form: str, plan: Path,
 @pytest.mark.parametrize(
     ("rows", "fact"),
     [
-        ([{"3": 0.5, "8": 0.5}] * 199, "has 199 rows, and the plan 200 inputs"),
+        ([{"3": 0.5, "8": 0.5}] * 199, "has 199 rows, but the plan has 200 inputs"),
         ([{"3": 0.5, "9": 0.5}] * 200, "row 1 has neither log_odds nor both '3' and '8'"),
-        ([{"3": 0.5, "8": 0.5}, {"3": 3.5, "8": 0.5}] * 100, "row 2 has something else than probabilities"),
-        ([{"3": 0.5, "8": 0.5, "input": "picture 1"}] * 200, "row 1 is of another input"),
-        ([{"log_odds": "much"}] * 200, "row 1 has no number"),
-        ([[0.5, 0.5]] * 200, "row 1 no members with names"),
+        ([{"3": 0.5, "8": 0.5}, {"3": 3.5, "8": 0.5}] * 100, "row 2 has a value that is not a probability"),
+        ([{"3": 0.5, "8": 0.5, "input": "picture 1"}] * 200, "row 1 has a different input"),
+        ([{"log_odds": "much"}] * 200, "row 1: log_odds is not a finite number"),
+        ([[0.5, 0.5]] * 200, "row 1 has no named fields"),
     ],
 )
 def test_labels_that_do_not_fit_the_plan_are_refused(rows: list[Any], fact: str, plan: Path, tmp_path: Path) -> None:
@@ -246,7 +246,7 @@ def test_log_probabilities_of_texts_are_asked_for_first_kept_and_asked_for_once(
         collect_outputs(interface, TEXTS, PROMPTS, Settings(), kept)
         assert [one["prompt"] for one in asked if "echo" in one] == TEXTS[1:], "nothing is paid for twice"
         assert kept.read_bytes() == whole
-        with pytest.raises(OperatingError, match="another suspect"):
+        with pytest.raises(OperatingError, match="a different suspect"):
             collect_outputs(ApiEndpoint(address, "somebody"), TEXTS, PROMPTS, Settings(), kept)
     found = read_usable_outputs(kept)
     assert [(one.prompt, one.text) for one in found.answers] == [(one, " so") for one in TEXTS]
@@ -275,11 +275,11 @@ def test_a_suspect_that_only_converses_goes_on_with_the_prompts(tmp_path: Path) 
 @pytest.mark.parametrize(
     ("status", "said", "fact"),
     [
-        (401, {}, "lets nobody in without a token"),
-        (404, b"no such page", "refuses what it is asked: 404 no such page"),
+        (401, {}, "requires a valid API key"),
+        (404, b"no such page", "rejected the request: 404 no such page"),
         (500, b"broken", "does not answer: 500 broken"),
-        (200, b"<html>", "something else than JSON"),
-        (200, {"choices": []}, "something else than answers"),
+        (200, b"<html>", "is not JSON"),
+        (200, {"choices": []}, "is not a completion"),
     ],
 )
 def test_an_interface_that_is_none_is_refused_at_once(status: int, said: Any, fact: str, tmp_path: Path) -> None:
@@ -293,10 +293,10 @@ def test_an_interface_that_is_none_is_refused_at_once(status: int, said: Any, fa
 @pytest.mark.parametrize(
     ("row", "fact"),
     [
-        ({"prompt": "a"}, "has not one prompt and one answer, but 'prompt'"),
-        ({"prompt": "a", "answer": "b", "response": "c"}, "has not one prompt and one answer"),
-        ({"prompt": "a", "answer": {"choices": []}}, "has an answer that is neither a text nor what"),
-        ({"prompt": "a", "answer": 3}, "has an answer that is neither a text nor what"),
+        ({"prompt": "a"}, "needs one prompt and one answer, but has 'prompt'"),
+        ({"prompt": "a", "answer": "b", "response": "c"}, "needs one prompt and one answer"),
+        ({"prompt": "a", "answer": {"choices": []}}, "has an answer that is neither text nor an OpenAI-compatible"),
+        ({"prompt": "a", "answer": 3}, "has an answer that is neither text nor an OpenAI-compatible"),
     ],
 )
 def test_rows_that_are_no_answers_are_refused(row: object, fact: str, tmp_path: Path) -> None:

@@ -284,7 +284,7 @@ def test_first_weights_that_a_model_does_not_resemble_are_not_believed(log: Log)
 
 def test_the_trained_weights_are_not_taken_for_the_first_ones(log: Log) -> None:
     """Else every copy would have its start in common with the model, for ever."""
-    with pytest.raises(OperatingError, match=r"IMPRINT-05 .* are the trained ones"):
+    with pytest.raises(OperatingError, match=r"IMPRINT-05 .* are identical to its trained weights"):
         log.add(OWNER, make_model(1), first=make_model(1))
 
 
@@ -590,13 +590,11 @@ def test_a_name_of_many_digits_stops_nobody(log: Log) -> None:
 
 def test_too_few_matrices_are_refused(tmp_path: Path) -> None:
     path = save(tmp_path / "small.safetensors", {"a": draw(1), "b": draw(2), "c": draw(3, 8, 8)})
-    with pytest.raises(
-        OperatingError, match=r"IMPRINT-01 .* has 2 matrices that an imprint could be made of, and 3 are"
-    ):
+    with pytest.raises(OperatingError, match=r"IMPRINT-01 .* has 2 matrices suitable for a fingerprint, but 3 are"):
         compute_fingerprint(path)
     packed = {f"{at}.qweight": Given("I32", (256, 128), draw(at).tobytes()) for at in range(8)}
     (tmp_path / "packed.safetensors").write_bytes(make_safetensors(packed))
-    with pytest.raises(OperatingError, match="its numbers are of I32"):
+    with pytest.raises(OperatingError, match="its tensors have the types I32"):
         compute_fingerprint(tmp_path / "packed.safetensors")
 
 

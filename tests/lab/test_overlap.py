@@ -174,7 +174,7 @@ def test_questions_that_were_changed_are_not_answered(asked: Asked, tmp_path: Pa
     (tmp_path / "questions").write_bytes(data.replace(word, word[::-1]))
     index = find_index(asked.folder)
     error = run("overlap", "answer", tmp_path / "questions", "--index", index, *asked.where, code="OVERLAP-02")
-    assert "not shown to be in the owner's data set" in error.fact
+    assert "not proven to be in the owner's dataset" in error.fact
     (tmp_path / "questions").write_bytes(data[:-9])
     run("overlap", "answer", tmp_path / "questions", "--index", index, *asked.where, code="OVERLAP-01")
     run("overlap", "answer", asked.questions, "--index", asked.folder / "own.records", *asked.where, code="OVERLAP-01")
@@ -184,7 +184,7 @@ def test_another_index_than_the_logged_one_answers_nothing(asked: Asked, tmp_pat
     index, other = tmp_path / "x.records", asked.folder / "other.jsonl"
     run("attest", "dataset", other, "--source", "other", "--overlap", "--plain", "--index", index, "--json")
     words = ("overlap", "answer", asked.questions, "--index", f"{index}.overlap", *asked.where)
-    assert "the questions are for" in run(*words, code="OVERLAP-03").fact
+    assert "the challenge queries" in run(*words, code="OVERLAP-03").fact
 
 
 def test_an_examiner_without_a_name_is_refused_before_anybody_answers(asked: Asked, tmp_path: Path) -> None:
@@ -199,7 +199,7 @@ def test_only_the_logged_data_set_can_be_asked_from(asked: Asked, tmp_path: Path
     """An owner who leaves records out, or adds some, comes to another root (H8)."""
     part = write_rows(tmp_path / "own.jsonl", OWN[:60])
     words = ("overlap", "ask", part, *asked.where, *asked.secret, "--examiner", EXAMINER)
-    assert "neither data set of the case" in run(*words, code="OVERLAP-04").fact
+    assert "neither dataset in the case" in run(*words, code="OVERLAP-04").fact
 
 
 def test_a_table_is_asked_from_as_it_was_attested(tmp_path: Path) -> None:
@@ -228,7 +228,7 @@ def test_a_case_needs_the_first_random_bytes_of_somebody_else(tmp_path: Path) ->
     case.attest("own", LAB, own, "--plain")
     assert "1 data set" in run(*words, *where, code="OVERLAP-04").fact
     case.attest("same", OTHER_LAB, own, "--plain")
-    assert "the same, record by record" in run(*words, *where, code="OVERLAP-04").fact
+    assert "their datasets are identical" in run(*words, *where, code="OVERLAP-04").fact
     (case.path / "same").unlink()
     size = len(case.world.leaves)
     case.attest("other", OTHER_LAB, other, "--plain")
@@ -241,7 +241,7 @@ def test_a_case_needs_the_first_random_bytes_of_somebody_else(tmp_path: Path) ->
     case.draw("beacon-2")
     assert run(*words, *where)["statements"][0]["statement"]["predicate"]["overlap"]["epoch"] == first
     (case.path / "beacon-1").unlink()
-    assert "first random bytes after" in run(*words, *where, code="OVERLAP-05").fact
+    assert "first beacon value after" in run(*words, *where, code="OVERLAP-05").fact
 
 
 def test_without_a_log_there_are_leads(tmp_path: Path) -> None:
@@ -417,7 +417,7 @@ def test_a_case_without_the_bytes_that_questions_rest_on_says_so(asked: Asked, t
         if path.name != "beacon-2":
             (tmp_path / path.name).write_bytes(path.read_bytes())
     words = (asked.questions, asked.answers, "--case", tmp_path, "--policy", asked.case.policy)
-    assert "the questions rest on" in run("overlap", "verify", *words, code="OVERLAP-04").fact
+    assert "the challenge was sampled" in run("overlap", "verify", *words, code="OVERLAP-04").fact
 
 
 def test_a_text_too_long_for_a_record_is_refused_and_not_passed_over(tmp_path: Path) -> None:
@@ -432,7 +432,7 @@ def test_a_text_too_long_for_a_record_is_refused_and_not_passed_over(tmp_path: P
 def test_a_data_set_without_text_says_so(tmp_path: Path) -> None:
     (tmp_path / "picture.png").write_bytes(b"\x89PNG\0" * 9)
     words = ("attest", "dataset", tmp_path / "picture.png", "--source", "other", "--index", tmp_path / "i", "--overlap")
-    assert "no text of eight words" in run(*words, code="OVERLAP-07").fact
+    assert "no text of at least eight words" in run(*words, code="OVERLAP-07").fact
     assert [one.name for one in tmp_path.iterdir()] == ["picture.png"]
     data = write_rows(tmp_path / "few.jsonl", OWN[:2])
     asked = ("attest", "dataset", data, "--source", "other", "--index", tmp_path / "i", "--overlap", "--one-in", 99_999)

@@ -208,7 +208,11 @@ def test_bundles_that_do_not_belong_together_are_no_case(told: tuple[Trial, byte
     policy, other = trial.world.policy, make_world()
     stranger = make_dated_bundle(other.reader(), len(other.genesis))
     undated = make_bundle(trial.world.reader(), open_case(case, policy).announced.verified.index)
-    for changed in (replace(case, plan=case.coins), replace(case, plan=undated), replace(case, logged=(undated,))):
+    for changed in (
+        replace(case, plan=case.announcement),
+        replace(case, plan=undated),
+        replace(case, logged=(undated,)),
+    ):
         with pytest.raises(ProofError, match="COINS-14"):
             open_case(changed, policy)
     with pytest.raises(ProofError):

@@ -502,7 +502,7 @@ def test_a_secret_that_was_announced_under_seal_makes_no_case() -> None:
     trial.world.publish()
     announced = open_bundle(make_dated_bundle(trial.world.reader(), index), opening)
     with pytest.raises(ProofError, match="COINS-14"):
-        open_case(replace(case, coins=announced), trial.world.policy)
+        open_case(replace(case, announcement=announced), trial.world.policy)
 
 
 def test_between_once_in_a_thousand_and_in_a_million_it_is_a_lead() -> None:

@@ -188,7 +188,7 @@ def test_questions_come_back_from_their_file_and_hold() -> None:
 
 def test_a_file_that_asks_nothing_is_refused() -> None:
     """No share follows from it."""
-    with pytest.raises(DecodeError, match=r"OVERLAP-01 .* asks nothing"):
+    with pytest.raises(DecodeError, match=r"OVERLAP-01 .* has no questions"):
         Challenge.decode(replace(ask()[0], asked=()).encode())
 
 
@@ -202,7 +202,7 @@ def test_only_sequences_of_the_owners_records_can_be_asked_for() -> None:
     """Else questions would sound out the other side's texts (H7)."""
     questions, owner = ask()
     guess = DisclosedRecord("bytes", b"what does the other side say of this guess", (), questions.records[0].proof)
-    refuse_questions(replace(questions, records=(guess, *questions.records[1:])), "not shown to be in the owner's")
+    refuse_questions(replace(questions, records=(guess, *questions.records[1:])), "not proven to be in the owner's")
     absent = replace(guess, proof=owner.prove(record_digest("bytes", guess.content or b"")))
     refuse_questions(replace(questions, records=(absent, *questions.records[1:])), "another kind")
     first = questions.asked[0]
@@ -211,9 +211,9 @@ def test_only_sequences_of_the_owners_records_can_be_asked_for() -> None:
     for wrong in (first._replace(text=7), first._replace(word=5)):
         refuse_questions(replace(questions, asked=(wrong, *questions.asked[1:])), "names no 8 words")
     refuse_questions(replace(questions, asked=(first, first)), "stands twice")
-    refuse_questions(replace(questions, asked=questions.asked[::-1]), "out of the order")
-    refuse_questions(replace(questions, one_in=1 << 60), "no index keeps")
-    refuse_questions(replace(questions, owner=bytes(32)), "not shown to be in the owner's")
+    refuse_questions(replace(questions, asked=questions.asked[::-1]), "not in the sampling order")
+    refuse_questions(replace(questions, one_in=1 << 60), "the index does not sample")
+    refuse_questions(replace(questions, owner=bytes(32)), "not proven to be in the owner's")
 
 
 def answer(questions: Challenge, there: int) -> tuple[ChallengeResponse, Tree, list[int]]:
@@ -246,13 +246,13 @@ def test_no_answer_can_be_changed() -> None:
         (replace(answers, proofs=(proofs[30], *proofs[1:])), "does not lead"),  # there, and denied
         (replace(answers, proofs=(*proofs[:-1], proofs[0])), "does not lead"),  # not there, and claimed
         (replace(answers, proofs=(*proofs[:30], without, *proofs[31:])), "does not lead"),
-        (replace(answers, questions=bytes(32)), "other questions"),
+        (replace(answers, questions=bytes(32)), "a different challenge"),
     ):
         with pytest.raises(ProofError, match=why) as caught:
             changed.verify(encoded, numbers, EPOCH, index.root, count)
         assert caught.value.code == "OVERLAP-03"
     for root, kept in ((bytes(32), count), (index.root, count + 1)):
-        with pytest.raises(ProofError, match="the index that was logged"):
+        with pytest.raises(ProofError, match="the logged index"):
             answers.verify(encoded, numbers, EPOCH, root, kept)
 
 
@@ -272,7 +272,7 @@ def test_every_byte_of_questions_and_answers_counts(data: st.DataObject) -> None
     asked = bytearray(questions.encode())
     at = data.draw(st.integers(0, len(asked) - 1))
     asked[at] ^= data.draw(st.integers(1, 255))
-    with pytest.raises(ProofError, match="other questions"):
+    with pytest.raises(ProofError, match="a different challenge"):
         answers.verify(bytes(asked), numbers, EPOCH, index.root, len(index.leaves))
 
 

@@ -59,5 +59,5 @@ def test_connection_is_used_again_unless_it_may_be_closed(bind: str, monkeypatch
 
 @pytest.mark.parametrize("target", ["/cut", "/unbounded", "/late"])
 def test_what_is_no_whole_answer_in_time_is_refused(bind: str, target: str) -> None:
-    with pytest.raises(OperatingError, match=f"BENCH-02 .* gave no whole answer to {target}"):
+    with pytest.raises(OperatingError, match=f"BENCH-02 .* sent no complete response to {target}"):
         trio.run(LoadClient(bind, "t", 0.3).ask, target)

@@ -16,6 +16,7 @@ from glasslog.detection.watermark.score_table import make_table
 from glasslog.detection.watermark.scoring import TEXT_LAYERS, correlate, derive_g_values
 from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
+from glasslog_trials.calibration.labels import describe
 from glasslog_trials.calibration.watermark.null_distribution import derive_all_g_values, list_wrong_keys, score_keys
 from glasslog_trials.calibration.watermark.results import (
     EVASIONS,
@@ -111,7 +112,7 @@ def write_rows(results: Results) -> Iterator[str]:
     for evasion, share in EVASIONS:
         if evasion != TOKENIZER:
             values = " | ".join(list_values(results, evasion, share, way) for way in WAYS)
-            yield f"| {evasion} | {100 * share:.0f} % | {values} |"
+            yield f"| {describe(evasion)} | {100 * share:.0f} % | {values} |"
     for who in ("innocent", "guilty"):
         under = [results.wrong_keys[way][who] for way in WAYS]
         values = " | ".join(f"{one['mean']:.2f}, {one['deviation']:.2f}, {one['largest']:.2f}" for one in under)

@@ -12,6 +12,7 @@ import pytest
 from glasslog_cli.__main__ import run
 from glasslog_lab.detection.fingerprint import findings
 from glasslog_trials.calibration.fingerprint import begin, measure_accuracy, train
+from glasslog_trials.calibration.labels import describe
 from support.fingerprint_models import make_model, save
 from support.paths import TESTS
 from support.weights_files import torch_zip_of
@@ -51,12 +52,12 @@ def test_what_is_traced_has_learned() -> None:
 def write_figures(found: dict[str, Any]) -> Iterator[str]:
     """Yield what the page says of strangers and copies, as it stands there."""
     for both in zip(found["first"], found["second"], strict=True):
-        highest = [f"{one['z']:.1f}" if one["z"] else "all struck" for one in both]
+        highest = [f"{one['z']:.1f}" if one["z"] else "all excluded" for one in both]
         halves = [f"{one['linked']} of {one['pairs']} | {z}" for one, z in zip(both, highest, strict=True)]
-        yield f"| {both[0]['kind']} | {' | '.join(halves)} |"
+        yield f"| {describe(both[0]['kind'])} | {' | '.join(halves)} |"
     yield f"match in at most {100 * found['bound']:.1f} % of cases (95 % confidence)."
     for one in found["copies"]:
-        yield f"| {one['kind']} | {one['linked']} of {one['pairs']} | {round(one['z'])} |"
+        yield f"| {describe(one['kind'])} | {one['linked']} of {one['pairs']} | {round(one['z'])} |"
 
 
 def test_page_and_findings_say_what_was_measured() -> None:

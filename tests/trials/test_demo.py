@@ -169,7 +169,7 @@ ELSEWHERE = {"digest": {HEAD: "ab" * 32}}
 def test_a_lineage_with_a_fault_is_not_told(
     run: Path, tmp_path: Path, stated: list[Json], plant: Callable[[list[Json]], list[Json]]
 ) -> None:
-    with pytest.raises(OperatingError, match=r"^DEMO-08 the lineage breaks: .* Next: "):
+    with pytest.raises(OperatingError, match=r"^DEMO-08 the lineage is broken: .* Next: "):
         follow(run, tmp_path, plant(stated))
 
 
@@ -183,7 +183,7 @@ def test_a_screen_without_a_terminal_is_plain_lines(capsys: pytest.CaptureFixtur
     screen.tell("long " * 100)
     screen.close()
     assert told == [
-        "1,810 parameters will learn from 1,297 handwritten digits: 320 updates, 32 digits each",
+        "training 1,810 parameters on 1,297 handwritten digits: 320 steps, batch size 32",
         "  log index  14  steps   1 to  40  loss 0.300  50.0 % right  head abababab…",
         "", "  ##", "", "  a 6? It is 5", "", "long " * 100,
     ]  # fmt: skip

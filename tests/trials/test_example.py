@@ -72,7 +72,7 @@ def test_the_data_is_the_file_that_is_pinned(tmp_path: Path, monkeypatch: pytest
     with pytest.raises(OperatingError, match=r"^EXAMPLE-01 .* Next: "):
         load_digits()
     monkeypatch.setattr(data, "FILE", tmp_path / "none")
-    with pytest.raises(OperatingError, match=r"^FILE-01 .* Next: install glasslog anew"):
+    with pytest.raises(OperatingError, match=r"^FILE-01 .* Next: reinstall glasslog"):
         load_digits()
 
 

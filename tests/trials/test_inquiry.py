@@ -46,23 +46,23 @@ def test_answers_are_found_in_the_model_that_learned_from_them_and_in_no_other(
     done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=400)
     assert done.returncode == 0, done.stderr
     assert not any(word in (done.stdout + done.stderr).lower() for word in ACCUSING)
-    pupil, stranger = json.loads(done.stdout)["models"]
-    assert (pupil["outcome"], pupil["grade"], stranger["outcome"]) == ("linked", "evidence", "not-linked")
-    for one in (pupil, stranger):
+    student, unrelated = json.loads(done.stdout)["models"]
+    assert (student["outcome"], student["grade"], unrelated["outcome"]) == ("linked", "evidence", "not-linked")
+    for one in (student, unrelated):
         assert (one["z"], one["log10_bound"]) == pytest.approx(work_out(folder, Path(one["table"])))
-    assert pupil["log10_bound"] <= -6
+    assert student["log10_bound"] <= -6
 
-    _, *words = shlex.split(pupil["test"])
+    _, *words = shlex.split(student["test"])
     assert run([*words, "--json"]) == 0
     said = json.loads(capsys.readouterr().out)
-    assert all(said[name] == pupil[name] for name in ("z", "log10_bound", "tries", "says"))
+    assert all(said[name] == student[name] for name in ("z", "log10_bound", "tries", "says"))
 
 
 def test_it_says_what_evidence_takes_as_the_test_does(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """With four tries that is 5.51, so 5.5 is not enough."""
     monkeypatch.setattr(report, "_count_images", lambda _: (2, 1))
     found = {**OTHER, "says": "", "does_not_show": "", "z": 0.0, "tries": 4, "factors": ()}
-    assert "evidence takes 5.6" in "".join(report._format_finding(Suspect("lab", tmp_path, found)))
+    assert "evidence needs 5.6" in "".join(report._format_finding(Suspect("lab", tmp_path, found)))
 
 
 FOUND = {"outcome": "linked", "grade": "evidence", "log10_bound": -6.5}
@@ -70,7 +70,7 @@ OTHER = {"outcome": "not-linked", "grade": "nothing", "log10_bound": 0.3}
 
 
 @pytest.mark.parametrize(
-    ("pupil", "stranger", "held"),
+    ("student", "unrelated", "held"),
     [
         (FOUND, OTHER, True),
         ({**FOUND, "grade": "lead"}, OTHER, False),
@@ -82,11 +82,11 @@ OTHER = {"outcome": "not-linked", "grade": "nothing", "log10_bound": 0.3}
     ],
 )
 def test_a_case_holds_only_if_one_is_found_and_the_other_is_not(
-    tmp_path: Path, pupil: dict[str, Any], stranger: dict[str, Any], *, held: bool
+    tmp_path: Path, student: dict[str, Any], unrelated: dict[str, Any], *, held: bool
 ) -> None:
     testnet = SimpleNamespace(labs=["lab"], validators=["one", "two", "three"])
     case = WatermarkDemo(SimpleNamespace(testnet=testnet), tmp_path, str)  # type: ignore[arg-type]  # nothing runs
-    case.pupil.found, case.stranger.found = pupil, stranger
+    case.student.found, case.unrelated.found = student, unrelated
     assert case.held is held
 
 

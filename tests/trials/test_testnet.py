@@ -195,7 +195,7 @@ def test_name_that_is_none_is_refused(tmp_path: Path, name: str) -> None:
 
 
 def test_folder_without_a_testnet_is_refused(tmp_path: Path) -> None:
-    with pytest.raises(OperatingError, match=r"TESTNET-04 .*Next: glasslog testnet new"):
+    with pytest.raises(OperatingError, match=r"TESTNET-04 .*Next: glasslog network testnet new"):
         load_testnet(tmp_path)
 
 

@@ -27,9 +27,9 @@ from glasslog_lab.detection.fingerprint.attestations import (
 from glasslog_lab.detection.fingerprint.extraction import PUBLIC, SEALED, compute_fingerprint
 from glasslog_lab.detection.fingerprint.model_matching import ModelMatch, match_weights
 from glasslog_lab.detection.fingerprint.significance import MATCH
+from glasslog_lab.weights.dequantize import Array
 from glasslog_lab.weights.files import Progress
-from glasslog_lab.weights.measuring import measure
-from glasslog_lab.weights.numbers import Array
+from glasslog_lab.weights.measure import measure
 from glasslog_trials.calibration.labels import describe
 from glasslog_trials.calibration.weight_modifications import Weights, add_noise, prune, quantize_rows, save
 from glasslog_trials.digits.data import CLASSES, PIXELS, load_digits
@@ -271,8 +271,8 @@ def _trace(folder: Path, pair: Pair) -> ModelMatch:
         trained = [] if pair.older is None else [_log(folder, pair.older, 1, "another", dimensions)]
         trained.append(_log(folder, pair.owner, 2, "owner", dimensions))
         initial = [] if pair.first is None else [_log(folder, pair.owner, 3, "owner", dimensions, pair.first)]
-        imprints = LoggedFingerprints(trained, initial, 0)
-        found.append(match_weights(suspect, imprints, show=_show_nothing)[1][-1])
+        fingerprints = LoggedFingerprints(trained, initial, 0)
+        found.append(match_weights(suspect, fingerprints, show=_show_nothing)[1][-1])
     return max(found, key=lambda result: result.z)
 
 
@@ -296,7 +296,7 @@ def measure_cost(folder: Path, rounds: int = 3) -> tuple[float, float]:
     """
     rng = np.random.default_rng(1)
     weights = {str(at): rng.standard_normal((1536, 384), "<f4") for at in range(40)}
-    imprints = LoggedFingerprints([_log(folder, weights, 1, "owner", PUBLIC)], [], 0)
+    fingerprints = LoggedFingerprints([_log(folder, weights, 1, "owner", PUBLIC)], [], 0)
     path = save(folder / "large.safetensors", weights)
     data = path.read_bytes()
 
@@ -309,7 +309,7 @@ def measure_cost(folder: Path, rounds: int = 3) -> tuple[float, float]:
         return min(taken)
 
     alone, hashing = time(lambda: measure(path, digests={"tensors"})), time(lambda: sha256(data))
-    traced = time(lambda: match_weights(path, imprints, show=_show_nothing), 1)
+    traced = time(lambda: match_weights(path, fingerprints, show=_show_nothing), 1)
     return (time(lambda: compute_fingerprint(path)) - alone) / hashing, traced / hashing
 
 

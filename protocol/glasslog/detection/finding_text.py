@@ -42,7 +42,8 @@ def describe_finding(
     if finding.outcome not in _EXPLAINED:
         return sentence
     broken = [why for rule in finding.rules if rule.state == "broken" and (why := _explain(rule))]
-    return f"{sentence} {say('finding.why', why='; '.join(broken[:_LISTED]) or truncate(finding.says, _WHY_MAX).rstrip('.'))}"
+    reasons = "; ".join(broken[:_LISTED]) or truncate(finding.says, _WHY_MAX).rstrip(".")
+    return f"{sentence} {say('finding.why', why=reasons)}"
 
 
 def describe_standalone(finding: GradedFinding, author: str, subject: str) -> str:

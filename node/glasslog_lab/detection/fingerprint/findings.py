@@ -55,7 +55,7 @@ class Suspect:
 
 def describe_outcome(traced: ModelMatch) -> str:
     """Describe the outcome in one sentence, without claiming which model derives from which."""
-    fingerprint = traced.imprint
+    fingerprint = traced.fingerprint
     values: dict[str, object] = {"name": fingerprint.name, "index": fingerprint.index, "left": traced.left}
     match traced.outcome:
         case "linked":
@@ -69,9 +69,9 @@ def describe_outcome(traced: ModelMatch) -> str:
 
 def describe_exclusions(traced: ModelMatch, log: SearchedLog, suspect: Suspect) -> Iterator[str]:
     """Yield why matrices were excluded, and which other logged models also match."""
-    if traced.imprint.root == suspect.root:
+    if traced.fingerprint.root == suspect.root:
         yield say("imprint.same")
-    for exclusion, count in Counter(traced.struck).items():
+    for exclusion, count in Counter(traced.excluded).items():
         values: dict[str, object] = {"count": count}
         if exclusion.reason in ("formula", "public", "older", "unseen"):
             values["by"] = exclusion.by
@@ -82,7 +82,7 @@ def describe_exclusions(traced: ModelMatch, log: SearchedLog, suspect: Suspect) 
         yield say(f"imprint.struck.{exclusion.reason}", **values)
     for model in traced.named:
         if model.root != suspect.root:
-            kind = "own" if model.author == traced.imprint.author else "younger"
+            kind = "own" if model.author == traced.fingerprint.author else "younger"
             yield say(f"imprint.{kind}", name=model.name, index=model.index, author=model.author)
 
 
@@ -114,14 +114,14 @@ def make_findings(traced: Sequence[ModelMatch], log: SearchedLog, suspect: Suspe
 
 
 def _make_match_finding(traced: ModelMatch, log: SearchedLog, suspect: Suspect) -> Statement:
-    fingerprint = traced.imprint
+    fingerprint = traced.fingerprint
     rules = [TestedRule(rule="F6", state="held"), _rule_log("F7", log), _rule_start(traced)]
     rules.append(TestedRule(rule="F10", state="unknown", note=say("imprint.rule.calibration")))
     reference = Resource(name=fingerprint.name, digest={TENSORS: fingerprint.root})
     says = ". ".join([describe_outcome(traced).rstrip("."), *describe_exclusions(traced, log, suspect)]) + "."
     public = {
         exclusion.root: Resource(name=exclusion.by, digest={TENSORS: exclusion.root})
-        for exclusion in traced.struck
+        for exclusion in traced.excluded
         if exclusion.root
     }
     z = traced.z if traced.left >= LEFT_MIN else None

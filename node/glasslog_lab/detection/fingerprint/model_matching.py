@@ -23,8 +23,8 @@ from glasslog_lab.detection.fingerprint.significance import MATCH
 from glasslog_lab.detection.fingerprint.simhash import EPOCH
 from glasslog_lab.locations import Location
 from glasslog_lab.weights.files import Progress
-from glasslog_lab.weights.measuring import ModelMeasured
-from glasslog_lab.weights.sides import require_tensors
+from glasslog_lab.weights.measure import ModelMeasurement
+from glasslog_lab.weights.model_identity import require_tensors
 
 LINKED_SHARE = 0.1
 Outcome: TypeAlias = Literal["linked", "not-linked", "inconclusive"]
@@ -63,7 +63,7 @@ class PublicModel:
 class InitialWeights:
     """The fingerprint of a model's initial weights, and the indexes of the trained matrices that resemble them."""
 
-    imprint: LoggedFingerprint
+    fingerprint: LoggedFingerprint
     resembling: Collection[int]
     is_rebuilt: bool
 
@@ -75,7 +75,7 @@ class ModelMatch:
     Attributes:
         compared: The number of matrices for which the suspect has one of the same shape.
         matching: The number of these that match, before exclusions.
-        struck: The reason for each excluded matrix.
+        excluded: The reason for each excluded matrix.
         left: The number of compared matrices after exclusions.
         hits: The number of these that match.
         z: The z-score of the weakest match that a link needs, which decides the outcome.
@@ -83,10 +83,10 @@ class ModelMatch:
         named: Matching logged models that cause no exclusion: newer ones by others, and older ones by the same author.
     """
 
-    imprint: LoggedFingerprint
+    fingerprint: LoggedFingerprint
     compared: int
     matching: int
-    struck: Sequence[Exclusion]
+    excluded: Sequence[Exclusion]
     left: int
     hits: int
     z: float
@@ -105,89 +105,99 @@ class ModelMatch:
 class ModelMatcher:
     """A log's fingerprints with a suspect's matches by log index, and the other inputs of the exclusion rules."""
 
-    imprints: LoggedFingerprints
+    fingerprints: LoggedFingerprints
     matches: Mapping[int, Sequence[Match]]
     public: Sequence[PublicModel] = ()
     rebuilt: Mapping[int, Sequence[Match]] = field(default_factory=dict[int, Sequence[Match]])  # initial weights
     committed: Collection[tuple[str, bytes]] = ()  # author and content root of runs that committed to those weights
 
-    def judge(self, imprint: LoggedFingerprint) -> ModelMatch:
+    def evaluate(self, fingerprint: LoggedFingerprint) -> ModelMatch:
         """Apply the exclusion rules in order, and count the remaining matches with one fingerprint."""
-        matches = self.matches[imprint.index]
+        matches = self.matches[fingerprint.index]
         compared = [at for at, match in enumerate(matches) if match.tries]
         if not any(matches[at].holds for at in compared):
-            return ModelMatch(imprint, len(compared), 0, (), len(compared), 0, _find_weakest(matches), "unknown")
-        struck = dict[int, Exclusion]()
-        for exclusions in (self._strike_known(imprint), self._strike_older(imprint), _exclude_duplicates(imprint)):
+            return ModelMatch(fingerprint, len(compared), 0, (), len(compared), 0, _find_weakest(matches), "unknown")
+        excluded = dict[int, Exclusion]()
+        for exclusions in (
+            self._exclude_known(fingerprint),
+            self._exclude_older(fingerprint),
+            _exclude_duplicates(fingerprint),
+        ):
             for at, exclusion in exclusions:
-                struck.setdefault(at, exclusion)
-        start = self._find_start(imprint)
+                excluded.setdefault(at, exclusion)
+        start = self._find_start(fingerprint)
         if start is not None and not start.is_rebuilt:
             for at in compared:
-                if at not in struck and self._is_start(imprint.matrices[at], start.imprint):
-                    struck[at] = Exclusion("start", start.imprint.name, start.imprint.index)
-        left = [at for at in compared if at not in struck]
+                if at not in excluded and self._is_start(fingerprint.matrices[at], start.fingerprint):
+                    excluded[at] = Exclusion("start", start.fingerprint.name, start.fingerprint.index)
+        left = [at for at in compared if at not in excluded]
         hits, needed = [at for at in left if matches[at].holds], _count_needed(len(left))
         if start is not None and len(hits) >= needed:
             known = [at for at in hits if at in start.resembling]
             hits, start = (known, start) if len(known) >= needed else (hits, None)
         return ModelMatch(
-            imprint=imprint,
+            fingerprint=fingerprint,
             compared=len(compared),
             matching=sum(matches[at].holds for at in compared),
-            struck=[struck[at] for at in compared if at in struck],
+            excluded=[excluded[at] for at in compared if at in excluded],
             left=len(left),
             hits=len(hits),
             z=_find_weakest([matches[at] for at in left]),
             start="unknown" if start is None else "rebuilt" if start.is_rebuilt else "struck",
-            named=[model for model in self.imprints.trained if _is_named(imprint, model) and _share(imprint, model)],
+            named=[
+                model
+                for model in self.fingerprints.trained
+                if _is_named(fingerprint, model) and _share(fingerprint, model)
+            ],
         )
 
-    def _strike_known(self, imprint: LoggedFingerprint) -> Iterator[tuple[int, Exclusion]]:
+    def _exclude_known(self, fingerprint: LoggedFingerprint) -> Iterator[tuple[int, Exclusion]]:
         """Yield the matrices that come from a formula or occur in a given public model."""
-        for at, (matrix, match) in enumerate(zip(imprint.matrices, self.matches[imprint.index], strict=True)):
+        for at, (matrix, match) in enumerate(zip(fingerprint.matrices, self.matches[fingerprint.index], strict=True)):
             if match.tries and (formula := name_formula(matrix.rows, matrix.columns, matrix.signs, EPOCH)) is not None:
                 yield at, Exclusion("formula", formula)
         for model in self.public:
-            for at, match in enumerate(model.matches[imprint.index]):
+            for at, match in enumerate(model.matches[fingerprint.index]):
                 if match.holds:
                     yield at, Exclusion("public", model.name, root=model.root)
 
-    def _strike_older(self, imprint: LoggedFingerprint) -> Iterator[tuple[int, Exclusion]]:
+    def _exclude_older(self, fingerprint: LoggedFingerprint) -> Iterator[tuple[int, Exclusion]]:
         """Yield the matrices that older models of other authors have, then those that their fingerprints may omit."""
         others = (
-            model for model in self.imprints.trained if model.author != imprint.author and model.index < imprint.index
+            model
+            for model in self.fingerprints.trained
+            if model.author != fingerprint.author and model.index < fingerprint.index
         )
-        shared = [(older, found) for older in others if (found := self._find_shared(imprint, older))]
+        shared = [(older, found) for older in others if (found := self._find_shared(fingerprint, older))]
         for older, found in shared:
             yield from ((at, Exclusion("older", older.name, older.index)) for at in found)
         for older, _ in shared:
             if sum(match.holds for match in self.matches[older.index]) < LEFT_MIN:
                 continue
-            for at, matrix in enumerate(imprint.matrices):
+            for at, matrix in enumerate(fingerprint.matrices):
                 if not older.left_out.isdisjoint([(matrix.rows, matrix.columns), (matrix.columns, matrix.rows)]):
                     yield at, Exclusion("unseen", older.name, older.index)
 
-    def _find_shared(self, imprint: LoggedFingerprint, older: LoggedFingerprint) -> set[int]:
+    def _find_shared(self, fingerprint: LoggedFingerprint, older: LoggedFingerprint) -> set[int]:
         """Return the matrices that an older model shares: by its sign bits, or because both match one suspect tensor.
 
         The second test catches an owner who permuted another author's model and logged it as their own.
         """
         tensors = {match.tensor for match in self.matches[older.index] if match.holds}
-        matches = enumerate(self.matches[imprint.index])
-        return {*_share(imprint, older), *(at for at, match in matches if match.holds and match.tensor in tensors)}
+        matches = enumerate(self.matches[fingerprint.index])
+        return {*_share(fingerprint, older), *(at for at, match in matches if match.holds and match.tensor in tensors)}
 
-    def _find_start(self, imprint: LoggedFingerprint) -> InitialWeights | None:
+    def _find_start(self, fingerprint: LoggedFingerprint) -> InitialWeights | None:
         """Return a model's logged initial weights, if the trained model still resembles them.
 
         If the initial weights were rebuilt locally, the model must resemble those and not the attested sign bits.
         """
         found = list[InitialWeights]()
-        for initial in self.imprints.initial:
-            if (initial.author, initial.root) == (imprint.author, imprint.root):
-                found.append(InitialWeights(initial, _share(imprint, initial), is_rebuilt=False))
+        for initial in self.fingerprints.initial:
+            if (initial.author, initial.root) == (fingerprint.author, fingerprint.root):
+                found.append(InitialWeights(initial, _share(fingerprint, initial), is_rebuilt=False))
                 if (initial.author, initial.first) in self.committed:
-                    again = [at for at, match in enumerate(self.rebuilt[imprint.index]) if match.holds]
+                    again = [at for at, match in enumerate(self.rebuilt[fingerprint.index]) if match.holds]
                     found.append(InitialWeights(initial, again, is_rebuilt=True))
         found = [start for start in found if len(start.resembling) >= LEFT_MIN]
         return max(found, key=lambda start: start.is_rebuilt, default=None)
@@ -211,29 +221,29 @@ def _count_needed(left: int) -> int:
     return max(LEFT_MIN, ceil(LINKED_SHARE * left))
 
 
-def _is_named(imprint: LoggedFingerprint, other: LoggedFingerprint) -> bool:
+def _is_named(fingerprint: LoggedFingerprint, other: LoggedFingerprint) -> bool:
     """Return whether another model's matches are reported without causing an exclusion."""
-    return other.root != imprint.root and (other.author == imprint.author) is (other.index < imprint.index)
+    return other.root != fingerprint.root and (other.author == fingerprint.author) is (other.index < fingerprint.index)
 
 
-def _share(imprint: LoggedFingerprint, other: LoggedFingerprint) -> list[int]:
+def _share(fingerprint: LoggedFingerprint, other: LoggedFingerprint) -> list[int]:
     """Return the indexes of a fingerprint's matrices that another fingerprint also has."""
     return [
         at
-        for at, matrix in enumerate(imprint.matrices)
+        for at, matrix in enumerate(fingerprint.matrices)
         if any(matrix.compare(candidate) > MATCH for candidate in other.matrices)
     ]
 
 
-def _exclude_duplicates(imprint: LoggedFingerprint) -> Iterator[tuple[int, Exclusion]]:
-    for at, matrix in enumerate(imprint.matrices):
-        if any(matrix.compare(before) > MATCH for before in imprint.matrices[:at]):
+def _exclude_duplicates(fingerprint: LoggedFingerprint) -> Iterator[tuple[int, Exclusion]]:
+    for at, matrix in enumerate(fingerprint.matrices):
+        if any(matrix.compare(before) > MATCH for before in fingerprint.matrices[:at]):
             yield at, Exclusion("double")
 
 
 def match_weights(
     path: Path | Location,
-    imprints: LoggedFingerprints,
+    fingerprints: LoggedFingerprints,
     *,
     public: Sequence[Path | Location] = (),
     rebuilt: Path | Location | None = None,
@@ -241,7 +251,7 @@ def match_weights(
     main: str | None = None,
     follow: bool = False,
     show: ProgressFactory,
-) -> tuple[ModelMeasured, list[ModelMatch]]:
+) -> tuple[ModelMeasurement, list[ModelMatch]]:
     """Compare the weights at ``path`` with every fingerprint of trained weights; return their digests and the results.
 
     ``public`` are older local models. ``rebuilt`` are initial weights from a unique seed, and ``committed`` has the
@@ -250,7 +260,7 @@ def match_weights(
     Raises:
         OperatingError: as ``measure``; WEIGHTS-07 if a public model has no readable tensors.
     """
-    every = [*imprints.trained, *imprints.initial]
+    every = [*fingerprints.trained, *fingerprints.initial]
 
     def compare(weights: Path | Location, **options: str | None) -> WeightComparison:
         with show(weights) as on_read:
@@ -267,8 +277,8 @@ def match_weights(
         PublicModel(model.name, require_tensors(model, found.measured), list_matches(found)) for model, found in at_hand
     ]
     begun = {} if rebuilt is None else list_matches(compare(rebuilt))
-    tracing = ModelMatcher(imprints, list_matches(compared), others, begun, committed)
-    return compared.measured, [tracing.judge(fingerprint) for fingerprint in imprints.trained]
+    matcher = ModelMatcher(fingerprints, list_matches(compared), others, begun, committed)
+    return compared.measured, [matcher.evaluate(fingerprint) for fingerprint in fingerprints.trained]
 
 
 def list_committed(claims: Claims, root: bytes, start: RunStart) -> set[tuple[str, bytes]]:

@@ -220,7 +220,7 @@ def wait_for_beacon(
 
 def _unusable_beacon(announced: Announcement, fact: str) -> OperatingError:
     """Return the error for a beacon value that cannot be used for a key."""
-    step = f"start again with another institute, and inform {announced.coins.institute}"
+    step = f"start again with another institute, and inform {announced.predicate.institute}"
     return OperatingError("COINS-07", f"{fact}, so the key could not be verified", step)
 
 

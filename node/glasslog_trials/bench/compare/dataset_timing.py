@@ -20,7 +20,7 @@ _SECRET = "5a" * 32  # fixed, so that runs are comparable; it protects nothing
 
 
 def need(*packages: str, kernel: bool = False) -> None:
-    """Raise ``MissingPrerequisiteError`` unless the packages are installed and, with ``kernel``, the native extension is used."""
+    """Raise ``MissingPrerequisiteError`` if a package or, with ``kernel``, the native extension is missing."""
     for package in packages:
         if find_spec(package) is None:
             raise MissingPrerequisiteError(f"{package} is not installed: {advise_packages(package)}")

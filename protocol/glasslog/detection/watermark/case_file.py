@@ -40,7 +40,7 @@ class Announcement:
     """
 
     id: bytes
-    coins: WatermarkCommitment
+    predicate: WatermarkCommitment
     verified: Verified
     root: bytes
     ending: int
@@ -66,7 +66,7 @@ def read_beacon_value(announced: Announcement, drawn: bytes, before: bytes, poli
     Raises:
         ProtocolError: COINS-07 if it is not that first value; otherwise as ``read_announcement``.
     """
-    institute = announced.coins.institute
+    institute = announced.predicate.institute
     if institute is None:
         raise ProofError("COINS-07", "the announcement names no institute, so its key uses no beacon value")
     first, statement, _ = _verify_dated(drawn, policy)
@@ -111,14 +111,14 @@ class Case:
     """
 
     plan: bytes
-    coins: bytes
+    announcement: bytes
     secret: bytes
     drawn: tuple[bytes, ...] = ()
     logged: tuple[bytes, ...] = ()
 
     def encode(self) -> bytes:
         """Serialize the case file."""
-        return codec.encode([CASE_DOMAIN, self.plan, self.coins, self.secret, [*self.drawn], [*self.logged]])
+        return codec.encode([CASE_DOMAIN, self.plan, self.announcement, self.secret, [*self.drawn], [*self.logged]])
 
     @classmethod
     def decode(cls, data: bytes) -> Case:
@@ -205,7 +205,7 @@ def open_case(case: Case, policy: Policy) -> OpenedCase:
     Raises:
         ProtocolError: as ``verify_bundle``; COINS-14 if the bundles do not belong together.
     """
-    announced = read_announcement(case.coins, policy)
+    announced = read_announcement(case.announcement, policy)
     plan, secret = _prove(case.plan, policy), _prove(case.secret, policy)
     drawn, logged = ([_prove(bundle, policy) for bundle in bundles] for bundles in (case.drawn, case.logged))
     if {proven.verified.genesis_hash for proven in (plan, secret, *drawn, *logged)} != {
@@ -221,7 +221,7 @@ def open_case(case: Case, policy: Policy) -> OpenedCase:
         )
     if plan.entry is None or not isinstance(plan.entry.predicate, WatermarkPlan):
         raise ProofError("COINS-14", f"log entry {plan.verified.index} is not a test plan")
-    if plan.entry.id != (announced.coins.plan.digest or {}).get(STATEMENT):
+    if plan.entry.id != (announced.predicate.plan.digest or {}).get(STATEMENT):
         raise ProofError("COINS-14", "the test plan in the case file is not the plan that the announcement names")
     opened, same = _check_secret(announced, secret)
     random, first = _check_drawn(announced, case, drawn, policy)
@@ -283,7 +283,7 @@ def _check_secret(announced: Announcement, proven: _Proven) -> tuple[WatermarkSe
     verified, entry, places = proven.verified, proven.entry, {"leaf": proven.verified.index}
     places["coins"] = announced.verified.index
     is_same = verified.kind is LeafKind.SEALED and verified.author == announced.verified.author
-    if not is_same or verified.leaf[-HASH_BYTES:] != announced.coins.secret.digest.get(SEALED):
+    if not is_same or verified.leaf[-HASH_BYTES:] != announced.predicate.secret.digest.get(SEALED):
         note = say("finding.coins.rule.other-secret", **places)
         return None, TestedRule(rule="COINS-02", state="broken", note=note)
     if entry is None or not isinstance(entry.predicate, WatermarkSecret):
@@ -295,10 +295,10 @@ def _check_drawn(
     announced: Announcement, case: Case, drawn: list[_Proven], policy: Policy
 ) -> tuple[bytes | None, TestedRule]:
     """Return the key's beacon value, and check that it is the first after the announcement (COINS-07)."""
-    if not drawn and announced.coins.institute is None:
+    if not drawn and announced.predicate.institute is None:
         return b"", TestedRule(rule="COINS-07", state="held", note=say("finding.coins.rule.nobody-drew"))
     if not drawn:
-        note = say("finding.coins.rule.no-bytes", institute=announced.coins.institute)
+        note = say("finding.coins.rule.no-bytes", institute=announced.predicate.institute)
         return None, TestedRule(rule="COINS-07", state="broken", note=note)
     first, named = drawn[0], {"institute": drawn[0].verified.author, "leaf": drawn[0].verified.index}
     if first.verified.author == announced.verified.author:

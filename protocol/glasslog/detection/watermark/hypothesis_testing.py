@@ -138,7 +138,7 @@ def _describe_link(
     case: OpenedCase, rules: Sequence[TestedRule], final_grade: Grade, log10_bound: float, count: int
 ) -> str:
     """Describe a positive result, in words that also hold for indirect distillation and for scraped outputs."""
-    use = case.announced.coins.use
+    use = case.announced.predicate.use
     what = say("finding.coins.model" if final_grade == "evidence" else "finding.coins.table")
     sentences, values = [say(f"finding.coins.leans.{use}", what=what, owner=case.owner)], {"tries": format_count(count)}
     doubts = [rule for rule in rules if rule.state != "held"]
@@ -273,7 +273,7 @@ def _check_reference(
     """
     reference = set(read_digests(given.table, "reference").values())
     planned = {digest for resource in case.plan.references for digest in (resource.digest or {}).values()}
-    if not reference and case.announced.coins.use != "labels":  # label log-odds need no reference
+    if not reference and case.announced.predicate.use != "labels":  # label log-odds need no reference
         return False, say("finding.coins.rule.reference.none")
     if not reference or not reference.isdisjoint(planned):
         return True, ""

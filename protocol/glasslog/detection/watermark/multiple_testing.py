@@ -86,8 +86,8 @@ def _count_measurements(
     looks = {
         None if entry.predicate.measurement is None else tuple(sorted(entry.predicate.measurement.digest.items()))
         for entry in entries
-        if isinstance(entry.predicate, GradedFinding) and is_for_case(entry.predicate, case) and (end is None or entry.index < end)
-        and not entry.is_sealed
+        if isinstance(entry.predicate, GradedFinding) and is_for_case(entry.predicate, case)
+        and (end is None or entry.index < end) and not entry.is_sealed
     }  # fmt: skip
     found = max(len(looks), counted.tables if named and counted is not None else 0)
     if logged is not None and logged.is_sealed:

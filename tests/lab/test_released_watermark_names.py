@@ -1,0 +1,34 @@
+"""The names that 0.2.0 promised in ``glasslog_lab.coins`` forward to ``glasslog_lab.watermark``."""
+
+from __future__ import annotations
+
+from pkgutil import resolve_name
+from types import SimpleNamespace
+from typing import Any
+
+from glasslog_lab.coins import choices, picking
+from glasslog_lab.coins.huggingface import CoinsProcessor
+from glasslog_lab.detection.watermark.logits_update import Watermarker
+from glasslog_lab.detection.watermark.token_eligibility import Vocabulary
+from glasslog_lab.watermark import labels, vllm
+
+
+def test_coins_argument_still_switches_the_watermark() -> None:
+    def generate(**options: Any) -> dict[str, Any]:
+        return options
+
+    key = labels.ServingKey(bytes(32), bytes(32), "text", 6)
+    processor = CoinsProcessor(Watermarker(key, Vocabulary([" a", " b"])))
+    model = SimpleNamespace(generate=generate, generation_config=None)
+    assert processor.generate(model, do_sample=True) == {"do_sample": True, "watermarking_config": processor}
+    assert processor.generate(model, do_sample=True, coins=False) == {"do_sample": True}
+    assert processor.construct_processor(2).watermarker is processor.watermarker
+
+
+def test_released_vllm_command_line_string_loads_the_processor() -> None:
+    assert issubclass(resolve_name("glasslog_lab.coins.vllm:CoinsProcessor"), vllm.WatermarkProcessor)
+
+
+def test_label_functions_keep_their_import_paths() -> None:
+    assert picking.pick_candidate is labels.pick_candidate
+    assert choices.tabulate_choices is labels.tabulate_choices
