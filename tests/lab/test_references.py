@@ -28,7 +28,7 @@ from glasslog_api.attest.references import References, parse_resource
 from glasslog_cli.app import build_app
 from glasslog_cli.command_table import COMMANDS
 from glasslog_cli.publish.generated_attest import make_command
-from glasslog_cli.publish.training_run import _data
+from glasslog_cli.publish.training_run import _make_data_options
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets.measure import measure_dataset
 from glasslog_lab.recorder import Memory, Recorder
@@ -306,7 +306,7 @@ def test_models_data_sets_and_runs_refer_alike(folder: Path) -> None:
     said = call("run", "records/run.journal", "--dataset", "d.json", "--dataset", "ab" * 32, "--parent", "m.json")
     assert said["datasets"] == [{"digest": CITED_DATA}, {"digest": {RECORDS: "ab" * 32}}]
     assert said["parent"] == {"digest": CITED_MODEL}
-    assert _data(["d.json"], None) == {"dataset": RECORDS_ROOT.hex()}, "a run commits to its root alone"
+    assert _make_data_options(["d.json"], None) == {"dataset": RECORDS_ROOT.hex()}, "a run commits to its root alone"
     with pytest.raises(OperatingError, match="RECORD-10 'mnist' gives no root"):
         call("run", "records/run.journal", "--dataset", "mnist")
 

@@ -262,10 +262,10 @@ def _read_revealed(path: Path, policy: Path | None) -> LoggedFingerprint:
 def _describe(traced: ModelMatch, lines: Sequence[str]) -> dict[str, Any]:
     """Return the comparison of a suspect with one fingerprint as JSON fields."""
     return {
-        "index": traced.imprint.index,
-        "author": traced.imprint.author,
-        "name": traced.imprint.name,
-        "root": traced.imprint.root.hex(),
+        "index": traced.fingerprint.index,
+        "author": traced.fingerprint.author,
+        "name": traced.fingerprint.name,
+        "root": traced.fingerprint.root.hex(),
         "outcome": traced.outcome,
         "compared": traced.compared,
         "matching": traced.matching,
@@ -273,7 +273,7 @@ def _describe(traced: ModelMatch, lines: Sequence[str]) -> dict[str, Any]:
         "hits": traced.hits,
         "struck": [
             {"reason": exclusion.reason, "by": exclusion.by or None, "index": exclusion.index}
-            for exclusion in traced.struck
+            for exclusion in traced.excluded
         ],
         "named": [fingerprint.index for fingerprint in traced.named],
         "lines": list(lines),

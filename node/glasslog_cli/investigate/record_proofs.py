@@ -150,7 +150,7 @@ def read_answer(path: Path, data: bytes) -> TextAnswer:
 def print_verdict(answer: TextAnswer, statement: Path, content: Path, *, json: bool) -> None:
     """Print whether an answer shows a text to be in the attested dataset (D22). Exit with 3 if undecided."""
     try:
-        dataset = Dataset.read(from_json(in_utf8(read_small(statement, JSON_BYTES_MAX))))
+        dataset = read_dataset(statement)
     except ProtocolError as error:
         raise OperatingError("DATA-32", f"{statement} is not a dataset attestation: {error.fact}") from error
     if dataset.records_root is None or dataset.records_root.digest.get(RECORDS) != answer.root:
@@ -345,7 +345,7 @@ def verify_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an ar
         if normal and isinstance(read, Placement):
             refuse("DATA-31", "this is a proof of position, which applies only to exact records", "leave --normal out")
         if statement is not None:
-            dataset = Dataset.read(from_json(in_utf8(read_small(statement, JSON_BYTES_MAX))))
+            dataset = read_dataset(statement)
             trusted, fields = _read_root(statement, dataset, read, normal=normal)
             query = replace(query, fields=fields, reading=dataset.reading or 1)
         else:
@@ -360,6 +360,11 @@ def verify_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an ar
     _print_result(read, found, trusted, query, why=why, json=json)
     if why is not None:
         raise typer.Exit(EXIT_UNCONFIRMED)
+
+
+def read_dataset(statement: Path) -> Dataset:
+    """Read a dataset attestation from a JSON file; raise ProtocolError if it is something else."""
+    return Dataset.read(from_json(in_utf8(read_small(statement, JSON_BYTES_MAX))))
 
 
 def _verify(proof: RecordProof, query: _RecordQuery, root: bytes) -> bytes:

@@ -11,7 +11,6 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from functools import partial
-from json import loads
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, NamedTuple, NoReturn, ParamSpec, TypeAlias
 
@@ -29,13 +28,11 @@ from glasslog_cli.output import (
     print_line,
 )
 from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_policy
-from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files import read_small
 from glasslog_host.shell_commands import format_command
 
 if TYPE_CHECKING:
-    from glasslog.bundle.verifying import Verified
-    from glasslog.codec import Value
     from glasslog.policy import Policy
 
 Outcome: TypeAlias = "tuple[dict[str, object], list[str]]"
@@ -317,7 +314,7 @@ def _verify_step(given: _ProofInput) -> None:
 
 def _verify_record(given: _ProofInput) -> None:
     from glasslog.records import Exclusion, decode_proof
-    from glasslog_cli.investigate.record_proofs import verify_record
+    from glasslog_cli.investigate.record_proofs import read_dataset, verify_record
 
     given.need(given.statement or given.root, "add --statement with the dataset's attestation")
     query, sources = given.record, {"statement": given.statement, "root": given.root}
@@ -332,6 +329,9 @@ def _verify_record(given: _ProofInput) -> None:
         )  # fmt: skip
 
     if given.list_record_options():
+        with as_operating():  # a bad attestation is not a failure of the proof
+            if given.statement is not None:
+                read_dataset(given.statement)
         verify()
         return
     # --content alone does not say how the record was read, and only a valid inclusion proof settles that.
@@ -465,10 +465,11 @@ def _verify_transparent(given: _ProofInput) -> Outcome:
 
 def _verify_bundle(given: _ProofInput) -> Outcome:
     from glasslog.bundle.verifying import read_policy, verify_bundle
+    from glasslog_cli.verify.bundle_output import bundle_to_json, describe_bundle
     from glasslog_reader.files import read_policy_file
 
     verified = verify_bundle(given.data, read_policy(read_policy_file(given.trusted)))
-    return _to_value(verified), _describe(verified)
+    return bundle_to_json(verified), describe_bundle(verified)
 
 
 def _starts_with_label(name: bytes) -> re.Pattern[bytes]:
@@ -510,75 +511,3 @@ _FILE_TYPES = (
     _FileType(re.compile(rb"[!-~].*?\n\n\xe2\x80\x94 ", re.DOTALL), "a signed checkpoint", "policy", _verify_note),
     _FileType(re.compile(b""), "an unknown type of file", "", _refuse_unknown),
 )
-
-
-def _to_value(verified: Verified) -> dict[str, object]:
-    """Return a verified bundle as a JSON object."""
-    from glasslog.statement import to_json
-    from glasslog.timestamps import format_timestamp
-
-    field = None if verified.field is None else {"name": verified.field[0], "value": _plain(verified.field[1])}
-    return {
-        "verified": True,
-        "status": 0,
-        "statement": None if verified.statement is None else loads(to_json(verified.statement)),
-        "field": field,
-        "kind": verified.kind.name.lower(),
-        "author": verified.author,
-        "author_jurisdiction": verified.author_jurisdiction,
-        "entry": verified.number,
-        "block": verified.block,
-        "block_hash": verified.block_hash.hex(),
-        "index": verified.index,
-        "leaf": verified.leaf.hex(),
-        "origin": verified.origin,
-        "network": verified.network,
-        "genesis_hash": verified.genesis_hash.hex(),
-        "size": verified.size,
-        "root": verified.root.hex(),
-        **({"date": None, "date_basis": None} if verified.date is None else verified.date.to_value()),
-        "author_time": format_timestamp(verified.author_time),
-        "no_later_than": format_timestamp(1000 * verified.no_later_than),
-        "finalized_by": [
-            {"name": signer.name, "jurisdiction": signer.jurisdiction, "time": format_timestamp(1000 * signer.time)}
-            for signer in verified.finalized_by
-        ],
-        "quorum": verified.quorum,
-        "validators": verified.validators,
-        "sentence": verified.sentence(format_timestamp(1000 * verified.no_later_than)),
-    }
-
-
-def _plain(value: Value) -> object:
-    """Convert a revealed field's value to JSON, with bytes in hexadecimal."""
-    if isinstance(value, bytes):
-        return value.hex()
-    if isinstance(value, list):
-        return [_plain(item) for item in value]
-    if isinstance(value, dict):
-        return {str(key): _plain(item) for key, item in value.items()}
-    return value
-
-
-def _describe(verified: Verified) -> list[str]:
-    from glasslog.statement import to_json
-    from glasslog.timestamps import format_timestamp
-
-    names = ", ".join(f"{signer.name} ({signer.jurisdiction})" for signer in verified.finalized_by)
-    counted = f"{len(verified.finalized_by)} of {verified.validators} validators, {verified.quorum} needed"
-    author = f"{verified.author} ({verified.author_jurisdiction}), entry {verified.number}, block {verified.block}"
-    by_author, by_validators = format_timestamp(verified.author_time), format_timestamp(1000 * verified.no_later_than)
-    bound = "" if verified.date is not None and verified.date.is_bounded else f"no later than {by_validators}; "
-    lines = [
-        "VERIFIED",
-        f"  author        {author}",
-        *([] if verified.date is None else [f"  date          {verified.date}"]),
-        f"  attested      {bound}at {by_author} by the author's own clock",
-        f"  log           {verified.origin}, log index {verified.index} at size {verified.size}",
-        f"  finalized by  {names}: {counted}",
-    ]
-    if verified.statement is not None:
-        lines.append(f"  statement     {to_json(verified.statement)}")
-    if verified.field is not None:
-        lines.append(f"  field         {verified.field[0]} = {_plain(verified.field[1])}")
-    return [*lines, verified.sentence(format_timestamp(1000 * verified.no_later_than))]

@@ -1,4 +1,4 @@
-"""``glasslog watermark init``: commit to a test plan and a secret, and derive the watermark key (specs/coins.md)."""
+"""``glasslog watermark init``: commit to a test plan and a secret, and derive the watermark key (watermark.md)."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ from glasslog_cli.output import (
 )
 from glasslog_cli.publish.beacon import list_beacons, open_own_log
 from glasslog_cli.publish.destination import Destination, NodeAddress, TokenFile, Waivers, check_destination
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import refuse
 from glasslog_host.node_address import UNIX_PREFIX
+from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab.client import Client
 from glasslog_lab.detection.watermark.key_file import ServingKey, Use
@@ -107,7 +107,7 @@ def init(  # noqa: PLR0913 - a command's options
     with Client(node, token_file=token_file) as client:
         if institute is not None:
             _require_institute(node, institute, str(json.loads(client.fetch("/v1/status"))["name"]))
-        prepared = KeySetup.begin(opened, request, test_plan, anew=new_secret)
+        prepared = KeySetup.begin(opened, request, test_plan, start_again=new_secret)
         if output.exists() and not prepared.announced:  # once announced, the file may hold this same key
             refuse("FILE-10", f"{output} already exists", "name another file for the key with -o")
         for gap in () if prepared.announced else test_plan.list_gaps(request.use):
@@ -138,10 +138,10 @@ class _DerivedKey:
 
     def to_value(self) -> dict[str, object]:
         """Return the JSON fields, without the key itself."""
-        plan = cast("bytes", (self.announced.coins.plan.digest or {})[STATEMENT])
+        plan = cast("bytes", (self.announced.predicate.plan.digest or {})[STATEMENT])
         return {
             "coins": self.key.coins.hex(), "index": self.announced.verified.index, "plan": plan.hex(),
-            "secret": self.secret, "institute": self.announced.coins.institute,
+            "secret": self.secret, "institute": self.announced.predicate.institute,
             "drawn": None if self.drawn is None else self.drawn.first, "quality": self.key.quality,
         }  # fmt: skip
 
@@ -164,14 +164,14 @@ class _DerivedKey:
             )
         else:
             lines.append(f"the key includes the beacon value at log index {self.drawn.first}")
-        opening = spell_command("vault", "reveal", self.secret, "-o", "secret.opening", vault=vault)
+        opening = format_command("vault", "reveal", self.secret, "-o", "secret.opening", vault=vault)
         lines.append(f"Once a suspect's measurement is logged, run {opening}, then `glasslog watermark reveal`")
         return [*lines, self._describe_next_step(output, plan)]
 
     def _describe_next_step(self, output: Path, plan: Path) -> str:
         """Return the first thing to do with the key."""
         if self.key.use == "text":
-            step = spell_command("watermark", "evaluate", output, "MODEL", "TASKS")
+            step = format_command("watermark", "evaluate", output, "MODEL", "TASKS")
             what = "MODEL is your model, and TASKS is a JSONL file with `prompt` and `answer` fields"
             if self.key.quality is not None:
                 return f"Measured effect of this key on output quality: {self.key.quality}"
@@ -179,7 +179,7 @@ class _DerivedKey:
                 f"This key's effect on output quality is not measured yet. Next, before you serve: {step}, where {what}"
             )
         versions = ("FIRST", "SECOND") if self.key.use == "dataset" else ()
-        step = spell_command("watermark", "apply", *versions, "-o", "picked.jsonl", plan=plan, key=output)
+        step = format_command("watermark", "apply", *versions, "-o", "picked.jsonl", plan=plan, key=output)
         return f"Next: {step}{', where FIRST and SECOND are the two versions' if versions else ''}"
 
 
@@ -188,7 +188,7 @@ def _derive_key(prepared: KeySetup, client: Client, node: str, policy: Policy, w
     announced = prepared.announce(client, policy, waive)
     if not prepared.finished:
         print_error(f"the secret is sealed, and announced at log index {announced.verified.index}")
-    institute, drawn = announced.coins.institute, None
+    institute, drawn = announced.predicate.institute, None
     if institute is not None:
         drawn = wait_for_beacon(
             lambda: _find_beacon_values(node, institute, announced.ending), lambda seen: _print_waiting(institute, seen)
@@ -233,7 +233,7 @@ def _require_institute(node: str, institute: str, own: str) -> None:
             step = f"did you mean {near[0]}?" if near else f"the other members are {others}"
             refuse("COINS-19", f"{institute} is not a member of {log.origin}", step)
         if next(list_beacons(log, institute), None) is None:
-            command = spell_command("node", "beacon", "--hourly", node="CONFIG")
+            command = format_command("node", "beacon", "--hourly", node="CONFIG")
             step = (
                 f"ask it to run {command}, where CONFIG is its node's configuration file; or choose another institute"
             )

@@ -41,10 +41,10 @@ from glasslog_cli.output import (
 )
 from glasslog_cli.publish.destination import Destination, check_destination, emit_test_result, with_destination
 from glasslog_cli.verify.audit import run_audit
-from glasslog_host.commands import spell_command
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files import read_small, write_private
+from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_reader.auditing.auditor import open_auditor
@@ -113,7 +113,7 @@ def reveal(
     if json:
         print_json({"case": str(output), "coins": announced.hex(), "logged": list(places.logged)})
         return
-    step = spell_command("watermark", "test", "TABLE", case=output, log=log, policy=policy)
+    step = format_command("watermark", "test", "TABLE", case=output, log=log, policy=policy)
     print_line(f"{output}: anyone who has this file can read the secret and derive the key")
     print_line("The key can now test only suspects that are already in the log. Serve with a new key from today")
     print_line(f"Next: {step}, where TABLE is the suspect's measurement")
@@ -161,7 +161,7 @@ def _read_claims(log: str, policy: Path, at: int | None = None) -> Generator[Cla
         report, _ = run_audit(log, policy, (), claims, auditor=auditor)
         if report.verdict is not Verdict.INTACT:
             refuse(
-                "COINS-16", f"{log} is not intact: {report.sentence}", spell_command("audit", log=log, policy=policy)
+                "COINS-16", f"{log} is not intact: {report.sentence}", format_command("audit", log=log, policy=policy)
             )
         if at is not None and claims.size != at:
             refuse(
@@ -310,7 +310,8 @@ class _TestResult:
         judged, thrown = self.judged, self.thrown
         value: dict[str, Any] = {
             "outcome": judged.outcome, "grade": judged.grade, "says": judged.says,
-            "does_not_show": judged.does_not_show, "owner": self.case.owner, "key_since": format_timestamp(self.case.time),
+            "does_not_show": judged.does_not_show, "owner": self.case.owner,
+            "key_since": format_timestamp(self.case.time),
             "rules": [{"rule": rule.rule, "state": rule.state, "note": rule.note} for rule in judged.rules],
         }  # fmt: skip
         if judged.lean is None or thrown is None:
@@ -368,7 +369,7 @@ def _label_check(rule: TestedRule) -> str:
 
 def _report(tested: _TestResult, examiner: str | None, to: Destination, policy: Path, status: int) -> None:
     """Print the result, and attest the finding if a destination is given."""
-    logged = None if tested.judged.logged is None else tested.judged.logged.said
+    logged = None if tested.judged.logged is None else tested.judged.logged.predicate
     by = Organisation(name=examiner) if examiner else logged.examiner if isinstance(logged, GradedFinding) else None
     if by is None and to.is_named:
         refuse("COINS-18", "no examiner is given", "add --examiner with your organisation's name")
