@@ -61,7 +61,7 @@ def resolve_digests(sought: StrPath, on_progress: OnProgress | None = None) -> t
     lengths = _LENGTHS.get(name, (len(digest),))
     if len(digest) not in lengths:
         usual = " or ".join(map(str, lengths))
-        refuse("FIND-07", f"{text} has {len(digest)} bytes, but a {name} digest has {usual}")
+        refuse("FIND-07", f"{text} has {len(digest)} bytes, but {name} digests have {usual}")
     return {name: digest}, name
 
 

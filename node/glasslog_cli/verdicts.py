@@ -42,3 +42,8 @@ def describe_claims(claims: ShownClaims | None, closing: str | None = None) -> l
             for label, *parts in zip_longest([head], *columns, fillvalue=""):
                 lines.append(f"  {label:<{_LABEL}}| {'| '.join(part.ljust(_CELL + 1) for part in parts)}".rstrip())
     return [*lines, f"{claims.shown} {CHOOSE}" if closing is None else closing]
+
+
+def name_state(value: str) -> str:
+    """Return a verdict's JSON value as a word for people."""
+    return "undetermined" if value == "unable" else value

@@ -97,7 +97,7 @@ def test_unconfirmed_and_incomplete_logs_are_false_results() -> None:
 
 
 def test_settings_come_from_argument_then_environment_then_context(monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(OperatingError, match="ARGUMENT-01 no log is named"):
+    with pytest.raises(OperatingError, match="ARGUMENT-01 no log is given"):
         audit()
     with edit_contexts() as contexts:
         contexts.named["lab"] = Context(log=str(Path("replica").resolve()), policy=str(Path("policy").resolve()))
@@ -121,7 +121,7 @@ def test_reference_by_log_index_falls_back_to_the_default_log(monkeypatch: pytes
     monkeypatch.setenv("GLASSLOG_LOG", "replica")
     unverified = attest_model("model", base_model=index)
     assert unverified.statement["predicate"]["baseModel"][0]["digest"]["glasslogTensorsV1"] == logged.content_root
-    assert any("not verified" in note for note in unverified.notes)
+    assert any("without verification" in note for note in unverified.notes)
     monkeypatch.setenv("GLASSLOG_POLICY", "policy")
     assert attest_model("model", base_model=index).notes == ()
 

@@ -1,4 +1,4 @@
-"""One missing file has one code, whichever command was to read it, and `glasslog errors` explains it."""
+"""One missing file has one code, whichever command was to read it, and `glasslog help errors` explains it."""
 
 from __future__ import annotations
 
@@ -96,4 +96,4 @@ def test_the_code_is_explained(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["errors", "TRUST-01"]) == 0, "what it was called before leads to it"
     assert capsys.readouterr().out.startswith("FILE-01  ")
     assert run(["errors", "NONE-01"]) == EXIT_UNABLE
-    assert "`glasslog errors`" in capsys.readouterr().err
+    assert "`glasslog help errors`" in capsys.readouterr().err

@@ -36,8 +36,8 @@ def test_on_the_screen_is_what_can_be_submitted_and_ids_are_beside_it(
     out, err = capsys.readouterr()
     texts = [out] if len(statements) == 1 else out.splitlines()
     assert [from_json(text) for text in texts] == statements
-    assert [line for line in err.splitlines() if line.startswith("statement ")] == [
-        f"statement {one}" for one in IDS[: len(statements)]
+    assert [line for line in err.splitlines() if line.startswith("attestation ")] == [
+        f"attestation {one}" for one in IDS[: len(statements)]
     ]
     assert "Next: " in err
 
@@ -51,7 +51,7 @@ def test_in_a_file_is_what_can_be_submitted(
     (batch,) = read_submissions(tmp_path / name)
     assert batch.body == b"".join(encode_statement(one) for one in statements)
     out, err = capsys.readouterr()
-    assert (f"glasslog submit {tmp_path / name} --wait" in out, err) == (True, "")
+    assert (f"glasslog log submit {tmp_path / name} --wait" in out, err) == (True, "")
     assert oct((tmp_path / name).stat().st_mode & 0o777) != "0o777"
 
 
@@ -150,4 +150,4 @@ def test_what_the_gate_refuses_goes_nowhere_but_as_it_stands(
             emit([misspelt], to)
     assert (capsys.readouterr().out, list(tmp_path.iterdir())) == ("", [])
     emit([misspelt], Destination(output=tmp_path / "s.json", as_is=True))
-    assert f"glasslog submit {tmp_path / 's.json'} --wait --as-is --config CONFIG" in capsys.readouterr().out
+    assert f"glasslog log submit {tmp_path / 's.json'} --wait --as-is --config CONFIG" in capsys.readouterr().out

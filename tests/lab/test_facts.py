@@ -117,7 +117,7 @@ def test_any_facts_are_a_statement_or_refused_by_code(data: st.DataObject) -> No
         ("a.toml", b"colour =", "is not TOML"),
         ("a.toml", b'a = 1\nb = "\xff"', "is not UTF-8 in line 2"),
         ("a.toml", b"a = " + b"[" * 5_000, "is not TOML"),
-        ("a.json", b"[1]", "holds no object"),
+        ("a.json", b"[1]", "does not contain an object"),
         ("a.json", b"{", "is not JSON"),
         ("a.json", b"[" * 100_000, "is not JSON"),
     ],
@@ -167,7 +167,7 @@ def test_subjects_without_a_digest_are_refused(word: str, code: str) -> None:
 
 def test_what_is_no_statement_gives_no_subjects(tmp_path: Path) -> None:
     (tmp_path / "s.json").write_text("{}")
-    with pytest.raises(OperatingError, match=r"^ATTEST-03 .*s\.json is no statement"):
+    with pytest.raises(OperatingError, match=r"^ATTEST-03 .*s\.json is not an attestation"):
         References().read_about(PREDICATES[0], [str(tmp_path / "s.json")])
     with pytest.raises(DecodeError):
         from_json("{}")

@@ -259,7 +259,7 @@ def test_what_is_not_published_of_a_run_is_named_to_whoever_imports(tmp_path: Pa
         (run / name).parent.mkdir(parents=True, exist_ok=True)
         (run / name).write_text(text)
     result = CliRunner().invoke(app, ["import", str(run), "--show-public"], catch_exceptions=False)
-    assert "not published: 2 of its names and values: hf_token, lr. Next: list" in result.stderr
+    assert "not published: 2 of its names and values: hf_token, lr. Next: add --publish" in result.stderr
     assert "SECRET" not in result.output
     assert "hf_token" not in result.stdout
     shown = json.loads(call("import", run, "--publish", "lr", "--json"))

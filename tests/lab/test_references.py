@@ -103,7 +103,7 @@ def test_release_takes_what_its_model_said_and_names_statements_by_id() -> None:
     assert said["evaluations"] == [{"digest": {STATEMENT: EVALUATED}}]
     assert (said["version"], said["license"]) == ("1.0", "Apache-2.0")
     assert said["runs"] == [{"digest": {HEAD: HEAD_ROOT.hex()}}]
-    assert "taken from m.json: license, model, runs, version" in done.stderr
+    assert "copied from m.json: license, model, runs, version" in done.stderr
     assert attest(Release, "--about", "m.json", *RELEASE, "--version", "2", "--license", "MIT")["version"] == "2"
 
 
@@ -116,7 +116,7 @@ def test_of_several_statements_those_that_fit_are_taken(file: str) -> None:
         RECORDS: RECORDS_ROOT.hex()
     }
     words = ("--reason", "error", "--since", "2026-12-18", "--subject", "x=sha256:" + "ab" * 32)
-    assert f"name one: {file}/0, {file}/1" in refused("ATTEST-06", Withdrawal, "--target", file, *words)
+    assert f"choose one: {file}/0, {file}/1" in refused("ATTEST-06", Withdrawal, "--target", file, *words)
     assert "counted from 0" in refused("ATTEST-05", Withdrawal, "--target", f"{file}/9", *words)
 
 
@@ -140,7 +140,7 @@ def test_release_on_results_of_other_weights_is_told_beforehand(folder: Path) ->
     assert run(Evaluation, "--subject", "x=sha256:" + "ab" * 32, "--dataset", "d", *EVALUATION, "-o", "x.json").stdout
     done = run(Release, "--about", "m.json", "--evaluations", "e.json", "--evaluations", "x.json", *RELEASE)
     assert [line for line in done.stderr.splitlines() if "about what is released" in line] == [
-        "nothing shows that x.json is about what is released here"
+        "warning: x.json shares no subject with this release"
     ]
 
 
@@ -254,7 +254,7 @@ def test_names_and_addresses_stay_what_they_are() -> None:
 def test_subjects_need_a_statement(folder: Path) -> None:
     (folder / "x.json").write_text("{}")
     for word, said in (
-        ("x.json", "ATTEST-03 x.json is no statement"),
+        ("x.json", "ATTEST-03 x.json is not an attestation"),
         ("y.json", "FILE-01 cannot read y.json"),
         (MODEL, "ATTEST-03 an id alone does not say"),
     ):

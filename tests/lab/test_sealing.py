@@ -413,8 +413,9 @@ def test_show_public_prints_the_entry_s_very_bytes(vault: Vault) -> None:
 def shell(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., str]:
     monkeypatch.chdir(tmp_path)
     app = typer.Typer()
-    for name in ("new_vault", "list_vault", "seal", "opening", "disclose", "open_file", "erase", "reader_key",
-                 "escrow_split", "escrow_open", "escrow_join", "seal_clock", "announce_bar", "open_bar"):  # fmt: skip
+    for name in ("new_vault", "list_vault", "seal", "reveal", "disclose", "decrypt", "erase", "keygen",
+                 "escrow_split", "escrow_decrypt", "escrow_combine", "heartbeat",
+                 "announce_threshold", "reveal_threshold"):  # fmt: skip
         app.command(name)(getattr(cli, name))
 
     def run(*arguments: str) -> str:
@@ -455,18 +456,20 @@ def test_sealed_bar_is_announced_and_opened(shell: Callable[..., str]) -> None:
     )
     world = log_sealed("0.sealed")
     bundle = ("--vault", "v", "--bundle", "b")
-    announced = from_json(shell("announce_bar", name, *bundle, "--open-by", "2999-01-31").partition("\nstatement ")[0])
-    opened = from_json(shell("open_bar", name, *bundle).partition("\nstatement ")[0])
+    announced = from_json(
+        shell("announce_threshold", name, *bundle, "--open-by", "2999-01-31").partition("\nattestation ")[0]
+    )
+    opened = from_json(shell("reveal_threshold", name, *bundle).partition("\nattestation ")[0])
     log = [LoggedAttestation(0, LAB, "2027-01-01", announced), LoggedAttestation(1, LAB, "2999-01-30", opened)]
     (found,) = list_thresholds(log, genesis_hash=world.membership.genesis_hash, today="2999-02-01")
     assert (found.state, found.opened_at, found.open_by) == (ThresholdState.OPENED, 1, "2999-01-31")
     assert "0.9" not in to_json(announced)
     for wrong in (parted, other):
-        refused("SEAL-14", partial(shell, "open_bar", wrong, *bundle))
+        refused("SEAL-14", partial(shell, "reveal_threshold", wrong, *bundle))
     for day in ("soon", "2026-11-30"):
-        refused("SEAL-14", partial(shell, "announce_bar", name, *bundle, "--open-by", day))
+        refused("SEAL-14", partial(shell, "announce_threshold", name, *bundle, "--open-by", day))
     log_sealed("2.sealed")
-    refused("BUNDLE-08", lambda: shell("announce_bar", name, *bundle, "--open-by", "2999-01-31"))
+    refused("BUNDLE-08", lambda: shell("announce_threshold", name, *bundle, "--open-by", "2999-01-31"))
 
 
 def test_commands_from_statement_to_auditor(shell: Callable[..., str]) -> None:
@@ -475,37 +478,38 @@ def test_commands_from_statement_to_auditor(shell: Callable[..., str]) -> None:
     assert "<commitment>" in shell("seal", "s.json", "--vault", "v", "--show-public", "--author", LAB)
     name = json.loads(shell("seal", "s.json", "--vault", "v", "-o", "i.sealed", "--json"))["id"]
     log_sealed("i.sealed")
-    assert "/predicateType" in shell("opening", name, "--vault", "v")
-    shell("opening", name, "--vault", "v", "--field", "/predicateType", "-o", "o")
+    assert "/predicateType" in shell("reveal", name, "--vault", "v")
+    shell("reveal", name, "--vault", "v", "--field", "/predicateType", "-o", "o")
     assert len(decode_openings(Path("o").read_bytes())) == 1
-    shell("reader_key", "auditor", "-o", "k")
+    shell("keygen", "auditor", "-o", "k")
     shell("disclose", name, "--vault", "v", "--bundle", "b", "--to", "k.pub", "-o", "d", "--receipt", "r.json")
-    opened = json.loads(shell("open_file", "d", "--key", "k", "--policy", "policy", "--json"))
+    opened = json.loads(shell("decrypt", "d", "--key", "k", "--policy", "policy", "--json"))
     assert opened["statement"] == json.loads(to_json(said(1)))
-    assert "all opened" in shell("open_file", "d", "--key", "k", "--policy", "policy")
+    assert "all opened" in shell("decrypt", "d", "--key", "k", "--policy", "policy")
     shell("seal", "r.json", "--vault", "v", "--queue")
-    assert shell("seal_clock", "--vault", "v", "--outbox", "out") == "seal the period's entry and send it\n"
+    assert shell("heartbeat", "--vault", "v", "--outbox", "out") == "seal the period's entry and send it\n"
     assert [path.stat().st_size for path in Path("out").iterdir()] == [69]
     refused("SEAL-29", lambda: shell("erase", name, "--vault", "v"))
     shell("erase", name, "--vault", "v", "--yes")
     assert f"{name} erased" in shell("list_vault", "v")
-    refused("SEAL-22", lambda: shell("opening", name, "--vault", "v"))
+    refused("SEAL-22", lambda: shell("reveal", name, "--vault", "v"))
     refused("FILE-01", lambda: shell("seal", "none.json", "--vault", "v", "-o", "x"))
     refused("SEAL-29", lambda: shell("seal", "s.json", "--vault", "v"))
 
 
 def test_escrow_from_the_command_line(shell: Callable[..., str]) -> None:
     pytest.importorskip("Crypto", reason="escrow needs pycryptodome, of the lab extra")
-    shell("new_vault", "v")
+    assert json.loads(shell("new_vault", "v", "--json")) == {"vault": "v"}
     Path("s.json").write_text(to_json(said(1)))
     name = json.loads(shell("seal", "s.json", "--vault", "v", "-o", "i", "--json"))["id"]
     for custodian in ("c1", "c2", "c3"):
-        shell("reader_key", custodian, "-o", custodian)
+        shell("keygen", custodian, "-o", custodian)
     shell("escrow_split", "--vault", "v", "--needed", "2", "--to", "c1.pub", "--to", "c2.pub", "--to", "c3.pub",
           "--folder", "shares")  # fmt: skip
     Path("v/vault.key").unlink()
     for custodian in ("c3", "c1"):
-        shell("escrow_open", f"shares/{custodian}.share", "--key", custodian, "-o", f"{custodian}.open")
-    refused("SEAL-12", lambda: shell("escrow_join", "c1.open", "--vault", "v"))
-    shell("escrow_join", "c3.open", "c1.open", "--vault", "v")
+        shell("escrow_decrypt", f"shares/{custodian}.share", "--key", custodian, "-o", f"{custodian}.open")
+    refused("SEAL-12", lambda: shell("escrow_combine", "c1.open", "--vault", "v"))
+    assert json.loads(shell("escrow_combine", "c3.open", "c1.open", "--vault", "v", "--json"))["restored"] == "vault"
+    assert list(json.loads(shell("list_vault", "v", "--json"))["entries"]) == [name]
     assert name in shell("list_vault", "v")

@@ -46,7 +46,7 @@ def test_honest_ledger_shows_four_verdicts(honest: list[str]) -> None:
     result = glasslog_audit(*honest)
     assert result.returncode == 0, result.stderr
     for line in (
-        "  ledger       intact",
+        "  log          intact",
         "  signer       known",
         "  claims       consistent:",
         "  world        not assessed",

@@ -92,7 +92,7 @@ def test_a_student_is_evidence_and_the_finding_is_written(
 
 def test_an_owner_looks_at_home_without_opening_anything(place: Place, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["coins", "look", place / "student", "--key", place / "coins.key"]) == 0
-    assert "would likely come to evidence" in read(capsys)
+    assert "would likely obtain evidence" in read(capsys)
     assert run(["coins", "look", place / "other", "--key", place / "coins.key", "--json"]) == 4
     assert json.loads(read(capsys))["would_be"] == "nothing"
 
@@ -163,7 +163,7 @@ def test_case_is_private_and_says_what_it_ends(
     place: Place, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert place.open(tmp_path / "case") == 0
-    assert "Change the key that you serve with" in read(capsys)
+    assert "Serve with a new key from today" in read(capsys)
     assert (tmp_path / "case").read_bytes() == (place.folder / "case").read_bytes()
     assert os.name != "posix" or (tmp_path / "case").stat().st_mode & 0o077 == 0
     assert place.open(tmp_path / "case") == 2  # it is there already
@@ -241,7 +241,7 @@ def test_verify_says_what_these_files_are_for(place: Place, name: str, capsys: p
     assert run(["verify", place / name]) == 2
     said = capsys.readouterr().err
     assert said.startswith("VERIFY-06 ")
-    assert "glasslog coins test " in said
+    assert "glasslog watermark test " in said
 
 
 def test_fresh_coins_fall_alike_with_and_without_numpy(monkeypatch: pytest.MonkeyPatch) -> None:

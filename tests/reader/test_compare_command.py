@@ -62,7 +62,7 @@ def test_two_notes_convict_whoever_signed_both(place: Path) -> None:
         assert any(line.startswith(f"  culprit      {name} ({jurisdiction}): two-roots") for line in lines)
     assert sum(line.startswith("  culprit") for line in lines) == 2
     assert "2 signed both; two quorums share at least 2 (f + 1)" in result.stdout
-    assert "a stolen key signs as well" in result.stdout
+    assert "they may have been stolen" in result.stdout
 
 
 def test_note_and_bundle_convict_and_the_evidence_stands_alone(place: Path, tmp_path: Path) -> None:
@@ -96,14 +96,14 @@ def test_one_history_is_status_0(place: Path, sides: tuple[str, ...], relations:
     status, value = judge(place, *sides)
     assert (status, [one["relation"] for one in value["comparisons"]]) == (0, relations)
     assert value["culprits"] == []
-    assert glasslog_compare(place, *sides).stdout.startswith("ONE HISTORY, as far as these show")
+    assert glasslog_compare(place, *sides).stdout.startswith("ONE HISTORY: these copies agree")
 
 
 def test_notes_of_two_sizes_decide_nothing_and_it_is_said_what_is_missing(place: Path) -> None:
     result = glasslog_compare(place, "one.note", "longer.note")
     assert result.returncode == 3, result.stdout
     assert result.stdout.startswith("UNDECIDED")
-    assert "with either log, or checkpoints of one size, it can be decided" in result.stdout
+    assert "add a full copy of either log, or two checkpoints of the same size" in result.stdout
 
 
 def test_checkpoint_without_a_quorum_convicts_nobody(place: Path) -> None:

@@ -23,9 +23,9 @@ from glasslog.claims.lineage import Derivation, Node, PartKind
 from glasslog.predicates.values import TENSORS
 from glasslog.report.builder import PARTS_MAX, truncate_lineage
 from glasslog_cli.investigate.assess_model import draw_text
-from glasslog_lab.weights.measuring import measure
-from glasslog_lab.weights.sides import list_digests
-from glasslog_lab.weights.statement import make_model, state_model
+from glasslog_lab.weights.attestation import make_model, make_model_attestation
+from glasslog_lab.weights.measure import measure
+from glasslog_lab.weights.model_identity import list_digests
 from glasslog_reader.lineage.svg import draw_svg
 from support.audit_ledger import LAB, write_tiles_folder
 from support.claims_ledger import Step, Story, root
@@ -52,7 +52,7 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A log that has the honest history and the statement of a file, the policy, and the file saved anew in shards."""
     folder = tmp_path_factory.mktemp("find")
     write_safetensors(folder / "weights.safetensors", WEIGHTS)
-    statement, _ = state_model(make_model(measure(folder / "weights.safetensors", threads=1)))
+    statement, _ = make_model_attestation(make_model(measure(folder / "weights.safetensors", threads=1)))
     story = Story().add("weights", Step(LAB, lambda _: statement))
     (folder / "log").mkdir()
     write_tiles_folder(story.grow(), folder / "log")
@@ -156,7 +156,7 @@ def test_assess_proves_all_that_it_rests_on(place: Path, tmp_path: Path) -> None
 def test_printed_commands_work_as_they_stand(place: Path, tmp_path: Path) -> None:
     said = glasslog(place, "find", root("tuned").hex(), "--proofs", str(tmp_path / "proofs")).stdout
     steps = [line.partition("Next: glasslog ")[2] for line in said.splitlines() if "Next: glasslog " in line]
-    assert [step.split()[0] for step in steps] == ["verify", "assess"]
+    assert [step.split()[0] for step in steps] == ["verify", "model"]
     for step in steps:
         done = subprocess.run(
             [sys.executable, "-m", "glasslog_node", *shlex.split(step)], capture_output=True, check=False
@@ -170,8 +170,8 @@ def test_copy_that_is_not_whole_is_said_to_be_so(place: Path, tmp_path: Path, co
     next((tmp_path / "copy" / "log" / "tile" / "0").rglob("*/*")).unlink()
     done = glasslog(tmp_path / "copy", command, root("tuned").hex())
     said = done.stdout + done.stderr
-    assert (done.returncode, "This copy cannot be read whole: tile/0" in said) == (2, True), said
-    assert "Next: repeat this; if the same is missing, ask another institute" in said
+    assert (done.returncode, "This copy cannot be read completely: tile/0" in said) == (2, True), said
+    assert "Next: repeat this; if the same data is missing, ask another member" in said
 
 
 def test_proofs_need_a_policy_and_a_place(place: Path, tmp_path: Path) -> None:
@@ -188,7 +188,7 @@ def test_digest_with_a_name_and_without_are_found(place: Path) -> None:
     for text in (root("tuned").hex(), f"{TENSORS}:{root('tuned').hex().upper()}"):
         result = glasslog(place, "find", text)
         assert result.returncode == 0, result.stderr
-        assert "found  10 statements in ledger.example/audited, ledger intact" in result.stdout
+        assert "found  10 attestations in ledger.example/audited, log intact" in result.stdout
         assert "1 sealed entry cannot be searched" in result.stdout
 
 
@@ -196,7 +196,7 @@ def test_digest_is_found_under_its_own_algorithm_alone(place: Path) -> None:
     tuned = root("tuned").hex()
     wrong = glasslog(place, "find", f"MD5:{tuned}")
     assert (wrong.returncode, wrong.stdout) == (2, "")
-    assert "has 32 bytes, and a digest by md5 has 16" in wrong.stderr
+    assert "has 32 bytes, but md5 digests have 16" in wrong.stderr
     for name in ("sha256", "foo"):
         other = glasslog(place, "find", f"{name}:{tuned}")
         assert other.returncode == 4
@@ -219,7 +219,7 @@ def test_statuses_of_find(place: Path) -> None:
 def test_assess_shows_lineage_requirements_and_verdicts(place: Path) -> None:
     result = glasslog(place, "assess", root("tuned").hex(), "--profile", "eu-gpai")
     assert result.returncode == 0, result.stderr
-    assert re.search(r"\n  not asked .*architecture, .*: exempt by Article 53\(2\)", result.stdout)
+    assert re.search(r"\n  exempt .*architecture, .*: exempt by Article 53\(2\)", result.stdout)
     for line in (
         "  model tuned ",
         "  stated    ",
@@ -253,7 +253,7 @@ def test_assess_refuses_what_it_cannot_answer(place: Path, arguments: tuple[str,
 def test_what_is_no_model_is_called_what_it_is(place: Path, command: str) -> None:
     weights = list_digests(place / "weights.safetensors")
     for digest, what, help_with in (
-        (root("corpus"), "but the data set corpus (log index ", f"glasslog find {root('corpus').hex()} "),
+        (root("corpus"), "but the dataset corpus (log index ", f"glasslog find {root('corpus').hex()} "),
         (root("tune-run"), "but the head of the run or segment tune-run (log index ", "glasslog find "),
         (weights["sha256"], "but the sha256 of weights.safetensors (log index ", weights[TENSORS].hex()),
     ):
@@ -273,7 +273,7 @@ def test_lineage_in_every_format(place: Path) -> None:
     drawing = ET.fromstring(glasslog(place, "lineage", root("tuned").hex(), "--format", "svg").stdout)
     shown = {element.text for element in drawing.iter("{http://www.w3.org/2000/svg}text")}
     assert {"tuned", "base", "base-run", "tune-run", "corpus", "continued from · 37"} <= shown
-    assert "data set, crawled, CC-BY-4.0" in shown
+    assert "dataset, crawled, CC-BY-4.0" in shown
     written = glasslog(place, "lineage", root("tuned").hex(), "--format", "prov-json", "-o", "lineage.json")
     assert (written.returncode, written.stdout) == (0, "")
     document = ProvDocument.deserialize(str(place / "lineage.json"))

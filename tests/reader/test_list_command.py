@@ -203,8 +203,8 @@ def test_command_prints_utf8_whatever_the_locale(places: list[str]) -> None:
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (("--author", "lab1.example"), "LIST-04 lab1.example is no member of .* did you mean lab-1.example?"),
-        (("--type", "modle"), "LIST-03 no type of entry is called modle. Next: did you mean 'model'?"),
+        (("--author", "lab1.example"), "LIST-04 lab1.example is not a member of .* did you mean lab-1.example?"),
+        (("--type", "modle"), "LIST-03 unknown entry type modle. Next: did you mean 'model'?"),
         (("--from", "2027-02-30"), "LIST-03 --from 2027-02-30 is no day"),
         (("--from", "2027-02-03", "--to", "2027-02-02"), "LIST-03 --from 2027-02-03 is after"),
         (("--config", "x"), "LIST-03 --in and --config name two logs"),
@@ -222,7 +222,7 @@ def test_text_says_what_is_sealed_what_was_checked_and_what_was_not_read(
     words = ["list", "--in", places[0], "--author", LAB, "--limit", "3"]
     assert build_app()(words, standalone_mode=False) == 3
     said = capsys.readouterr().out
-    assert "sealed: what it says is not in the log" in said
+    assert "sealed: its contents are not in the log" in said
     assert "nothing confirms whose log it is" in said
     assert f"3 entries of {LAB} in " in said
     assert "there are older ones" in said

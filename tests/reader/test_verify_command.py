@@ -36,7 +36,7 @@ def test_verified_bundle_is_told_in_words(files: tuple[Path, Path], capsys: pyte
     out, err = capsys.readouterr()
     assert out.startswith("VERIFIED\n")
     assert "institute-3.example (BR)" in out
-    assert "This does not show that the statement is true." in out.splitlines()[-2]
+    assert "This does not show that the attestation is true." in out.splitlines()[-2]
     assert out.splitlines()[-1].startswith("Trust policy: ")
     assert not err
 
@@ -145,7 +145,7 @@ def test_audit_command_says_intact(
 
 def test_audit_command_without_policy_is_status_3(mirror: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["audit", str(mirror)]) == 3
-    assert capsys.readouterr().out.startswith("UNABLE to say whose log this is")
+    assert capsys.readouterr().out.startswith("UNCONFIRMED: the log is")
 
 
 def test_audit_command_says_broken_and_where(

@@ -53,7 +53,7 @@ ROOT = content_root(TENSORS).hex()
         (("bundle", "--policy", "policy"), "VERIFIED\n  author        lab-1.example"),
         (("note", "--policy", "policy"), "VERIFIED\n  log          "),
         (("tlog-proof", "--policy", "policy", "--content", "leaf"), "VERIFIED\n  log          "),
-        (("report",), "VERIFIED, by keys that were compared with none you trust"),
+        (("report",), "VERIFIED, but the keys were not compared with any that you trust"),
         (("tensor", "--root", ROOT), "one (F32, 2) is tensor 0 of 2 of this model"),
     ],
 )
@@ -87,19 +87,19 @@ def test_what_does_not_hold_is_status_1(
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [
-        (("bundle",), "bundle is a bundle, which is not verified by itself. Next: name the policy"),
-        (("note",), "note is a signed note, which is not verified by itself. Next: name the policy"),
-        (("tlog-proof", "--policy", "policy"), "Next: name the entry with --content"),
+        (("bundle",), "bundle is a bundle, which cannot be verified on its own. Next: add --policy"),
+        (("note",), "note is a signed checkpoint, which cannot be verified on its own. Next: add --policy"),
+        (("tlog-proof", "--policy", "policy"), "Next: add --content with the entry"),
         (
             ("tensor",),
-            "tensor is a proof of a tensor, which is not verified by itself. Next: name the model's",
+            "tensor is a tensor proof, which cannot be verified on its own. Next: add --statement with the model's",
         ),
-        (("step",), "Next: name the run's statements with --statement"),
-        (("record",), "record is a proof of a record, which is not verified by itself. Next: name the data set's"),
-        (("record", "--root", "00"), "glasslog verify-record record --value TEXT --root 00"),
-        (("disclosure",), "Next: name your private key with --key"),
-        (("opening",), "glasslog prove ENTRY -o bundle --opening opening"),
-        (("zip",), "Next: make the report in it again: glasslog report --replay zip"),
+        (("step",), "Next: add --statement with the run's attestations"),
+        (("record",), "a record proof, which cannot be verified on its own. Next: add --statement with the dataset's"),
+        (("record", "--root", "00"), "glasslog verify record --value TEXT --root 00"),
+        (("disclosure",), "Next: add --key with your private key"),
+        (("opening",), "glasslog log prove ENTRY -o bundle --opening opening"),
+        (("zip",), "Next: reproduce its report: glasslog log report --replay zip"),
     ],
 )
 def test_what_else_is_needed_is_asked_for_by_name(

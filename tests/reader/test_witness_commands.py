@@ -90,7 +90,7 @@ def test_log_that_is_not_the_one_witnessed_is_told(
         (folder / "mirror" / name).write_bytes(data)
     assert run(["witness", "check", f"{folder}/mirror", "--policy", f"{folder}/policy-2"]) == status
     said = capsys.readouterr().err
-    assert said.startswith("WITNESS-05 the log served there ")
+    assert said.startswith("WITNESS-05 the served log ")
     if status == 1:  # and the step that it names convicts who signed both
         compare = said.partition(": glasslog ")[2].partition(", where POLICY")[0].replace("POLICY", f"{folder}/policy")
         assert run(shlex.split(compare)) == 1
@@ -100,7 +100,7 @@ def test_log_that_is_not_the_one_witnessed_is_told(
 def test_policy_with_witnesses_is_explained_and_cut_back(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["trust", "show", f"{folder}/policy-2"]) == 0
     shown = capsys.readouterr().out
-    assert "Satisfied by: the validators above and 2 of (one, two, three)\n" in shown
+    assert "It requires: the validators above and 2 of (one, two, three)\n" in shown
     assert run(["trust", "show", f"{folder}/policy-2", "--json"]) == 0
     assert set(json.loads(capsys.readouterr().out)["witnesses"]) == {"one/04", "two/04", "three/04"}
     assert run(["witness", "policy", "--policy", f"{folder}/policy-2"]) == 0

@@ -392,7 +392,7 @@ def _read_digest(word: str) -> Resource | None:
     if algorithm is None:
         return Resource(name=found["name"], digest={found["algorithm"]: bytes.fromhex(digits)}) if is_whole else None
     if not is_whole or len(digits) not in {_LENGTHS[algorithm], 64 if algorithm == "gitCommit" else 0}:
-        fact = f"{word} is not a {algorithm} digest, which has {_LENGTHS[algorithm]} hexadecimal digits"
+        fact = f"{word} is not a valid {algorithm} digest, which has {_LENGTHS[algorithm]} hexadecimal digits"
         raise OperatingError("ATTEST-07", fact)
     return Resource(name=found["name"], digest={algorithm: bytes.fromhex(digits)})
 

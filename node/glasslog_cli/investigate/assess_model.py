@@ -16,7 +16,6 @@ from glasslog.claims.findings import Examination, describe_link, group_examinati
 from glasslog.claims.lineage import Derivation, Lineage, Node, describe_releases, describe_withdrawn
 from glasslog.claims.terms import Terms
 from glasslog.detection.finding_text import truncate
-from glasslog.predicates.values import TENSORS
 from glasslog.report.summary import show_claims
 from glasslog.sentences import format_log_indices, say
 from glasslog.timestamps import DateOf
@@ -76,7 +75,7 @@ def describe(details: AssessDetails, search: str) -> list[str]:
     assessment = details.assessment
     report = assessment.judgement.report
     ledger = [] if report.next_step is None else [report.sentence, f"Next: {report.next_step}"]
-    lines = [f"model  {TENSORS} {assessment.root.hex()}"]
+    lines = [f"model  content root {assessment.root.hex()}"]
     lines += [f"as of  size {assessment.size}, {assessment.date}", details.policy.line]
     lines += describe_claims(show_claims(assessment.lineage, report))
     if not assessment.known:

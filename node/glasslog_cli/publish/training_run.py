@@ -66,7 +66,6 @@ if TYPE_CHECKING:
 EXIT_DIVERGED = 1
 FOLLOW_SECONDS = 2.0
 REASONS_MAX = 5
-_VERIFIED: dict[str, object] = {"verified": True, "status": 0}
 
 
 @with_headings(
@@ -184,12 +183,12 @@ def show_journal(
     """Verify the hash chains of run journals offline, and print which weights they cover."""
     if not path.is_dir():
         journal = read_journal(path)
-        print_result(_VERIFIED | describe_journal(journal), _lines(journal), json=json)
+        print_result(describe_journal(journal), _lines(journal), json=json)
         return
     journals = {file.name: read_journal(file) for file in list_journals(path)}
     if json:
         runs = [{"file": name, **describe_journal(journal)} for name, journal in journals.items()]
-        print_json(_VERIFIED | {"runs": runs})
+        print_json({"verified": True, "status": 0, "runs": runs})
         return
     print_line(describe_runs([journal.chain.start for journal in journals.values()]))
     for name, journal in journals.items():
@@ -216,7 +215,7 @@ def describe_journal(journal: Journal) -> dict[str, object]:
         "name": start.name, "worldSize": start.world_size, "rank": start.rank,
         "weights": start.environment.get(WEIGHTS), "notWatched": start.environment.get(UNWATCHED),
         "unrecorded": [{"afterStep": step, "reason": reason} for reason, step in journal.unrecorded.items()],
-        "sameRunAs": start.environment.get(SAME_RUN),
+        "verified": True, "status": 0, "sameRunAs": start.environment.get(SAME_RUN),
     }  # fmt: skip
 
 

@@ -22,7 +22,7 @@ from glasslog_cli.output import (
     print_error,
     print_json,
 )
-from glasslog_cli.verdicts import print_with_verdict
+from glasslog_cli.verdicts import name_state, print_with_verdict
 from glasslog_host.errors import OperatingError, refuse
 
 if TYPE_CHECKING:
@@ -267,8 +267,8 @@ def describe_judgement(judgement: Judgement, dates: Mapping[int, Date]) -> list[
 
     lines = [
         "verdicts",
-        f"  ledger       {judgement.ledger.value}",
-        f"  signer       {judgement.signer.value}",
+        f"  log          {name_state(judgement.ledger.value)}",
+        f"  signer       {name_state(judgement.signer.value)}",
         f"  claims       {judgement.result.value}: {judgement.rules_sentence}",
         f"  world        not assessed: {say('world.not-assessed')}",
     ]
@@ -292,8 +292,9 @@ def _describe_result(result: Result, dates: Mapping[int, Date]) -> list[str]:
 
     rule, outcome = result.rule, result.outcome
     findings = [finding for finding in result.kept if finding.outcome is outcome]
-    severity = f" ({rule.severity.value})" if outcome is Outcome.FAIL else ""  # an undecided rule has no severity
-    lines = [f"  {outcome.value:<6} {rule.name}{severity}: {rule.holds}"]
+    lines = [
+        f"  failed {rule.name} ({rule.severity.value}):" if outcome is Outcome.FAIL else f"  undecided {rule.name}:"
+    ]
     lines += [f"         {finding.line}{_show_dated(dates, finding.indices)}" for finding in findings[:_SHOWN]]
     more = result.counts[outcome] - min(len(findings), _SHOWN)
     return [*lines, f"         and {more} more"] if more else lines

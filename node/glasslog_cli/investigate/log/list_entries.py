@@ -164,13 +164,13 @@ def _read_kinds(text: str) -> Sequence[str]:
     kinds: dict[str, list[str]] = {}
     for kind, words in WORDS.items():
         from_uri = {kind.split(":")[3]} if kind.startswith("urn:") else set[str]()
-        for name in {_plain(spelling) for spelling in {words, _name_type(words), *from_uri}}:
+        for name in {_plain(spelling) for spelling in {words, _text_name(words), *from_uri}}:
             kinds.setdefault(name, []).append(kind)
     found = kinds.get(_plain(text)) or kinds.get(_plain(text).removesuffix("s"))
     if found is None:
-        near, every = get_close_matches(_plain(text), kinds, 1), dict.fromkeys(map(_name_type, WORDS.values()))
+        near, every = get_close_matches(_plain(text), kinds, 1), dict.fromkeys(map(_text_name, WORDS.values()))
         step = (
-            f"did you mean '{_name_type(WORDS[kinds[near[0]][0]])}'?"
+            f"did you mean '{_text_name(WORDS[kinds[near[0]][0]])}'?"
             if near
             else f"name a URI, or one of {', '.join(every)}"
         )
@@ -282,6 +282,11 @@ def describe_kind(kind: str) -> str:
     return WORDS.get(kind, UNKNOWN_TYPE)
 
 
+def name_type(kind: str) -> str:
+    """Return an entry type's name for text output, or its URI if the type is unknown."""
+    return _text_name(WORDS.get(kind, kind))
+
+
 def to_row(entry: ListedEntry, *, basis_known: bool) -> Row:
     """Return an entry's fields, with None for unknown values."""
     subject = entry.subjects[0] if entry.subjects else None
@@ -390,7 +395,7 @@ def describe_entries(rows: Sequence[Row]) -> list[str]:
     """Return one line for each entry, in columns."""
     cells = [
         (
-            str(row["index"]), str(row["day"] or UNKNOWN), str(row["author"]), _name_type(row["what"]),
+            str(row["index"]), str(row["day"] or UNKNOWN), str(row["author"]), _text_name(row["what"]),
             _shorten(row["statement"]), _describe_about(row),
         )
         for row in rows
@@ -403,7 +408,7 @@ def describe_counts(rows: Sequence[Row]) -> list[str]:
     cells = [
         (
             str(row["count"]), str(row["author"]), str(row["first_day"] or UNKNOWN), str(row["last_day"] or UNKNOWN),
-            _name_type(row["what"] if row["what"] != UNKNOWN_TYPE else f"{UNKNOWN_TYPE} {row['type']}"),
+            _text_name(row["what"] if row["what"] != UNKNOWN_TYPE else f"{UNKNOWN_TYPE} {row['type']}"),
         )
         for row in rows
     ]  # fmt: skip
@@ -426,7 +431,7 @@ def _describe_about(row: Row) -> str:
     return "  ".join(words)
 
 
-def _name_type(what: object) -> str:
+def _text_name(what: object) -> str:
     return _TEXT_NAMES.get(str(what), str(what))
 
 

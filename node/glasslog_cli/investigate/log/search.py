@@ -19,13 +19,14 @@ from glasslog_api.arguments import OnProgress
 from glasslog_api.audit_log import run_audit
 from glasslog_api.model_digests import Digests, resolve_digests
 from glasslog_api.proof_bundles import Proof, describe_proofs, require_policy, write_proofs
+from glasslog_cli.investigate.log.list_entries import name_type
 from glasslog_cli.log_options import LogOption, PolicyOption
 from glasslog_cli.options import JsonFlag, location_argument
 from glasslog_cli.output import (
     print_json,
     print_lines,
 )
-from glasslog_cli.verdicts import describe_claims
+from glasslog_cli.verdicts import describe_claims, name_state
 from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.shell_commands import format_command
@@ -150,14 +151,14 @@ def _to_value(
 def _describe(
     digests: Digests, search: Search, report: Report, proofs: Mapping[int, Proof], policy: PolicyUsed
 ) -> list[str]:
-    lines = [f"sought {name:<18} {digest.hex()}" for name, digest in digests.items()]
+    lines = [f"sought {name.replace(TENSORS, 'content root'):<18} {digest.hex()}" for name, digest in digests.items()]
     count = "1 attestation" if search.entries == 1 else f"{search.entries} attestations"
-    lines.append(f"found  {count} in {report.origin or 'a log without origin'}, log {report.verdict.value}")
+    lines.append(f"found  {count} in {report.origin or 'a log without origin'}, log {name_state(report.verdict.value)}")
     once = {hit.index: hit for hit in reversed(search.hits)}  # weights have several digests
     for _, hit in sorted(once.items())[:_SHOWN]:
         date = report.date(hit.index, hit.time) if hit.time else "not finalized yet"
         about = f"about {hit.subject}" if hit.subject is not None else "refers to it"
-        lines.append(f"  log index {hit.index}  {date}  {hit.author}  {hit.kind}  {about}")
+        lines.append(f"  log index {hit.index}  {date}  {hit.author}  {name_type(hit.kind)}  {about}")
         lines += [] if hit.summary is None else [f"    {hit.summary}"]
         if (proof := proofs.get(hit.index)) is not None:
             lines.append(f"    {proof.path}" if proof.path is not None else f"    no bundle: {proof.missing}")
