@@ -1,4 +1,3 @@
-"""Count the processors that this process may use."""
 
 from __future__ import annotations
 

@@ -1,9 +1,3 @@
-"""Compute a record's normal form, which survives re-saving by another program (specs/datasets.md, D15).
-
-Records have the same normal form if they differ only in Unicode composition, white space, the spelling of numbers or
-booleans, column order, or empty fields.
-"""
-
 from __future__ import annotations
 
 import re

@@ -1,4 +1,8 @@
-"""Build records from JSON values, bytes and samples: an exact digest, plus the value for the normal form (D2, D15)."""
+"""Build records from JSON values, bytes and samples, and compute their exact and normal-form digests (D2, D15).
+
+A normal form survives re-saving by another program. Records have the same normal form if they differ only in Unicode
+composition, white space, the spelling of numbers or booleans, column order, or empty fields.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """The optional native (Rust) extension that digests datasets faster, with identical results (specs/datasets.md).
 
-It is internal to glasslog, which detects it in ``glasslog_lab.datasets.software``. Each module here is a typed wrapper
-of the Rust module of the same name. All functions release the GIL and are thread-safe.
+It is internal to glasslog, which detects it in ``glasslog_lab.datasets.software``. The modules here are typed
+wrappers of the Rust functions. All functions release the GIL and are thread-safe.
 """
 
 from glasslog_kernel.boundary import KernelError

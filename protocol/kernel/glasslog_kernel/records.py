@@ -1,4 +1,4 @@
-"""Hash messages and blind record digests (specs/datasets.md, D2 and D4)."""
+"""Blind, sort and merge record keys, and hash their Merkle trees (specs/datasets.md, D2, D4, D5 and D7)."""
 
 from __future__ import annotations
 
@@ -25,3 +25,23 @@ def blind(digests: Bytes, secret: bytes) -> bytes:
 def list_bucket_keys(secret: bytes) -> bytes:
     """Return the concatenated keys of all buckets of a secret."""
     return call("list_bucket_keys", secret)[0]
+
+
+def hash_tiles(keys: Bytes, tile: int) -> bytes:
+    """Return the RFC 9162 root of each group of ``tile`` keys."""
+    return call("hash_tiles", keys, tile)[0]
+
+
+def fold_entries(entries: Bytes, bits: int) -> bytes:
+    """Return the first key, entry count and subtree hash for each ``bits``-bit prefix among sorted entries."""
+    return call("fold_entries", entries, bits)[0]
+
+
+def sort_keys(keys: Bytes) -> bytes:
+    """Return sorted entries for keys: each distinct key with its count."""
+    return call("sort_keys", keys)[0]
+
+
+def merge_entries(entries: Bytes) -> bytes:
+    """Sort entries, and merge those with the same key."""
+    return call("merge_entries", entries)[0]

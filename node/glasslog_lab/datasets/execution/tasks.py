@@ -1,5 +1,3 @@
-"""The tasks that workers run on a dataset, digesting a batch of files or one chunk, and their results (D24)."""
-
 from __future__ import annotations
 
 from collections.abc import Generator, Iterable
@@ -83,7 +81,7 @@ def read_batch(job: Job, files: ReadPlan) -> TaskResult:
             sources = preload_objects([source for source, _ in files])
             files = [(source, form) for source, (_, form) in zip(sources, files, strict=True)]
         while len(found.ends) < len(files):
-            if _read_small(job, files, found):
+            if files[len(found.ends)][1] == "files" and _read_small(job, files, found):
                 continue
             source, form = files[len(found.ends)]
             with read_source(source, with_md5=source.name in job.wants_md5) as reading:

@@ -14,15 +14,14 @@ from __future__ import annotations
 
 import hmac
 import os
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
-from functools import cached_property
 from hashlib import file_digest, sha256
 from io import BytesIO
 from itertools import pairwise
 from pathlib import Path
-from typing import BinaryIO, NamedTuple, Self, overload
+from typing import BinaryIO, NamedTuple, Self
 
 from glasslog import codec
 from glasslog.codec import ArrayReader
@@ -167,36 +166,13 @@ class RecordsIndex:
             raise OperatingError("DATA-26", f"{self._path} is damaged: {error.fact}") from error
         return found
 
-    def own_files(self, count: int) -> Sequence[DatasetFile]:
-        """Return the ``count`` files lazily and without validation, for an index that is known to be unmodified."""
-        return _OwnFiles(b"" if self._files is None else self._files.read(0, self._files.size), count)
-
-
-class _OwnFiles(Sequence[DatasetFile]):
-    """A list of files that is decoded on demand, because an attestation needs few of a million, or none."""
-
-    def __init__(self, data: bytes, count: int) -> None:
-        self._data, self._count = data, count
-
-    def __len__(self) -> int:
-        return self._count
-
-    def __iter__(self) -> Iterator[DatasetFile]:
+    def own_files(self, count: int) -> list[DatasetFile]:
+        """Return the ``count`` files quickly and without validation, for an index that is known to be unmodified."""
         import cbor2
 
-        decode = cbor2.CBORDecoder(BytesIO(self._data)).decode
-        return (DatasetFile(*decode()) for _ in range(self._count))
-
-    @overload
-    def __getitem__(self, at: int) -> DatasetFile: ...
-    @overload
-    def __getitem__(self, at: slice) -> Sequence[DatasetFile]: ...
-    def __getitem__(self, at: int | slice) -> DatasetFile | Sequence[DatasetFile]:
-        return self._all[at]
-
-    @cached_property
-    def _all(self) -> tuple[DatasetFile, ...]:
-        return tuple(self)
+        data = b"" if self._files is None else self._files.read(0, self._files.size)
+        decode = cbor2.CBORDecoder(BytesIO(data)).decode
+        return [DatasetFile(*decode()) for _ in range(count)]
 
 
 def _read_file(item: codec.Value) -> DatasetFile:

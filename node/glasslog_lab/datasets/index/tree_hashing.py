@@ -1,5 +1,3 @@
-"""Hash the records tree and the order tree in bulk, with the results of ``records.fold`` and ``merkle.root``."""
-
 from __future__ import annotations
 
 from hashlib import sha256
@@ -22,9 +20,9 @@ _NODES = {_ENTRY_BITS - depth: sha256(bytes((1, depth))).copy for depth in range
 def hash_tiles(keys: bytes) -> bytes:
     """Return the RFC 9162 root of each tile of keys; the last tile may be short (D7)."""
     if has_native_extension():
-        from glasslog_kernel import folding
+        from glasslog_kernel import records
 
-        return folding.hash_tiles(keys, TILE)
+        return records.hash_tiles(keys, TILE)
     size = TILE * KEY_BYTES
     tiles = (cut(keys[at : at + size], KEY_BYTES) for at in range(0, len(keys), size))
     return b"".join([merkle.root(merkle.hash_leaves(tile)) for tile in tiles])
@@ -33,18 +31,18 @@ def hash_tiles(keys: bytes) -> bytes:
 def hash_bucket_keys(blinding: Blinding | None) -> bytes | None:
     """Return the root over a secret's bucket keys (D4); None without a secret."""
     if blinding is not None and has_native_extension():
-        from glasslog_kernel import folding, records
+        from glasslog_kernel import records
 
-        return folding.hash_tiles(records.list_bucket_keys(blinding.secret), BUCKETS)
+        return records.hash_tiles(records.list_bucket_keys(blinding.secret), BUCKETS)
     return None if blinding is None else blinding.keys_root()
 
 
 def fold_entries(entries: bytes, bits: int) -> bytes:
     """Return a packed ``SUBTREE`` for each ``bits``-bit prefix among sorted, distinct entries (D5)."""
     if has_native_extension():
-        from glasslog_kernel import folding
+        from glasslog_kernel import records
 
-        return folding.fold_entries(entries, bits)
+        return records.fold_entries(entries, bits)
     listed = cut(entries, ENTRY_BYTES)
     numbers = [*map(int.from_bytes, listed)]
     between = chain(map(int.bit_length, map(int.__xor__, numbers, islice(numbers, 1, None))), [_ENTRY_BITS + 1])

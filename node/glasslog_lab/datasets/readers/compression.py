@@ -1,5 +1,3 @@
-"""Decompress gzip, zstd, bzip2 and xz as streams, in chunks of bounded size."""
-
 from __future__ import annotations
 
 import bz2

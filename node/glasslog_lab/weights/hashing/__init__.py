@@ -1,1 +1,1 @@
-"""FILL."""
+"""Digest a model's files and tensors, and cache the digests of large files."""
