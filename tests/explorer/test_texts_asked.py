@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from explorer import asking
 from explorer.javascript import ask
 from glasslog_lab.datasets.canonical_json import write
-from glasslog_lab.datasets.normal_form import _normalise_text
+from glasslog_lab.datasets.record import _normalise_text
 from glasslog_lab.datasets.text_lookup import LINES_MAX, digest_text
 from support.example_counts import few
 

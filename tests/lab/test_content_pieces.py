@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets.chunks import DigestOptions, ParsedChunk
-from glasslog_lab.datasets.execution import tasks
+from glasslog_lab.datasets.execution import scheduler
 from glasslog_lab.datasets.measure import measure_dataset
 from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
 from glasslog_lab.datasets.readers import format_detection, tar
@@ -113,7 +113,7 @@ def test_small_files_are_taken_as_each_would_be(tmp_path: Path, monkeypatch: pyt
 
     together = measure()
     assert str(together).startswith("DATA-22") == (last == POINTER)
-    monkeypatch.setattr(tasks, "read_small_files", lambda *_: [])
+    monkeypatch.setattr(scheduler, "read_small_files", lambda *_: [])
     assert measure() == together
 
 

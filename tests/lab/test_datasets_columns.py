@@ -15,11 +15,10 @@ import pytest
 
 from glasslog.records import record_digest
 from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset
-from glasslog_lab.datasets.normal_form import digest_normal
 from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
 from glasslog_lab.datasets.readers.dispatch import read_records
 from glasslog_lab.datasets.readers.source_files import SourceFile, read_source
-from glasslog_lab.datasets.record import Record
+from glasslog_lab.datasets.record import Record, digest_normal
 
 # The library has no types.
 arrow: Any = import_module("pyarrow")

@@ -19,7 +19,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets.canonical_json import JsonError, parse
 from glasslog_lab.datasets.croissant import DigestCheck
 from glasslog_lab.datasets.measure import load_measurement
-from glasslog_lab.datasets.normal_form import digest_normal
+from glasslog_lab.datasets.record import digest_normal
 from support.example_counts import few
 
 ROWS = [{"id": 1, "text": "Grüße  aus\u00a0Köln", "score": 0.5}, {"id": 2, "text": "yes", "score": 12.0}]

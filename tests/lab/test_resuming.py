@@ -16,7 +16,7 @@ import pytest
 
 from glasslog_host.files import hold_lock
 from glasslog_lab.datasets.execution import resume
-from glasslog_lab.datasets.execution.tasks import TaskResult
+from glasslog_lab.datasets.execution.scheduler import TaskResult
 from glasslog_lab.datasets.index import sorting
 from glasslog_lab.datasets.measure import ExecutionOptions, measure_dataset
 from support.chunked_datasets import make_lines, measure_all, shrink, write_folder

@@ -43,10 +43,9 @@ from glasslog_host.text_files import in_utf8
 from glasslog_lab.datasets.canonical_json import JsonError
 from glasslog_lab.datasets.index.index_file import IndexMetadata, RecordsIndex
 from glasslog_lab.datasets.measure import open_blinding
-from glasslog_lab.datasets.normal_form import digest_asked
 from glasslog_lab.datasets.options import READING
 from glasslog_lab.datasets.readers.content_kinds import choose_field, classify_lines, classify_values
-from glasslog_lab.datasets.record import Record
+from glasslog_lab.datasets.record import Record, digest_asked
 from glasslog_lab.datasets.single_record import (
     KINDS_BY_HAND,
     classify_record_file,

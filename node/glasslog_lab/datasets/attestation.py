@@ -16,7 +16,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets.facts import MEASURED, Facts
 from glasslog_lab.datasets.index.index_file import MANIFEST_TYPE
 from glasslog_lab.datasets.measure import DatasetMeasurement
-from glasslog_lab.datasets.normal_form import NORMAL_FORM
+from glasslog_lab.datasets.record import NORMAL_FORM
 
 FILES_MAX = 200  # listed in the attestation itself
 _FILE_NAMES_BYTES_MAX = 20_000

@@ -14,9 +14,8 @@ from glasslog.records.unicode import PINNED_READING, is_newer
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
 from glasslog_lab.datasets.canonical_json import JsonError
-from glasslog_lab.datasets.normal_form import digest_normal
 from glasslog_lab.datasets.options import ReadOptions
-from glasslog_lab.datasets.record import Record
+from glasslog_lab.datasets.record import Record, digest_normal
 from glasslog_lab.datasets.record_schema import ShapeCollector
 from glasslog_lab.datasets.software import describe_software, has_native_extension
 

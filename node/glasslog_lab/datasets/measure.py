@@ -26,8 +26,7 @@ from glasslog_lab.datasets.index.index_file import (
     total_files,
     write_index,
 )
-from glasslog_lab.datasets.index.keys import KeysWriter
-from glasslog_lab.datasets.index.tree_hashing import hash_bucket_keys
+from glasslog_lab.datasets.index.keys import KeysWriter, hash_bucket_keys
 from glasslog_lab.datasets.options import ReaderNotes, ReadOptions, ReadPlan
 from glasslog_lab.datasets.readers.source_files import OnRead, find_files, find_objects, name_sources
 from glasslog_lab.locations import Location, Where, as_location

@@ -20,8 +20,7 @@ from glasslog.records.text_lookup import Asked, TextAnswer
 from glasslog.records.unicode import is_newer
 from glasslog.sentences import say
 from glasslog_lab.datasets.index.index_file import DatasetFile, IndexMetadata
-from glasslog_lab.datasets.normal_form import NORMAL_FORM, digest_normal
-from glasslog_lab.datasets.record import TEXT_BYTES_MAX
+from glasslog_lab.datasets.record import NORMAL_FORM, TEXT_BYTES_MAX, digest_normal
 
 LINES_MAX = 256
 _LONG_BYTES = TEXT_BYTES_MAX // 2  # a file of twice this size has no normal form, and another copy may add white space

@@ -17,7 +17,7 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.values import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Commitment, File, Resource
 from glasslog.statement import Statement
 from glasslog_lab.datasets.measure import DatasetMeasurement
-from glasslog_lab.datasets.normal_form import NORMAL_FORM
+from glasslog_lab.datasets.record import NORMAL_FORM
 from glasslog_lab.recorder.journal import Journal
 from glasslog_lab.recorder.statements import PUBLISHABLE, RunDetails, run_statement, segment_statement
 from glasslog_lab.weights.attestation import make_model

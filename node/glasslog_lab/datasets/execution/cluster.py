@@ -22,12 +22,14 @@ from glasslog_lab.datasets.chunks import Chunk, Job, RecordDigests, join_digests
 from glasslog_lab.datasets.execution.scheduler import (
     WHOLE_BYTES_MAX,
     Scheduler,
+    TaskResult,
+    digest_files,
     find_sizes,
     is_plain_text,
     make_batches,
     open_local_executors,
+    read_batch,
 )
-from glasslog_lab.datasets.execution.tasks import TaskResult, digest_files, read_batch
 from glasslog_lab.datasets.index.sorting import cut
 from glasslog_lab.datasets.options import ReadPlan, RecordFormat
 from glasslog_lab.datasets.readers.csv_chunks import RegularRowsChunk

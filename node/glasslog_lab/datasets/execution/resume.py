@@ -25,7 +25,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import HAS_MODES, NOFOLLOW, PLAIN, cannot_write, hold_lock
 from glasslog_host.text_files import quote
 from glasslog_lab.datasets.chunks import Job, digest_job
-from glasslog_lab.datasets.execution.tasks import FilePosition, TaskResult, digest_file
+from glasslog_lab.datasets.execution.scheduler import FilePosition, TaskResult, digest_file
 from glasslog_lab.datasets.index.index_file import KEPT_NAMES, LEVELS, DatasetFile, find_work_folder
 from glasslog_lab.datasets.options import ReaderNotes, ReadPlan
 from glasslog_lab.datasets.readers.source_files import OnRead

@@ -5,6 +5,8 @@ of every 4,096 ordered keys; for each of 2^bits key prefixes, the end of its ent
 bytes, zeros if empty); a CBOR array of counts; and that array's length in 4 bytes.
 
 One section alone is an index of version 1. Sections are read in bounded pieces, whatever sizes they declare.
+
+
 """
 
 from __future__ import annotations
@@ -13,7 +15,8 @@ import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
-from itertools import groupby
+from hashlib import sha256
+from itertools import chain, groupby, islice
 from pathlib import Path
 from struct import iter_unpack, pack
 from typing import BinaryIO, NamedTuple, overload
@@ -22,6 +25,7 @@ from glasslog import codec, merkle
 from glasslog.codec import ArrayReader
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.records import (
+    BUCKETS,
     Blinding,
     Branch,
     Exclusion,
@@ -36,12 +40,19 @@ from glasslog.records import (
     verify_proof,
     walk,
 )
+from glasslog.records.tree import KEY_BITS, KEY_BYTES
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.executors import Executor, InlineExecutor, Task, in_order
 from glasslog_lab.datasets.index import sorting
-from glasslog_lab.datasets.index.sorting import ENTRY_BYTES, Runs, merge_entries, sort_keys
-from glasslog_lab.datasets.index.tree_hashing import SUBTREE, TILE, fold_entries, hash_tiles
+from glasslog_lab.datasets.index.sorting import ENTRY_BYTES, Runs, cut, merge_entries, sort_keys
+from glasslog_lab.datasets.software import has_native_extension
 
+TILE = 4_096  # keys in dataset order under each stored hash of the order tree
+SUBTREE = ">32sQ32s"  # any key below the subtree, its number of entries, and its hash
+
+_ENTRY_BITS = 8 * ENTRY_BYTES
+# Hash states by node height: the number of an entry's bits from the node's depth on.
+_NODES = {_ENTRY_BITS - depth: sha256(bytes((1, depth))).copy for depth in range(KEY_BITS)}
 MAGIC = b"glasslog-records-index/v1\n"
 _DOMAIN = "glasslog/records-index/v1"
 _KEY = 32
@@ -51,6 +62,53 @@ _FOOTER_BYTES_MAX = 512
 _BITS_MAX = 16
 _ENTRIES_PER_TOP = 128
 _READ_ENTRIES = 4_096
+
+
+def hash_tiles(keys: bytes) -> bytes:
+    """Return the RFC 9162 root of each tile of keys; the last tile may be short (D7)."""
+    if has_native_extension():
+        from glasslog_kernel import records
+
+        return records.hash_tiles(keys, TILE)
+    size = TILE * KEY_BYTES
+    tiles = (cut(keys[at : at + size], KEY_BYTES) for at in range(0, len(keys), size))
+    return b"".join([merkle.root(merkle.hash_leaves(tile)) for tile in tiles])
+
+
+def hash_bucket_keys(blinding: Blinding | None) -> bytes | None:
+    """Return the root over a secret's bucket keys (D4); None without a secret."""
+    if blinding is not None and has_native_extension():
+        from glasslog_kernel import records
+
+        return records.hash_tiles(records.list_bucket_keys(blinding.secret), BUCKETS)
+    return None if blinding is None else blinding.keys_root()
+
+
+def fold_entries(entries: bytes, bits: int) -> bytes:
+    """Return a packed ``SUBTREE`` for each ``bits``-bit prefix among sorted, distinct entries (D5)."""
+    if has_native_extension():
+        from glasslog_kernel import records
+
+        return records.fold_entries(entries, bits)
+    listed = cut(entries, ENTRY_BYTES)
+    numbers = [*map(int.from_bytes, listed)]
+    between = chain(map(int.bit_length, map(int.__xor__, numbers, islice(numbers, 1, None))), [_ENTRY_BITS + 1])
+    highest, found, first = _ENTRY_BITS - bits, list[bytes](), 0
+    lefts, heights, lowest = list[bytes](), list[int](), _ENTRY_BITS + 1  # of nodes that wait for their right child
+    for end, (leaf, height) in enumerate(zip(cut(merkle.hash_leaves(listed), 32), between, strict=False), 1):
+        node = leaf
+        while lowest < height:
+            state = _NODES[lowest]()
+            state.update(lefts.pop() + node)
+            node, lowest = state.digest(), heights.pop()
+        if height > highest:
+            found.append(listed[first][:KEY_BYTES] + (end - first).to_bytes(8, "big") + node)
+            first = end
+        else:
+            lefts.append(node)
+            heights.append(lowest)
+            lowest = height
+    return b"".join(found)
 
 
 class IndexSection(NamedTuple):

@@ -23,7 +23,6 @@ from glasslog_lab.datasets.options import (
     ReadPlan,
     RecordFormat,
 )
-from glasslog_lab.datasets.readers.compression import SHORT_TARS
 from glasslog_lab.datasets.readers.file_roles import (
     FileRole,
     classify_files,
@@ -34,6 +33,7 @@ from glasslog_lab.datasets.readers.file_roles import (
 from glasslog_lab.datasets.readers.json_reader import has_json_records, holds_values
 from glasslog_lab.datasets.readers.magic_bytes import detect_container, identify_format, is_text
 from glasslog_lab.datasets.readers.source_files import (
+    SHORT_TARS,
     ByteStream,
     Opener,
     SourceFile,

@@ -17,11 +17,10 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.datasets.chunks import Chunk, ParsedChunk
 from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
-from glasslog_lab.datasets.readers.compression import CHUNK_BYTES
 from glasslog_lab.datasets.readers.content_kinds import classify_file
 from glasslog_lab.datasets.readers.file_roles import is_leftover
 from glasslog_lab.datasets.readers.magic_bytes import HEAD_BYTES
-from glasslog_lab.datasets.readers.source_files import ByteStream, refuse_pointer
+from glasslog_lab.datasets.readers.source_files import CHUNK_BYTES, ByteStream, refuse_pointer
 from glasslog_lab.datasets.readers.whole_files import CONTENT_BYTES_MAX, FilesChunk, SamplesChunk
 from glasslog_lab.datasets.record import Record, read_bytes, read_file, read_sample
 

@@ -18,9 +18,8 @@ from zipfile import ZIP_BZIP2, ZIP_DEFLATED, ZIP_LZMA, ZIP_STORED, BadZipFile, Z
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.datasets.options import ReadOptions
-from glasslog_lab.datasets.readers.compression import CHUNK_BYTES
 from glasslog_lab.datasets.readers.magic_bytes import HEAD_BYTES, identify_error_page, identify_format
-from glasslog_lab.datasets.readers.source_files import EXPANSION_FREE_BYTES, ByteStream, SourceFile
+from glasslog_lab.datasets.readers.source_files import CHUNK_BYTES, EXPANSION_FREE_BYTES, ByteStream, SourceFile
 from glasslog_lab.names import leads_out
 
 _DIRECTORY_BYTES_MAX = 256 << 20  # the central directory is held in memory: about two million names

@@ -24,8 +24,7 @@ from glasslog.records.unicode import PINNED_READING
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_read, cannot_write
 from glasslog_lab.datasets.facts import Facts
-from glasslog_lab.datasets.index.keys import IndexSection, KeysReader, KeysWriter
-from glasslog_lab.datasets.index.tree_hashing import hash_bucket_keys
+from glasslog_lab.datasets.index.keys import IndexSection, KeysReader, KeysWriter, hash_bucket_keys
 
 if TYPE_CHECKING:
     from glasslog_lab.datasets.execution.resume import RunSummary
