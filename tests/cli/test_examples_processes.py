@@ -39,12 +39,15 @@ PARSED_ONLY = {
     "watermark test-keyless ": "needs real language models",
     "node run ": "a server, whose peers have documentation addresses",
     "node serve-public ": "a server",
+    "bench audit ": "a long benchmark",
     "bench load ": "a long benchmark",
     "bench compare --against ": "a long benchmark",
     "bench fingerprint ": "a long benchmark",
     "bench watermark ": "a long benchmark",
 }
 """By the beginning of an example: why it cannot run here."""
+STATUSES = {"model diff": 1, "model assess": 3}
+"""The verdicts that are not 0: the models differ; attestations are missing."""
 OTHER_INSTITUTES = ("fr", "jp", "br")
 TRAINING = """
 from glasslog_lab.recorder import Memory
@@ -87,7 +90,7 @@ class Scenario:
         assert not re.search(r"\$|https://|hf://", shlex.join(arguments)), "only loopback is contacted"
         with redirect_stdout(io.StringIO()) as out, redirect_stderr(io.StringIO()) as err:
             status = run(arguments)
-        expected = 1 if line.startswith("glasslog model diff") else 0  # the models differ
+        expected = STATUSES.get(" ".join(arguments[:2]), 0)
         assert status == expected, f"{line}\n{out.getvalue()}{err.getvalue()}"
         if target is not None:
             Path(target).parent.mkdir(parents=True, exist_ok=True)
@@ -179,7 +182,7 @@ class Scenario:
         shutil.copy("dataset.json", "case")
 
     def after_vault_seal(self) -> None:
-        self.values["$ID"] = re.findall(r"\b[0-9a-f]{64}\b", self.output)[0]
+        self.values["$ID"] = re.findall(r"\b[0-9a-f]{32}\b", self.output)[0]
         self.type("log submit threshold.sealed --key threshold --wait")
         self.type("log prove threshold/0 -o threshold.bundle")
         for name in ("ann", "bo", "cy"):
@@ -207,9 +210,10 @@ class Scenario:
     def after_watermark_init(self) -> None:
         self.has_key.set()
         self.beacons.result()
-        self.values["$WATERMARK_ID"] = re.findall(r"--watermark ([0-9a-f]{64})", self.output)[0]
-        secret = re.findall(r"vault reveal ([0-9a-f]+)", self.output)[0]
-        self.type(f"vault reveal {secret} --vault vault -o secret.opening")
+        line = next(line for name, (_, line) in read_examples() if name == "watermark init")
+        result = json.loads(self.type(f"{line} --json"))  # a second run logs nothing
+        self.values["$WATERMARK_ID"] = result["coins"]
+        self.type(f"vault reveal {result['secret']} --vault vault -o secret.opening")
 
     def after_watermark_apply(self) -> None:
         labels = map(json.loads, Path("labels.jsonl").read_text().splitlines())

@@ -22,7 +22,7 @@ from glasslog_cli.help_format import list_spellings
 from glasslog_host.shell_commands import format_command
 from support.paths import ROOT
 
-SPELLERS = {"spell_command": (), "spell_for_node": ("--node",)}
+SPELLERS = {"format_command": (), "spell_for_node": ("--node",)}
 SOME = "SOMETHING"  # what only the running program knows
 NAMED = re.compile(r"(?<!a )(`?)glasslog ([a-z][^,;:`()]*)")
 
@@ -122,16 +122,16 @@ def test_every_command_that_is_named_exists_and_lacks_nothing() -> None:
         ("x = 'ask `glasslog log witness` for it'", None),
         ("x = 'glasslog log witness'", "there is no such command"),
         ("x = 'glasslog vault escrow split --help'", None),
-        ("spell_command('audit', log=log)", None),
-        ("spell_command('audit', node=node)", "it has no --node"),
+        ("format_command('audit', log=log)", None),
+        ("format_command('audit', node=node)", "it has no --node"),
         ("x = 'as `glasslog prove` writes it'", "write log prove"),
         ("x = 'ask `glasslog coins` for it'", "write watermark"),
         ("x = 'try `glasslog verify-tensor`'", "write verify"),
         ("x = 'try `glasslog log list --in LOG`'", "--in is an old spelling"),
-        ("spell_command('node', 'status', url=url)", "--url is an old spelling"),
-        ("spell_command('node', 'run', config=config)", "--config is an old spelling"),
-        ("spell_command('audit', policy=policy)", "it lacks argument 1"),
-        ("spell_command('node', 'run', node=config)", None),
+        ("format_command('node', 'status', url=url)", "--url is an old spelling"),
+        ("format_command('node', 'run', config=config)", "--config is an old spelling"),
+        ("format_command('audit', policy=policy)", "it lacks argument 1"),
+        ("format_command('node', 'run', node=config)", None),
         ("spell_for_node('node', 'run')", None),
     ],
 )

@@ -111,9 +111,8 @@ async def _run(
             tell(f"{len(attempts)} tampering attempts:")
             for number, attempt in enumerate(attempts, 1):
                 tell(f"{number}. {attempt.told}")
-                tell(
-                    f"   {f'caught: {attempt.code} {attempt.name}' if attempt.caught else f'NOT CAUGHT: {attempt.name}'}. {attempt.says}"
-                )
+                outcome = f"caught: {attempt.code}" if attempt.caught else "NOT CAUGHT:"
+                tell(f"   {outcome} {attempt.name}. {attempt.says}")
         if not ends:
             _suggest_commands(scene, tell)
             await trio.sleep_forever()
