@@ -156,7 +156,7 @@ def test_only_uncorrected_errors_are_warnings(told: dict[str, Both]) -> None:
     assert (corrected["thing"]["name"], corrected["warnings"], len(corrected["releases"])) == ("tuned", [], 1)
     for page, name in (("tuned", "corpus"), ("wild", "wild")):
         warnings = list_said(told["withdrawn"].pages[page]["warnings"])
-        assert warnings == [f"{LAB} withdrew “{name}” from 2027-03-01 on. Reason: error."]
+        assert warnings == [f"{LAB} withdrew “{name}” as of 2027-03-01. Reason: error."]
 
 
 def test_findings_are_told_with_the_grades_of_assess(told: dict[str, Both]) -> None:
@@ -175,7 +175,7 @@ def test_findings_are_told_with_the_grades_of_assess(told: dict[str, Both]) -> N
 def test_what_strangers_add_stays_in_their_own_claims(told: dict[str, Both]) -> None:
     both = told["spoilt"]
     page, at = both.pages["tuned"], both.story.indices
-    assert list_said(page["warnings"]) == [f"{LAB} withdrew “tuned” from 2027-03-01 on. Reason: superseded."]
+    assert list_said(page["warnings"]) == [f"{LAB} withdrew “tuned” as of 2027-03-01. Reason: superseded."]
     assert (page["thing"]["author"], page["releases"][0]["indices"]) == (LAB, [at["release"]])
     theirs = {index for name, index in at.items() if both.story.steps[name].author == STRANGER}
     assert theirs.isdisjoint(index for *_, index in list_edges(page["up"]))
@@ -188,18 +188,18 @@ def test_what_strangers_add_stays_in_their_own_claims(told: dict[str, Both]) -> 
 def test_timeline_has_each_kind_of_moment_in_the_order_of_the_log(told: dict[str, Both]) -> None:
     timeline = told["honest"].pages["tuned"]["timeline"]
     assert [one["kind"] for one in timeline] == [
-        "Data set", "Training", "Steps of a training", "Model", "Bar for a result", "Bar for a result", "Training",
-        "Steps of a training", "Model", "Result", "Result", "Release", "Training done again", "Finding",
+        "Data set", "Training", "Training steps", "Model", "Evaluation threshold", "Evaluation threshold", "Training",
+        "Training steps", "Model", "Result", "Result", "Release", "Training replay", "Finding",
     ]  # fmt: skip
     assert timeline[7]["said"] == (
-        f"{LAB} recorded the training “tune-run” up to step 10, in 2 parts. The log has every part up to there."
-        " It says that the training is finished."
+        f"{LAB} recorded the training run “tune-run” up to step 10, in 2 segments. The log has every segment up to that step."
+        " It says that the run is finished."
     )
 
 
 def test_withdrawn_release_and_diverged_replay_stand_on_top(told: dict[str, Both]) -> None:
     assert list_said(told["rich"].pages["tuned"]["warnings"]) == [
-        f"{LAB} withdrew a release of “tuned” from 2027-03-01 on. Reason: error.",
-        f"{LAB} withdrew “holdout” from 2027-03-01 on. Reason: superseded.",
-        f"{OTHER_LAB} says that it did 1 of 2 parts of the training again, and that they came out otherwise.",
+        f"{LAB} withdrew a release of “tuned” as of 2027-03-01. Reason: error.",
+        f"{LAB} withdrew “holdout” as of 2027-03-01. Reason: superseded.",
+        f"{OTHER_LAB} says that it replayed 1 of 2 segments of the training run, and that the result diverged.",
     ]

@@ -1,4 +1,4 @@
-"""The page compares a dropped model with imprints as ``trace`` does, or says less (specs/imprints.md, F11, F12)."""
+"""The page compares a dropped model with imprints as ``trace`` does, or says less (specs/fingerprint.md, F11, F12)."""
 
 from __future__ import annotations
 
@@ -17,18 +17,29 @@ from explorer.javascript import ask
 from glasslog.entry import number_entry
 from glasslog.statement import Statement, encode_statement
 from glasslog_explorer.search_index import update_index
-from glasslog_lab.imprints.comparing import compare_weights
-from glasslog_lab.imprints.findings import Searched, Suspect, tell_outcome, tell_reasons
-from glasslog_lab.imprints.formulas import FORMULAS, name_formula
-from glasslog_lab.imprints.matrices import flatten
-from glasslog_lab.imprints.signs import EPOCH, choose, count_signs, read_signs
-from glasslog_lab.imprints.statements import LoggedImprint, LoggedImprints, read_logged, state_imprint
-from glasslog_lab.imprints.taking import PUBLIC, SEALED, Imprinted, TakenImprint, take_imprint
-from glasslog_lab.imprints.tracing import trace_weights
-from glasslog_lab.weights.dtypes import GGML_TYPES, SAFETENSORS_BITS
-from glasslog_lab.weights.measuring import measure
-from glasslog_lab.weights.numbers import COUNTS, PACKINGS, read_numbers
-from glasslog_trials.bench.replica import ENTRY_BYTES
+from glasslog_lab.detection.fingerprint.attestations import (
+    LoggedFingerprint,
+    LoggedFingerprints,
+    make_fingerprint_attestation,
+    read_logged,
+)
+from glasslog_lab.detection.fingerprint.extraction import (
+    PUBLIC,
+    SEALED,
+    MatrixSigns,
+    ModelFingerprint,
+    compute_fingerprint,
+)
+from glasslog_lab.detection.fingerprint.findings import SearchedLog, Suspect, describe_exclusions, describe_outcome
+from glasslog_lab.detection.fingerprint.formula_matrices import FORMULAS, name_formula
+from glasslog_lab.detection.fingerprint.matrix_comparison import compare_weights
+from glasslog_lab.detection.fingerprint.matrix_sampling import flatten
+from glasslog_lab.detection.fingerprint.model_matching import match_weights
+from glasslog_lab.detection.fingerprint.simhash import EPOCH, choose, count_signs, read_signs
+from glasslog_lab.weights.dequantize import COUNTS, PACKINGS, read_numbers
+from glasslog_lab.weights.measure import measure
+from glasslog_lab.weights.readers.dtypes import GGML_TYPES, SAFETENSORS_BITS
+from glasslog_trials.bench.synthetic_log import ENTRY_BYTES
 from support.audit_ledger import LAB, OTHER_LAB, World, make_statement
 from support.fingerprint_models import OTHER, OWNER, Weights, draw, make_model, quantise, save
 from support.weights_files import Given, make_gguf, make_safetensors
@@ -36,10 +47,10 @@ from support.weights_files import Given, make_gguf, make_safetensors
 ORDER = np.random.default_rng(5).permutation(256)
 
 
-def sign(matrix: Any, dimensions: int) -> Imprinted:
+def sign(matrix: Any, dimensions: int) -> MatrixSigns:
     sides = [side[choose(EPOCH, len(side))] for side in (matrix, matrix.T)]
     first, second = (read_signs(side, EPOCH, count_signs(side.shape[1], dimensions)) for side in sides)
-    return Imprinted(len(matrix), len(matrix.T), (first, second))
+    return MatrixSigns(len(matrix), len(matrix.T), (first, second))
 
 
 def change(weights: Weights, how: Callable[[Any], Any]) -> Weights:
@@ -58,17 +69,19 @@ class Case:
         return self.folder / "dropped.safetensors"
 
     def add(self, author: str, weights: Weights, *, first: Weights | None = None, dimensions: int = PUBLIC) -> Case:
-        made = take_imprint(save(self.folder / "model.safetensors", weights), dimensions=dimensions)
-        begun = [] if first is None else [take_imprint(save(self.folder / "first.safetensors", first))]
-        self.said += [(author, state_imprint(made, f"model-{len(self.said)}", one)) for one in [None, *begun]]
+        made = compute_fingerprint(save(self.folder / "model.safetensors", weights), dimensions=dimensions)
+        begun = [] if first is None else [compute_fingerprint(save(self.folder / "first.safetensors", first))]
+        self.said += [
+            (author, make_fingerprint_attestation(made, f"model-{len(self.said)}", one)) for one in [None, *begun]
+        ]
         return self
 
     def add_by_hand(self, weights: Weights, dimensions: int = PUBLIC) -> Case:
         """State an imprint as another program might: of every matrix, formulas and doubles among them."""
         measured = measure(save(self.folder / "model.safetensors", weights))
         matrices = [sign(one, dimensions) for one in weights.values()]
-        made = TakenImprint(measured, measured.content_root or b"", matrices, {}, dimensions)
-        self.said.append((OWNER, state_imprint(made, "by hand")))
+        made = ModelFingerprint(measured, measured.content_root or b"", matrices, {}, dimensions)
+        self.said.append((OWNER, make_fingerprint_attestation(made, "by hand")))
         return self
 
     def drop(self, weights: Weights) -> Case:
@@ -79,23 +92,23 @@ class Case:
         log = [(index, author, encode_statement(one).hex()) for index, (author, one) in enumerate(self.said)]
         return {"do": do, "paths": [str(self.path)], "log": log, **how}
 
-    def list_logged(self) -> list[LoggedImprint]:
+    def list_logged(self) -> list[LoggedFingerprint]:
         return [*filter(None, (read_logged(one, index, author) for index, (author, one) in enumerate(self.said)))]
 
     def trace(self) -> dict[int, list[str]]:
         """What ``trace`` says of each imprint that matches, by log index, in the page's words where these differ."""
         logged = self.list_logged()
         trained, initial = ([one for one in logged if (one.first is None) is known] for known in (True, False))
-        traced = trace_weights(
-            self.path, LoggedImprints(trained, initial, 0), show=lambda _: nullcontext(lambda _: None)
+        traced = match_weights(
+            self.path, LoggedFingerprints(trained, initial, 0), show=lambda _: nullcontext(lambda _: None)
         )[1]
-        log, suspect = Searched("", 0, b"", True, {one.index: one.author for one in logged}), Suspect("", b"", "")
+        log, suspect = SearchedLog("", 0, b"", True, {one.index: one.author for one in logged}), Suspect("", b"", "")
         told = dict[int, list[str]]()
         for one in (one for one in traced if one.matching):
-            text = "\n".join([tell_outcome(one), *tell_reasons(one, log, suspect)])
+            text = "\n".join([describe_outcome(one), *describe_exclusions(one, log, suspect)])
             for name in FORMULAS:
-                text = text.replace(f"have {name} in", "have matrices from a formula in")
-            told[one.imprint.index] = text.replace("the suspect", "these weights").split("\n")
+                text = text.replace(f"have {name} in", "have matrices computed from a formula in")
+            told[one.fingerprint.index] = text.replace("the suspect", "these weights").split("\n")
         return told
 
 
@@ -228,7 +241,7 @@ def test_the_page_says_what_trace_says(cases: dict[str, tuple[Case, list[str]]])
         for link in found["links"]:
             assert link["digest"] == roots[link["indices"][0]]
             assert (link["said"][0] == "imprint.linked") == ("imprint.lead" in dict(link["more"]))
-    assert " of common origin with " in answers["what was learnt alone"]["links"][0]["said"][1]
+    assert " indicate a common origin with " in answers["what was learnt alone"]["links"][0]["said"][1]
     assert answers["a seed in common"]["links"][0]["indices"] == [0, 1]
 
 
@@ -262,8 +275,8 @@ def test_every_formula_is_struck_as_in_python(tmp_path: Path, size: tuple[int, i
     logged = [sign(one + 0.01 * draw(at, *size), SEALED) for at, one in enumerate([*made, np.zeros(size)])]
     logged.append(sign(np.ones(size), SEALED))
     model = measure(save(tmp_path / "any.safetensors", {"any": draw(1)}))
-    parts = [TakenImprint(model, bytes(32), logged[at::3], {}, SEALED) for at in range(3)]
-    case = Case(tmp_path, [(OWNER, state_imprint(one, "formulas")) for one in parts])
+    parts = [ModelFingerprint(model, bytes(32), logged[at::3], {}, SEALED) for at in range(3)]
+    case = Case(tmp_path, [(OWNER, make_fingerprint_attestation(one, "formulas")) for one in parts])
     known = [name_formula(*size, one.signs, EPOCH) is not None for part in parts for one in part.matrices]
     assert ask("files", [case.question("formulas")]) == [known]
     assert len(known) - 8 <= sum(known) < len(known)
@@ -295,7 +308,7 @@ def test_what_strangers_log_as_an_imprint_is_counted_and_stops_nobody(tmp_path: 
     case.said[:0] = [(OTHER, one) for one in changed]
     (found,) = ask("files", [case.question()])
     assert (name_verdicts(found), found["compared"], found["hasMore"]) == (["linked"], 1, False)
-    assert found["notes"][0][1].startswith(f"{len(changed)} more were made in ways that are not known")
+    assert found["notes"][0][1].startswith(f"{len(changed)} more fingerprints use unknown methods")
 
 
 def test_what_cannot_be_compared_is_told(tmp_path: Path) -> None:
@@ -338,5 +351,5 @@ def test_a_mirror_gives_its_imprints_for_about_the_bytes_that_were_told(tmp_path
     (found,) = ask("files", [question])
     assert (name_verdicts(found), found["compared"]) == (["linked", "inconclusive"], 3)
     assert [link["indices"] for link in found["links"]] == [indices[:2], indices[1::-1]]
-    assert "the log's 3 imprints with their proofs, roughly 0.3 MB" in found["described"][1]
+    assert "the log's 3 weight fingerprints with their proofs, roughly 0.3 MB" in found["described"][1]
     assert 150_000 < found["bytes"] < 600_000

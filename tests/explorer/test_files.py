@@ -21,8 +21,8 @@ from hypothesis import strategies as st
 
 from explorer.javascript import ask
 from glasslog_host.errors import OperatingError
-from glasslog_lab.weights.dtypes import GGML_TYPES, SAFETENSORS_BITS
-from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.measure import measure
+from glasslog_lab.weights.readers.dtypes import GGML_TYPES, SAFETENSORS_BITS
 from support.weights_files import (
     Given,
     gguf_pair,
@@ -217,7 +217,7 @@ def test_files_are_joined_as_python_joins_them(tmp_path: Path) -> None:
     answers = compare(tmp_path, [files for files, _ in cases])
     assert [name_notes(found) for found in answers] == [notes for _, notes in cases]
     assert {found["root"] for found in answers[:6]} == {judge(tmp_path, {"m.safetensors": WHOLE})[1]}
-    assert f"{one}. Only the files' fingerprints" in answers[6]["notes"][0][1]
+    assert f"{one}. Only the files' digests" in answers[6]["notes"][0][1]
 
 
 def test_a_file_is_known_by_its_bytes_whatever_it_is_called(tmp_path: Path) -> None:

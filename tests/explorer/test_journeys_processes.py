@@ -19,7 +19,7 @@ import pytest
 from explorer.browser import Reader
 from support.readmes import ROOT, blocks
 
-QUESTIONS = ["What was it trained on?", "By what right?", "How good is it?", "Who else checked it?"]
+QUESTIONS = ["What was it trained on?", "Under which licences?", "How good is it?", "Who else checked it?"]
 
 
 def glasslog(command: str, folder: Path) -> str:
@@ -79,13 +79,13 @@ def test_from_a_dropped_file_to_a_proof(reader: Reader, demo: tuple[str, Path], 
     reader.open(address)
     assert reader.drag(model) == "checked"
     assert "Yes. This is “digits”, as lab-1.example entered it in the log." in reader.told
-    reader.follow("What was it trained on, and by what right?")
+    reader.follow("What was it trained on, and under which licences?")
     assert page.locator(".answer h2").all_inner_texts() == QUESTIONS
     data, right, quality, checked = page.locator(".answer .says").all_inner_texts()
     assert data == "lab-1.example says that “digits” was trained on “handwritten digits, train”, 1,297 records."
     assert right == "“digits” is under CC-BY-4.0, says lab-1.example."
-    assert re.match(r"lab-1\.example says that it measured accuracy 0\.\d+ .* met the bar", quality)
-    assert checked.startswith("institute-de.example says that it did 2 of 8 parts of the training again")
+    assert re.match(r"lab-1\.example says that it measured accuracy 0\.\d+ .* met the threshold", quality)
+    assert checked.startswith("institute-de.example says that it replayed 2 of 8 segments of the training run")
 
     with zipfile.ZipFile(reader.save("Download the proofs", tmp_path)) as archive:
         archive.extractall(tmp_path / "all")
@@ -97,10 +97,10 @@ def test_from_a_dropped_file_to_a_proof(reader: Reader, demo: tuple[str, Path], 
     assert reader.follow("Entry") == "checked"
     proof = reader.save("Download the proof", tmp_path)
     assert proof.read_bytes() == (tmp_path / "all" / proof.name).read_bytes()
-    reader.save("Download the policy", tmp_path)
+    reader.save("Download the trust policy", tmp_path)
     assert "lab-1.example" in glasslog(page.locator("pre").first.inner_text(), tmp_path)
 
-    reader.follow("Who keeps this log?")
+    reader.follow("Who runs this log?")
     assert "No institute alone, and no country alone." in reader.told
     for command in page.locator("pre").all_inner_texts():
         glasslog(command, tmp_path)
@@ -116,10 +116,10 @@ def test_a_file_is_known_by_its_tensors_and_no_other(reader: Reader, demo: tuple
     other.write_bytes(b"\x08\x09" * 500)
     reader.open(address)
     reader.drop(again)
-    assert "All 4 parts of its weights are the same, number for number." in reader.told
+    assert "All 4 tensors of its weights are identical, value for value." in reader.told
     reader.drop(changed)
-    assert "No statement about exactly these weights was found." in reader.told
-    assert re.search(r"All \d+ lines of the log are searched on your device", reader.told)
+    assert "No attestation about these exact weights was found." in reader.told
+    assert re.search(r"All \d+ entries of the log are searched on your device", reader.told)
     reader.drop(other)
-    assert "No statement with this fingerprint was found." in reader.told
+    assert "No attestation with this digest was found." in reader.told
     assert "safetensors" in reader.told, "it says which formats it looks into"

@@ -51,7 +51,7 @@ def look_without_index(browser: Browser, address: str, model: Path) -> None:
         reader.open(address)
         reader.drop(model)
         assert "Nothing was found, but not all of the log was searched." in reader.told
-        assert "Entries there are missing from this page." in reader.status.inner_text()
+        assert "and are missing from this page." in reader.status.inner_text()
 
 
 @pytest.mark.soak

@@ -109,12 +109,12 @@ def test_a_digest_is_found_as_people_paste_it(reader: Reader, site: Host) -> Non
         f"SHA256 (a b) = {digits}",
     ):
         reader.search(typed)
-        assert f"This is the fingerprint of “tuned”, as {LAB} entered it" in reader.told, typed
+        assert f"This is the digest of “tuned”, as {LAB} entered it" in reader.told, typed
     assert not [path for path in site.asked if digits[:8] in path.lower()], "no server is told"
     reader.search(digits[:16])
     assert "parts cannot be searched for" in reader.told
     reader.search(root("nobody's").hex())
-    for said in ("No statement with this fingerprint", "no accusation", "The first 4,096 lines", "One entry is sealed"):
+    for said in ("No attestation with this digest", "not an accusation", "The first 4,096 lines", "One entry is sealed"):
         assert said in reader.told
 
 
@@ -134,7 +134,7 @@ def test_a_withdrawal_stands_above_the_answers(reader: Reader, tmp_path: Path) -
         for place in (MODEL, f"search/{root('tuned').hex()}"):
             reader.open(site.address, place)
             assert str(told.indices["taken back"]) in reader.page.locator(".warnings").inner_text()
-            assert reader.told.index("Take note") < reader.told.index("What was it trained on")
+            assert reader.told.index("Warnings") < reader.told.index("What was it trained on")
 
 
 def test_the_wall_lives(reader: Reader, tmp_path: Path) -> None:
@@ -151,7 +151,7 @@ def test_the_wall_lives(reader: Reader, tmp_path: Path) -> None:
         write_site(world, site.folder)
         reader.page.clock.fast_forward(100_000)
         expect(main).to_contain_text(
-            f"No signature from the last minute was seen of {world.membership.validators[3].name}"
+            f"No signature by {world was seen in the last minute.membership.validators[3].name}"
         )
         expect(main).to_contain_text("other.example has the same history, and 3 lines less")
         site.changed["checkpoint"] = None
@@ -172,7 +172,7 @@ def test_the_wall_does_not_judge_by_what_another_page_read(reader: Reader, tmp_p
         write_site(world, site.folder)
         reader.page.clock.fast_forward(600_000)
         reader.go("wall")
-        assert (reader.told.count("Signed in the last minute"), "not kept up to date" in reader.told) == (4, False)
+        assert (reader.told.count("Signed in the last minute"), "not being updated" in reader.told) == (4, False)
 
 
 HOSTILE = '<img src=x onerror="hacked=1"></script><script>hacked=1</script>{name} $(id) \u202egnp.exe\u2069\u200f'

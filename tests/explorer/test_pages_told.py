@@ -43,7 +43,7 @@ from support.graded_findings import EXAMINER, graded, make_case
 from support.hostile_attestations import STRANGER, make_unspoilt
 from support.predicate_values import generate
 
-UNREAD = "None of the entries that were read says it. There are more, which this page did not read."
+UNREAD = "None of the entries that were read answers this. There are more entries, which this page did not read."
 FLOOD = 300
 
 
@@ -202,8 +202,8 @@ def test_first_answer_warns_of_withdrawals_by_the_author_alone(told: dict[str, T
     def warn(name: str) -> list[str]:
         return list_said(told["files"]("identify", (root(name),))["warnings"])
 
-    assert warn("tuned") == [f"{LAB} withdrew “tuned” from 2027-03-01 on. Reason: superseded."]
-    assert warn("b") == [f"{LAB} withdrew “pair” from 2027-03-01 on. Reason: error."]
+    assert warn("tuned") == [f"{LAB} withdrew “tuned” as of 2027-03-01. Reason: superseded."]
+    assert warn("b") == [f"{LAB} withdrew “pair” as of 2027-03-01. Reason: error."]
     assert warn("opaque.bin") == [], "a stranger withdrew it"
     assert warn("aside") == [], "a result was withdrawn, and not the model"
     assert warn("other.bin") == [
@@ -217,7 +217,7 @@ def test_model_without_a_content_root_has_a_page(told: dict[str, Told]) -> None:
         assert files("identify", (root(file),))["things"][0]["digest"] == files.story.id(name).hex()
         page = files("model", files.story.id(name))
         assert (page["thing"]["index"], page["isCut"]) == (files.story.indices[name], False)
-        assert page["same"]["more"][0].startswith("It is known by its files alone.")
+        assert page["same"]["more"][0].startswith("It is identified only by its files.")
     data, right, good, checked = files("model", files.story.id("opaque"))["answers"]
     assert data["says"] == f"{LAB} states no training run and no base model for “opaque”."
     assert right["says"] == f"“opaque” is under MIT, says {LAB}."
@@ -228,7 +228,7 @@ def test_model_without_a_content_root_has_a_page(told: dict[str, Told]) -> None:
 def test_family_goes_down_through_runs_too(told: dict[str, Told]) -> None:
     assert outline(told["files"]("model", root("base"))["down"]) == [
         ["made from it", "tuned"],
-        ["trains it further", "tune-run", ["came of this training", "tuned"]],
+        ["continues its training", "tune-run", ["produced by this run", "tuned"]],
     ]
     corpus = told["files"]("dataset", root("corpus"))
     assert outline(corpus["down"]) == [["made from it", "clean"]]
@@ -244,10 +244,10 @@ def test_data_set_keeps_the_word_of_its_lab_apart_from_that_of_others(told: dict
     assert [one["says"] for one in answers] == [
         f"“corpus” is crawled, says {LAB}.",
         f"“corpus” is under CC-BY-4.0, says {LAB}.",
-        f"{LAB} grants everybody terms for “corpus”. Lab One allows everybody: train. Not allowed: distribute.",
-        f"{OTHER_LAB} grants everybody terms for “corpus”. Press allows everybody: train. Not allowed: distribute.",
-        f"{LAB} says that it honoured the objections that it found. Where it looked: robots.txt.",
-        f"Yes, under pseudonyms, says {LAB}.",
+        f"{LAB} grants everybody terms of use for “corpus”. Lab One allows everybody: train. Not allowed: distribute.",
+        f"{OTHER_LAB} grants everybody terms of use for “corpus”. Press allows everybody: train. Not allowed: distribute.",
+        f"{LAB} says that it honoured the opt-outs that it found. Where it looked: robots.txt.",
+        f"Yes, pseudonymised, says {LAB}.",
     ]
     assert answers[3]["indices"] == files.at("owner-terms")
     holdout = files("dataset", root("holdout"))
@@ -274,7 +274,7 @@ def test_notice_stands_on_top_where_it_is_believed_and_reaches_an_entry(told: di
 def test_lab_is_told_with_who_says_what_of_it(told: dict[str, Told]) -> None:
     doubted = told["doubted"]
     lab, other = doubted("lab", LAB), doubted("lab", OTHER_LAB)
-    assert list_said(lab["about"]) == [f"{LAB} says that it is Lab One (United States). What it does: data provider."]
+    assert list_said(lab["about"]) == [f"{LAB} says that it is Lab One (United States). Its roles: data provider."]
     assert [one["indices"][0] for one in lab["notices"]] == doubted.at("late", "own")
     assert [one["indices"][0] for one in other["notices"]] == doubted.at("second", "first")
     assert other["notices"][0]["said"].startswith(f"{EXAMINER} says that a key of {OTHER_LAB} may have been in other")
@@ -292,7 +292,7 @@ def test_alerts_are_the_newest_and_leave_out_what_is_no_evidence(told: dict[str,
 def test_flood_hides_nothing_of_the_first_author_and_is_not_read(told: dict[str, Told]) -> None:
     flooded = told["flooded"]
     found, page = flooded("identify", (root("tuned"),)), flooded("model", root("tuned"))
-    gone = f"{LAB} withdrew “tuned” from 2027-03-01 on. Reason: superseded."
+    gone = f"{LAB} withdrew “tuned” as of 2027-03-01. Reason: superseded."
     assert (list_things(found)[0], found["warnings"], found["hasMore"]) == (("tuned", LAB, False), [], True)
     own, _ = found["competing"]["claims"]
     assert (own["thing"]["author"], list_said(own["withdrawals"])) == (LAB, ["as of 2027-03-01, reason: superseded"])
@@ -315,11 +315,11 @@ def test_long_run_is_one_moment_and_a_missing_part_is_told(told: dict[str, Told]
         )
 
     assert tell_steps("long") == (
-        f"{LAB} recorded the training “long-run” up to step 200, in 200 parts. This page read only some parts, and"
-        " cannot tell whether any is missing. It says that the training is finished."
+        f"{LAB} recorded the training run “long-run” up to step 200, in 200 segments. This page read only some parts, and"
+        " cannot tell whether any is missing. It says that the run is finished."
     )
     assert told["flooded"].answers["model", root("long")]["entries"] < 40
-    assert "One part is not in the log." in tell_steps("tuned")
+    assert "One segment is not in the log." in tell_steps("tuned")
 
 
 def test_every_kind_of_entry_has_its_sentence(
@@ -331,8 +331,8 @@ def test_every_kind_of_entry_has_its_sentence(
         assert (entry["isUnreadable"], entry["said"] is None) == (False, False)
         assert entry["things"][0]["kind"] in ("model", "dataset")
     unreadable, foreign = kinds("entry", max(said) + 1), kinds("entry", max(said) + 2)
-    assert (unreadable["kind"], unreadable["said"], unreadable["isUnreadable"]) == ("Who a member is", None, True)
-    assert foreign["said"] == f"{LAB} made a statement of a type that glasslog does not read: urn:glasslog:test:step:v1"
+    assert (unreadable["kind"], unreadable["said"], unreadable["isUnreadable"]) == ("Member identity", None, True)
+    assert foreign["said"] == f"{LAB} made an attestation of a type that glasslog does not read: urn:glasslog:test:step:v1"
     assert told["files"]("entry", *told["files"].at("seal"))["kind"] == "Sealed entry"
 
 

@@ -13,8 +13,8 @@ from explorer.asking import attest, command
 from explorer.browser import Reader, host
 from explorer.sites import write_site
 from glasslog.statement import Statement, from_json
-from glasslog_lab.imprints.statements import state_imprint
-from glasslog_lab.imprints.taking import take_imprint
+from glasslog_lab.detection.fingerprint.attestations import make_fingerprint_attestation
+from glasslog_lab.detection.fingerprint.extraction import compute_fingerprint
 from support.audit_ledger import LAB, World
 from support.fingerprint_models import make_model, save
 
@@ -42,7 +42,7 @@ def test_a_text_is_asked_for_and_the_answer_is_checked(
             page.get_by_role("checkbox", name="poems").check()
             question = reader.save("Save the question", tmp_path)
             assert "roof" not in question.read_text()
-            expect(page.locator("main")).to_contain_text("One other statement of a data set is in the log")
+            expect(page.locator("main")).to_contain_text("One other dataset attestation is in the log")
             _, *words = shlex.split(page.locator("pre").inner_text())
             assert command(*(datasets[0].index if word == "INDEX" else word for word in words))[0] == 0
             answer = max(tmp_path.glob("*answer*"), key=lambda path: path.stat().st_mtime_ns)
@@ -59,15 +59,17 @@ def test_a_text_is_asked_for_and_the_answer_is_checked(
 
 def test_imprints_are_compared_on_request(reader: Reader, tmp_path: Path) -> None:
     weights, page = make_model(1, 3), reader.page
-    stated = state_imprint(take_imprint(save(tmp_path / "original.safetensors", weights)), "original")
+    stated = make_fingerprint_attestation(
+        compute_fingerprint(save(tmp_path / "original.safetensors", weights)), "original"
+    )
     rounded = save(tmp_path / "copy.safetensors", {name: one.astype("float16") for name, one in weights.items()})
     with host(publish(tmp_path, stated)) as site:
         reader.open(site.address)
         reader.drop(rounded)
-        assert "No statement about exactly these weights was found." in reader.told
+        assert "No attestation about these exact weights was found." in reader.told
         page.get_by_text("Does it resemble a model in the log?").click()
-        expect(page.locator(".card")).to_contain_text("imprint with its proof")
+        expect(page.locator(".card")).to_contain_text("weight fingerprint with its proof")
         assert "original" not in reader.told
-        page.get_by_role("button", name="Load the imprints and compare").click()
+        page.get_by_role("button", name="Load the weight fingerprints and compare").click()
         expect(page.locator(".card [aria-live]")).to_contain_text("3 of 3 matrices")
         assert "with original (log index 7). That is a lead" in reader.told

@@ -119,7 +119,7 @@ def test_policy_that_is_trusted_stays_and_the_check_says_that_it_is_old(glasslog
     status, said = glasslog("mirror", "sync", tmp_path / "source", site, "--policy", site / "policy")
     assert (status, "is your own" in said) == (0, True)
     assert (site / "policy").read_bytes() == world.policies[1].format()
-    assert check(glasslog, site) == (2, ["SITE-04 policy is that of epoch 1, and the log is in epoch 2"])
+    assert check(glasslog, site) == (2, ["SITE-04 policy is for epoch 1, but the log is in epoch 2"])
 
 
 def test_users_own_files_are_left_alone(glasslog: Glasslog, tmp_path: Path) -> None:
@@ -194,8 +194,13 @@ def swap_policy(data: bytes) -> bytes:
         (SHARD, lambda data: data[:-14], 1, f"SITE-03 {SHARD} is not what"),
         (SHARD, None, 2, f"SITE-04 {SHARD} is missing"),
         ("index/head", None, 2, "SITE-04 index/head is missing"),
-        ("index/head", lambda data: data.replace(b"v1\x19\x10", b"v1\x19\x20"), 2, "SITE-04 index/head is of more"),
-        ("index.html", lambda data: data + b"<script></script>", 3, "SITE-06 index.html is not the page"),
+        ("index/head", lambda data: data.replace(b"v1\x19\x10", b"v1\x19\x20"), 2, "SITE-04 index/head covers more"),
+        (
+            "index.html",
+            lambda data: data + b"<script></script>",
+            3,
+            "SITE-06 index.html differs from this release's page",
+        ),
         ("index.html", swap_policy, 1, "SITE-03 the policy in index.html names validators"),
         ("index.html", lambda data: data.replace(b'"genesis":"', b'"genesis":"00'), 1, "SITE-03 index.html is the"),
         ("index.html", lambda _: b"<h1>Hello</h1>", 2, "SITE-04 index.html is no explorer"),
@@ -224,7 +229,7 @@ def test_check_tells_other_copies_and_takes_another_page_that_a_quorum_stated(
     (mirror(world, tmp_path) / "index.html").write_bytes(other)
     assert check(glasslog, site) == (0, [])
     (tmp_path / "copies").write_text(LISTED.splitlines()[0])
-    fault = "SITE-06 index.html names other copies than your list"
+    fault = "SITE-06 index.html lists different copies of the log than your list does"
     assert check(glasslog, site, "--copies", tmp_path / "copies") == (3, [fault])
 
 
@@ -239,4 +244,4 @@ def test_validator_that_stated_a_false_index_is_named(glasslog: Glasslog, site: 
     assert "by institute-0.example, institute-1.example\n" in said
     status, said = glasslog("mirror", "check", site)
     assert (status, said[:6]) == (1, "BROKEN")
-    assert f"SITE-05      {liar} stated a false index of size 4096, in entry {at}\n" in said
+    assert f"SITE-05      {liar} attested a wrong search index of size 4096, in entry {at}\n" in said

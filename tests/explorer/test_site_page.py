@@ -79,7 +79,7 @@ def test_http_is_for_this_machine_alone(address: str) -> None:
         *[(f"b http://{host}", "line 2: .* is http") for host in ("b.example", "192.0.2.1", "127.0.0.1.b.example")],
         ("b https://[::1]:8000", "IPv6"),
         ("b https://b.example:65536", "port above"),
-        *[(f"b https://{host}", "neither a host's name") for host in ("127.1", "0x7f", "010.0.0.1")],
+        *[(f"b https://{host}", "neither a host name") for host in ("127.1", "0x7f", "010.0.0.1")],
         *[
             (f"b {address}", "line 2: the address .* is not https://HOST")
             for address in (

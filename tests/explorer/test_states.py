@@ -68,9 +68,9 @@ def ask_to_sign_in(site: Host, _: World) -> None:
     [
         (alter, "contradicts", "A file of the copy is not what the institutes signed."),
         (sign_by_two, "unable", "Too few of the institutes signed this copy."),
-        (swap_page, "unable", "The copy is of another log than this page was made for."),
+        (swap_page, "unable", "The copy belongs to another log than the one this page was built for."),
         (lose_tile, "unable", "A file of the copy is missing."),
-        (ask_to_sign_in, "unable", "A file of the copy is cut short, or is not what a log's file looks like."),
+        (ask_to_sign_in, "unable", "A file of the copy is truncated, or is not a valid log file."),
     ],
 )
 def test_a_spoilt_copy_shows_nothing(
@@ -84,7 +84,7 @@ def test_a_spoilt_copy_shows_nothing(
 def test_without_a_network_nothing_is_shown_until_it_is_back(reader: Reader, site: Host, told: Story) -> None:
     reader.page.route(re.compile(r"/(checkpoint|tile|index/)"), lambda route: route.abort("internetdisconnected"))
     reader.open(site.address)
-    refuse_everywhere(reader, told, "unable", "The copy of the log does not answer.")
+    refuse_everywhere(reader, told, "unable", "The copy of the log is not responding.")
     reader.page.unroute_all()
     assert reader.follow("Try again", role="button") == "checked"
 
@@ -94,7 +94,7 @@ def test_a_shard_without_its_hits_is_noticed(reader: Reader, site: Host) -> None
     shards = [path[1:] for path in site.asked if path.startswith("/index/4096/")]
     site.changed |= {name: (site.folder / name).read_bytes()[: 6 * 32] for name in shards}  # its path, and no row
     assert reader.open(site.address, MODEL) == "contradicts"
-    assert ("The search index of the copy does not fit" in reader.status.inner_text(), reader.told) == (True, "")
+    assert ("The copy's search index does not match" in reader.status.inner_text(), reader.told) == (True, "")
 
 
 def grow(world: World, count: int) -> World:
@@ -114,11 +114,11 @@ def test_an_older_copy_after_a_newer_one(reader: Reader, tmp_path: Path) -> None
         assert reader.open(site.address) == "checked"
         site.folder = newer
         assert reader.open(site.address) == "checked"
-        assert "still has all that it had at your last visit" in (reader.status.text_content() or "")
+        assert "still contains everything that it had at your last visit" in (reader.status.text_content() or "")
         site.folder = older
         reader.open(site.address)
         refuse_everywhere(reader, told, "unable", "The copy is older than one that this browser has seen.")
-        assert reader.follow("Read the older copy all the same", role="button") == "checked"
+        assert reader.follow("Read the older copy anyway", role="button") == "checked"
         assert "You chose to read a copy that is older" in reader.status.inner_text()
         assert reader.open(site.address) == "unable", "the newer one is not forgotten"
 
@@ -134,8 +134,8 @@ def test_two_histories_end_every_page(reader: Reader, tmp_path: Path, seen: str)
         if not copies:
             one.folder = other.folder
             reader.open(one.address)
-        expect(reader.status).to_contain_text("two different histories")
-        refuse_everywhere(reader, told, "contradicts", "Institutes signed two different histories of this log.")
+        expect(reader.status).to_contain_text("two conflicting histories")
+        refuse_everywhere(reader, told, "contradicts", "This log has forked: institutes signed two conflicting histories.")
         notes = {reader.save(f"Save history-{number}.note", tmp_path).read_bytes() for number in (1, 2)}
         assert notes == {(tmp_path / name / "checkpoint").read_bytes() for name in ("one", "other")}
 
@@ -203,7 +203,7 @@ def test_no_random_change_shows_anything_unverified(browser: Browser, site: Host
             else:
                 assert reader.told == "", (name, place)
                 assert state == "contradicts" or kind not in ("tile", "index/4096"), (name, place)
-                assert "a fault of its own" not in reader.status.inner_text(), (name, place)
+                assert "hit a bug" not in reader.status.inner_text(), (name, place)
     print(*(f"{kind:14} {state:12} {times}" for (kind, state), times in sorted(outcomes.items())), sep="\n")  # noqa: T201 - the long run's result
 
 

@@ -19,7 +19,7 @@ from explorer.indexed import export
 from explorer.javascript import ask
 from glasslog.errors import ProtocolError
 from glasslog.records import Exclusion, Inclusion, encode_proof
-from glasslog.records.questions import TextAnswer, encode_answer, parse_answer, parse_question
+from glasslog.records.text_lookup import TextAnswer, encode_answer, parse_answer, parse_question
 from glasslog.statement import from_json
 from support import audit_ledger
 from support.audit_ledger import LAB, OTHER_LAB
@@ -333,7 +333,7 @@ def test_stranger_who_states_the_same_root_later_decides_nothing(world: World, t
     said, flooded = ask("records", [in_log, checking(answer, POEM, *[rows.stated()] * 51)])
     assert [one["verdict"] for one in said] == ["undecided", "undecided", "in", "in"]
     earlier = f"{LAB} stated the same records earlier, at log index {said[0]['index']}"
-    assert said[1]["says"].startswith(f"{earlier}, and describes them otherwise")
+    assert said[1]["says"].startswith(f"{earlier}, and describes them differently")
     assert [any(earlier in line for line in one["more"]) for one in said[2:]] == [False, True]
     assert len(flooded) == 50
-    assert flooded[0]["more"] == ["More statements name these records. Only the first 50 were read."]
+    assert flooded[0]["more"] == ["More attestations name these records. Only the first 50 were read."]

@@ -135,14 +135,14 @@ export interface ImportRecord { format: string; verdict: "declared" | "enclosed-
 export interface ImportedRun { name: string; buildType: string; builder?: string; invocation?: string; started?: string;
     finished?: string; parameters?: ValueMap; metrics?: ValueMap; environment?: ValueMap; withheld: number | bigint; }
 export interface Beacon { random: string; after: number | bigint; previous?: Commitment; evidence: Resource[]; }
-export interface CoinsPlan { texts?: Commitment; prompts?: Commitment; inputs?: Commitment; references: Resource[];
+export interface WatermarkPlan { texts?: Commitment; prompts?: Commitment; inputs?: Commitment; references: Resource[];
     tokenizer?: Commitment; program: Resource; window: number | bigint; layers: number | bigint; weighting: string;
     skipped?: number | bigint; kept?: number | bigint; places?: number | bigint; length?: number | bigint;
     temperature?: string; suspects?: NamedSuspects; evidence: Resource[]; }
 export interface NamedSuspects { list: Commitment; count: number | bigint; }
-export interface Coins { secret: Commitment; plan: Resource; institute?: string; use: "text" | "labels" | "dataset";
-    evidence: Resource[]; }
-export interface CoinsSecret { secret: string; group?: string; evidence: Resource[]; }
+export interface WatermarkCommitment { secret: Commitment; plan: Resource; institute?: string;
+    use: "text" | "labels" | "dataset"; evidence: Resource[]; }
+export interface WatermarkSecret { secret: string; group?: string; evidence: Resource[]; }
 export interface GradedFinding { test: "coins" | "imprint" | "overlap" | "draws"; suspect: Resource;
     reference: Resource; access: "weights" | "logits" | "text" | "records"; method: Method;
     outcome: "linked" | "not-linked" | "inconclusive" | "unable" | "pending"; grade: "evidence" | "lead" | "nothing";
@@ -153,8 +153,9 @@ export interface Tries { what: string; count: string; note?: string; }
 export interface Share { estimate: string; low: string; high: string; confidence: string; asked?: number | bigint;
     found?: number | bigint; }
 export interface TestedRule { rule: string; state: "held" | "broken" | "unknown"; note?: string; }
-export interface Imprint { method: string; epoch: string; of: "trained" | "initial"; dimensions: number | bigint;
-    matrices: MatrixSize[]; leftOut: MatricesLeftOut[]; signs: string; evidence: Resource[]; }
+export interface WeightFingerprint { method: string; epoch: string; of: "trained" | "initial";
+    dimensions: number | bigint; matrices: MatrixSize[]; leftOut: MatricesLeftOut[]; signs: string;
+    evidence: Resource[]; }
 export interface MatrixSize { rows: number | bigint; columns: number | bigint; }
 export interface MatricesLeftOut { rows: number | bigint; columns: number | bigint; count: number | bigint; }
 export interface SearchIndex { size: number | bigint; evidence: Resource[]; }
@@ -166,8 +167,9 @@ export interface Predicates { "author:v1": Author; "model:v1": Model; "dataset:v
     "content-summary:v1": ContentSummary; "replay:v1": Replay; "finding:v1": Finding; "withdrawal:v1": Withdrawal;
     "audit-report:v1": AuditReport; "compromise-notice:v1": CompromiseNotice; "disclosure:v1": Disclosure;
     "receipt-key:v1": DeclaredReceiptKey; "validator-rules:v1": ValidatorRules; "import-record:v1": ImportRecord;
-    "beacon:v1": Beacon; "coins-plan:v1": CoinsPlan; "coins:v1": Coins; "coins-secret:v1": CoinsSecret;
-    "finding:v2": GradedFinding; "imprint:v1": Imprint; "search-index:v1": SearchIndex; }
+    "beacon:v1": Beacon; "coins-plan:v1": WatermarkPlan; "coins:v1": WatermarkCommitment;
+    "coins-secret:v1": WatermarkSecret; "finding:v2": GradedFinding; "imprint:v1": WeightFingerprint;
+    "search-index:v1": SearchIndex; }
 
 /** Records whose members have to go together. */
 export interface Conditioned { Resource: Resource; Period: Period; EvaluationBar: EvaluationBar; }
@@ -186,9 +188,9 @@ export const RECORD_OF: Record<keyof Predicates, string> = { "author:v1": "Autho
     "release:v1": "Release", "content-summary:v1": "ContentSummary", "replay:v1": "Replay", "finding:v1": "Finding",
     "withdrawal:v1": "Withdrawal", "audit-report:v1": "AuditReport", "compromise-notice:v1": "CompromiseNotice",
     "disclosure:v1": "Disclosure", "receipt-key:v1": "DeclaredReceiptKey", "validator-rules:v1": "ValidatorRules",
-    "import-record:v1": "ImportRecord", "beacon:v1": "Beacon", "coins-plan:v1": "CoinsPlan", "coins:v1": "Coins",
-    "coins-secret:v1": "CoinsSecret", "finding:v2": "GradedFinding", "imprint:v1": "Imprint",
-    "search-index:v1": "SearchIndex", };
+    "import-record:v1": "ImportRecord", "beacon:v1": "Beacon", "coins-plan:v1": "WatermarkPlan",
+    "coins:v1": "WatermarkCommitment", "coins-secret:v1": "WatermarkSecret", "finding:v2": "GradedFinding",
+    "imprint:v1": "WeightFingerprint", "search-index:v1": "SearchIndex", };
 
 export const TEXTS: [most: number, pattern?: RegExp, judged?: Judged][] = [
   [255],
@@ -330,14 +332,14 @@ export const FORMS: Record<string, Record<string, string>> = {
   ImportedRun: { name: "!$0", buildType: "!$6", builder: "?$6", invocation: "?$0", started: "?$5", finished: "?$5",
     parameters: "?object", metrics: "?object", environment: "?object", withheld: "!#0", },
   Beacon: { random: "!$15", after: "!#0", previous: "?Commitment", evidence: "?*Resource", },
-  CoinsPlan: { texts: "?Commitment", prompts: "?Commitment", inputs: "?Commitment", references: "?*Resource",
+  WatermarkPlan: { texts: "?Commitment", prompts: "?Commitment", inputs: "?Commitment", references: "?*Resource",
     tokenizer: "?Commitment", program: "!Resource", window: "!#0", layers: "!#0", weighting: "!$0", skipped: "?#0",
     kept: "?#0", places: "?#0", length: "?#0", temperature: "?$12", suspects: "?NamedSuspects", evidence: "?*Resource",
     },
   NamedSuspects: { list: "!Commitment", count: "!#0", },
-  Coins: { secret: "!Commitment", plan: "!Resource", institute: "?$0", use: "!=text|labels|dataset",
+  WatermarkCommitment: { secret: "!Commitment", plan: "!Resource", institute: "?$0", use: "!=text|labels|dataset",
     evidence: "?*Resource", },
-  CoinsSecret: { secret: "!$15", group: "?$0", evidence: "?*Resource", },
+  WatermarkSecret: { secret: "!$15", group: "?$0", evidence: "?*Resource", },
   GradedFinding: { test: "!=coins|imprint|overlap|draws", suspect: "!Resource", reference: "!Resource",
     access: "!=weights|logits|text|records", method: "!Method",
     outcome: "!=linked|not-linked|inconclusive|unable|pending", grade: "!=evidence|lead|nothing", statistic: "?$12",
@@ -347,8 +349,8 @@ export const FORMS: Record<string, Record<string, string>> = {
   Tries: { what: "!$0", count: "!$13", note: "?$8", },
   Share: { estimate: "!$12", low: "!$12", high: "!$12", confidence: "!$12", asked: "?#0", found: "?#0", },
   TestedRule: { rule: "!$0", state: "!=held|broken|unknown", note: "?$8", },
-  Imprint: { method: "!$0", epoch: "!$0", of: "!=trained|initial", dimensions: "!#0", matrices: "!*MatrixSize",
-    leftOut: "?*MatricesLeftOut", signs: "!$4", evidence: "?*Resource", },
+  WeightFingerprint: { method: "!$0", epoch: "!$0", of: "!=trained|initial", dimensions: "!#0",
+    matrices: "!*MatrixSize", leftOut: "?*MatricesLeftOut", signs: "!$4", evidence: "?*Resource", },
   MatrixSize: { rows: "!#0", columns: "!#0", },
   MatricesLeftOut: { rows: "!#0", columns: "!#0", count: "!#0", },
   SearchIndex: { size: "!#0", evidence: "?*Resource", },
