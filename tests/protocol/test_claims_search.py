@@ -158,8 +158,8 @@ def test_lineage_says_what_is_missing_and_who_names_it() -> None:
     lineage = lineage_of(story, "tuned")
     facts = dict(lineage.missing)
     assert facts == {
-        f"data set {root('corpus').hex()[:16]} has no statement": story.indices["tune-run"],
-        f"model {root('base').hex()[:16]} has no statement": story.indices["tune-run"],
+        f"dataset {root('corpus').hex()[:16]} has no attestation": story.indices["tune-run"],
+        f"model {root('base').hex()[:16]} has no attestation": story.indices["tune-run"],
         f"{LAB} gives the model foreign by name only, without its content root": story.indices["tuned"],
     }
 
@@ -200,9 +200,7 @@ def test_a_trained_part_leaves_the_rest_to_be_said() -> None:
     story = Story().add("whole", Step(LAB, model("whole", recorded=(state,), operations=(part,))))
     lineage = lineage_of(story, "whole")
     assert [run.predicate.name for run in lineage.runs.values()] == ["tune-run", "base-run"]
-    assert [fact for fact, _ in lineage.missing] == [
-        "no run and no base model is stated that 7 tensors of whole come from"
-    ]
+    assert [fact for fact, _ in lineage.missing] == ["no run and no base model is attested for 7 tensors of whole"]
 
 
 def test_models_that_name_one_another_are_no_training() -> None:
@@ -211,7 +209,7 @@ def test_models_that_name_one_another_are_no_training() -> None:
     judgement = story.tell()
     assessment = assess(judgement.claims, judgement.report, root("a"))
     assert ([fact for fact, _ in assessment.lineage.missing], assessment.status) == (
-        ["no run is stated that any of these models comes from"], 3,
+        ["no run is attested for any of these models"], 3,
     )  # fmt: skip
 
 
@@ -304,7 +302,7 @@ def test_standing_sentence_is_the_specification_s() -> None:
     sentence = standing_sentence(report, leaf=7, time=1_800_000_000_100, author=LAB, said="S")
     assert sentence.startswith(f"At size {report.published}, finalized by institute-0.example (DE), ")
     assert sentence.endswith(
-        f"author {LAB} had stated S no later than {format_timestamp(1000 * report.cosigned)}. Its date in the log is"
+        f"author {LAB} had attested S no later than {format_timestamp(1000 * report.cosigned)}. Its date in the log is"
         " 2027-01-15T08:00:00Z, claimed by the leader. This does not show that S is true."
     )
 
@@ -313,7 +311,7 @@ def test_standing_sentence_has_one_date_where_validators_vouch_for_it() -> None:
     world = make_dated_world()
     report = audit(world.source(), world.policy)
     sentence = standing_sentence(report, leaf=report.size - 2, time=1_800_000_000_100, author=LAB, said="S")
-    assert "had stated S. Its date in the log is 2027-01-15T08:00:00Z, within 30 s. This does not" in sentence
+    assert "had attested S. Its date in the log is 2027-01-15T08:00:00Z, within 30 s. This does not" in sentence
 
 
 # --- licences -----------------------------------------------------------------------------------------

@@ -141,7 +141,7 @@ def test_report_shows_the_pin_and_marks_what_was_withdrawn() -> None:
     story = correct(make_published(), "release", license="MIT")
     document = report_story(story)
     said = {entry.index: entry.said for entry in document.standing.stated}
-    assert said[story.indices["release"]].startswith(f"Withdrawn by {LAB} from 2027-03-01 on, for the reason error.")
+    assert said[story.indices["release"]].startswith(f"Withdrawn by {LAB} as of 2027-03-01 (reason: error).")
     assert said[story.indices["release-again"]].startswith("Released")
     assert {"licence-widened beyond a pinned base", "contamination beyond a pinned base"} <= {
         entry.what for entry in document.not_checked

@@ -236,7 +236,7 @@ def test_member_of_others_is_carried() -> None:
 def test_type_that_is_nearly_ours_is_refused(stated: str, meant: str | None) -> None:
     statement = {**make_run(), "predicateType": stated}
     assert judge(statement) == (
-        [] if meant is None else [f"GATE-04 predicateType {stated} is none of glasslog's (did you mean {meant}?)"]
+        [] if meant is None else [f"GATE-04 predicateType {stated} is not a glasslog type (did you mean {meant}?)"]
     )
 
 

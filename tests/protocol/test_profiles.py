@@ -65,10 +65,10 @@ def test_every_point_of_annexes_xi_and_xii_is_asked() -> None:
 def test_assessment_names_exactly_what_is_left_out() -> None:
     story = closed()
     notes = rows(story)
-    left_out = "the architecture is left out, the parameters are stated"
+    left_out = "the parameter count is stated, but not the architecture"
     assert notes["architecture"] == RequirementResult(Coverage.MISSING, (story.indices["tuned"],), left_out)
     assert notes["licence"].coverage is Coverage.STATED
-    assert notes["acceptable-use"].note == "terms of use are stated for single parties alone"
+    assert notes["acceptable-use"].note == "terms of use are stated only for individual parties"
     assert notes["downstream"].note == f"no description is stated; {notes['acceptable-use'].note}; {left_out}"
 
 

@@ -61,7 +61,7 @@ def test_every_statement_about_the_model_has_the_standing_sentence() -> None:
     said = by_index[story.indices["release"]]
     assert said.sentence == (
         f"At size {document.log.size}, finalized by institute-0.example (DE), institute-1.example (FR),"
-        f" institute-2.example (JP), institute-3.example (BR), author {LAB} had stated the release at log index"
+        f" institute-2.example (JP), institute-3.example (BR), author {LAB} had attested the release at log index"
         f" {said.index} no later than {said.no_later_than}. Its date in the log is 2027-01-29T23:00:00Z, claimed by the"
         f" leader. This does not show that the release at log index {said.index} is true."
     )
@@ -110,7 +110,7 @@ def test_nothing_is_said_to_be_stated_where_the_record_is_broken() -> None:
     assert document.summary.answers[0].word == "broken"
     assert document.findings_count > 0
     assert {(one.sentence, one.said) for one in document.standing.stated} == {(None, "")}
-    assert document.standing.general.startswith("No such sentence")
+    assert document.standing.general.startswith("Nothing can be concluded")
     assert {rule.result for rule in document.ledger_rules} == {"fail", "unable"}
 
 
@@ -128,7 +128,9 @@ def test_signatures_that_hold_are_not_said_to_be_unknown_where_the_contents_are_
         document = report_on(source, make_order(world.policy.format()))
         said = next(answer for answer in document.summary.answers if answer.of == "signer")
         assert (document.verdicts.ledger, said.word) == (ledger, "unknown")
-        assert said.sentence.startswith("The checkpoint's signatures hold, and are by keys that the policy names: inst")
+        assert said.sentence.startswith(
+            "The checkpoint's signatures are valid, and were made with keys in the trust policy: inst"
+        )
         assert said.sentence.endswith(end)
 
 
@@ -137,13 +139,13 @@ def test_rules_that_the_first_page_counts_are_those_that_its_table_shows() -> No
     kept = [one for one in document.custody_rules if one.result == "pass" and one.severity in ("critical", "major")]
     count = sum(one.verdict == "claims" for one in kept)
     said = next(answer for answer in document.summary.answers if answer.of == "claims")
-    assert said.sentence.endswith(f"is missing. Of the {count} rules that weigh here, {count} held.")
+    assert said.sentence.endswith(f"is missing. {count} of {count} applicable rules passed.")
 
 
 def test_copy_that_was_compared_with_no_other_says_so_on_the_first_page() -> None:
     document = report_story(Story())
     assert (document.comparisons, document.summary.warning) == ((), ())
-    assert any(said.startswith("This copy was compared with no other") for said in document.summary.does_not_show)
+    assert any(said.startswith("This copy was not compared with any") for said in document.summary.does_not_show)
 
 
 def test_stranger_policy_confirms_nothing() -> None:
@@ -155,7 +157,7 @@ def test_stranger_policy_confirms_nothing() -> None:
     assert document.verdicts.signer == "unknown"
     assert not document.policy.confirms
     said = next(answer for answer in document.summary.answers if answer.of == "signer")
-    assert said.sentence == "The policy does not confirm the keys that signed this record."
+    assert said.sentence == "The trust policy does not confirm the keys that signed this log."
 
 
 def test_unpublished_log_can_not_be_said_to_be_anybodys() -> None:
@@ -192,14 +194,14 @@ def test_notice_about_a_validators_key_stands_beside_the_key() -> None:
     assert [(one.fingerprint, one.notices[0].index) for one in noted] == [
         (sha256(key).hexdigest(), story.indices["warning"])
     ]
-    assert len([one for one in document.keys if one.known_from == "the policy"]) == 12
+    assert len([one for one in document.keys if one.known_from == "the trust policy"]) == 12
 
 
 def test_lineage_is_told_and_what_is_missing_of_it() -> None:
     document = report_story(Story().drop("corpus"))
     assert document.lineage is not None
     assert [part.name for part in document.lineage.parts if part.depth == 0] == ["tuned"]
-    assert [one.fact for one in document.lineage.missing] == [f"data set {root('corpus').hex()[:16]} has no statement"]
+    assert [one.fact for one in document.lineage.missing] == [f"dataset {root('corpus').hex()[:16]} has no attestation"]
     assert report_story(Story(), model=None).lineage is None
     unknown = report_story(Story(), model=bytes(32))
     assert (unknown.standing.stated, unknown.standing.stated_count) == ((), 0)

@@ -205,12 +205,14 @@ def test_a_period_does_not_end_before_it_starts() -> None:
 
 def test_a_bar_is_whole_or_sealed() -> None:
     bar = BY_TYPE["urn:glasslog:predicate:evaluation-bar:v1"]
-    with pytest.raises(ValueError, match="a bar needs"):
+    with pytest.raises(ValueError, match="a threshold needs"):
         bar()
     sealed: Value = {"commitment": {"digest": {"glasslogSealedV1": bytes(32)}}, "openBy": "2027-01-01"}
     statement = bar.read(_statement(bar, {"sealed": sealed})).statement(ONE)
     assert statement["predicate"] == {"sealed": sealed}
-    with pytest.raises(DecodeError, match="PRED-05 predicate: a sealed bar says nothing beside its seal"):
+    with pytest.raises(
+        DecodeError, match="PRED-05 predicate: a sealed threshold must not have any of the fields that it hides"
+    ):
         bar.read(_statement(bar, {"sealed": sealed, "metric": "accuracy"}))
 
 
@@ -248,7 +250,7 @@ def test_declaration_that_makes_no_sense_is_our_mistake() -> None:
 
     with pytest.raises(TypeError, match="name has no doc"):
         list_members(Undocumented)
-    with pytest.raises(TypeError, match="no kind of member"):
+    with pytest.raises(TypeError, match="unsupported field annotation"):
         list_members(Unkind)
 
 

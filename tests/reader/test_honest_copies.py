@@ -14,7 +14,7 @@ from glasslog.bundle.builder import make_dated_bundle
 from glasslog.identity import Ed25519Key
 from glasslog.policy import Policy
 from glasslog_cli.__main__ import run
-from glasslog_host import web
+from glasslog_host import http_client
 from glasslog_reader.sources.entry_reader import SourceReader
 from support.audit_ledger import seed
 from support.small_log import SmallLog, make_checkpoint, make_validators
@@ -79,7 +79,7 @@ COPIES: dict[str, tuple[Script, int, str]] = {
     "a page stands for what is not there": (without(Reply(body=b"<html><title>Page not found")), 2, "Page not found"),
     "a sign-in page": (lambda *_: Reply(body=PAGE), 2, "Sign in to continue"),
     "503 with Retry-After": (
-        but("/tile/0", Reply(503, headers={"retry-after": "3600"})), 2, "asked again in 3600 seconds",
+        but("/tile/0", Reply(503, headers={"retry-after": "3600"})), 2, "asks to retry in 3600 seconds",
     ),
     "503 that passes": (
         lambda path, before: answer(path) if before else Reply(503, headers={"retry-after": "0"}), 0, "INTACT",
@@ -102,8 +102,8 @@ COPIES: dict[str, tuple[Script, int, str]] = {
 
 @pytest.fixture
 def policy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    monkeypatch.setattr(web, "PAUSE_SECONDS", 0.01)
-    monkeypatch.setattr(web, "SILENCE_SECONDS", 0.3)
+    monkeypatch.setattr(http_client, "PAUSE_SECONDS", 0.01)
+    monkeypatch.setattr(http_client, "SILENCE_SECONDS", 0.3)
     (tmp_path / "policy").write_bytes(grown()[2].format())
     return tmp_path / "policy"
 

@@ -261,7 +261,7 @@ def test_an_unusable_index_is_replaced_by_reading_or_is_an_error(
     with serve_folder(log.site, unusable_index(log, fault, tmp_path)) as served:
         assert search(served.url, log.policy) == log.withdrawals
         monkeypatch.setattr(lookup_module, "UNINDEXED_MAX", SMALL - 1)
-        with pytest.raises(OperatingError, match=r"LOOKUP-01 .*\(index/.*glasslog mirror sync"):
+        with pytest.raises(OperatingError, match=r"LOOKUP-01 .*\(index/.*glasslog log mirror sync"):
             search(served.url, log.policy)
 
 

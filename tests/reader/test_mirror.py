@@ -362,7 +362,7 @@ def test_witnessed_checkpoint_of_another_history_is_refused(tmp_path: Path) -> N
     write_tiles_folder(other, served)
     assert one.note is not None
     (served / "witnessed" / "checkpoint").write_bytes(one.note)
-    with pytest.raises(ProofError, match="MIRROR-01 witnessed/checkpoint is not of the log"):
+    with pytest.raises(ProofError, match="MIRROR-01 witnessed/checkpoint does not match the log"):
         sync(served, mirror)
     assert (mirror / "checkpoint").exists()
     assert not (mirror / "witnessed").exists()

@@ -94,7 +94,7 @@ def test_witnessed_checkpoint_of_another_log_is_found(site: Path) -> None:
     shutil.copy(site / "checkpoint", site / "witnessed/checkpoint")
     assert faults(site) == []
     (site / "witnessed/checkpoint").write_bytes(other.note or b"")
-    assert faults(site) == ["witnessed/checkpoint is not of the log that is served beside it"]
+    assert faults(site) == ["witnessed/checkpoint does not match the log that is served with it"]
 
 
 @pytest.mark.parametrize("pattern", ["checkpoint", "tile/0/*/*", "tile/entries/*/*"])

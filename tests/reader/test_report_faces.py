@@ -282,7 +282,7 @@ def test_text_is_shown_and_cut() -> None:
 
 def test_no_heading_in_print_is_parted_from_what_follows(plain: ReportDocument) -> None:
     """Wherever on a page it comes to stand: a longer text before it moves it down, line by line."""
-    headings = {"All rules", "Other copies", "Whose clock", "Sealed entries that nobody opened"}
+    headings = {"All rules", "Other copies", "Sources of timestamps", "Unrevealed sealed entries"}
     for lines in range(0, 40, 5):
         document = replace(plain, clocks=(*plain.clocks, *[Clock("x", "y")] * lines), notices=("z",) * lines)
         file = pdfium.PdfDocument(render_pdf(document))
@@ -292,4 +292,4 @@ def test_no_heading_in_print_is_parted_from_what_follows(plain: ReportDocument) 
             assert last not in headings, lines
             assert not re.match(r"[1-9] [A-Z]", last), lines
         drawn = next(page for page in pages if "5 Lineage" in page)
-        assert "data set" in drawn[drawn.index("5 Lineage") :], "the drawing is on the page of its heading"
+        assert "dataset" in drawn[drawn.index("5 Lineage") :], "the drawing is on the page of its heading"

@@ -252,7 +252,7 @@ def test_next_step_for_missing_letters_works_as_typed(bundle: Path, japanese: Pa
     assert done.stderr.count("\n") == 1
     assert re.search(r"\d+ Arabic, \d+ Japanese", done.stderr)
     assert "⟨U+0646⟩" in squeeze("".join(read_pages((bundle / "r.pdf").read_bytes())))
-    options = shlex.split(done.stderr.rpartition("and with it ")[2])
+    options = shlex.split(done.stderr.rpartition("repeat the command with ")[2])
     again = replay(bundle, "-o", "r.pdf", *options)
     assert (again.returncode, again.stderr) == (0, "")
     text = "".join(read_pages((bundle / "r.pdf").read_bytes()))
@@ -264,11 +264,11 @@ def test_machine_without_fonts_is_told_the_name_of_a_free_one(tmp_path: Path, mo
     monkeypatch.setattr(fonts, "_FOLDERS", (str(tmp_path),))
     (tmp_path / "broken.ttf").write_bytes(b"no font")
     for letters, told in (
-        ("日本、", "3 letters stand in the PDF as code points, as none of its fonts has them: 2 Chinese, 1 signs"),
+        ("日本、", "3 letters appear in the PDF as code points, as none of its fonts has them: 2 Chinese, 1 signs"),
         ("日本、", "install Noto Sans CJK SC, a free font, and name its file with --font"),
         ("日本ご", "3 Japanese. Next: install Noto Sans CJK JP, a free font"),
         ("عह", "install Noto Naskh Arabic and Noto Sans Devanagari, free fonts, and name their files with --font"),
-        ("བ", "1 letter stands in the PDF as a code point, as none of its fonts has it: 1 Tibetan"),
+        ("བ", "1 letter appears in the PDF as a code point, as none of its fonts has it: 1 Tibetan"),
     ):
         assert told in str(fonts.describe_missing(letters))
 
@@ -280,12 +280,12 @@ def test_what_cannot_be_embedded_is_refused_with_the_cause(bundle: Path, arabic:
             font["OS/2"].fsType = allowed
             font.save(bundle / name)
     for name, cause in (
-        ("policy", "REPORT-10 policy cannot be printed with: it is not a TrueType or OpenType font"),
+        ("policy", "REPORT-10 policy cannot be used as a font: it is not a TrueType or OpenType font"),
         ("none.ttf", "FILE-01 none.ttf: no such file"),
         ("log", "FILE-01 log: is a directory"),
-        ("cut.ttf", "REPORT-10 cut.ttf cannot be printed with: it cannot be read"),
-        ("kept.ttf", "REPORT-10 kept.ttf cannot be printed with: its maker does not allow embedding"),
-        ("whole.ttf", "REPORT-10 whole.ttf cannot be printed with: its maker allows embedding as a whole only"),
+        ("cut.ttf", "REPORT-10 cut.ttf cannot be used as a font: it cannot be read"),
+        ("kept.ttf", "REPORT-10 kept.ttf cannot be used as a font: its maker does not allow embedding"),
+        ("whole.ttf", "REPORT-10 whole.ttf cannot be used as a font: its maker allows embedding as a whole only"),
     ):
         done = replay(bundle, "-o", "refused.pdf", "--font", name)
         assert (done.returncode, done.stderr.count("\n")) == (2, 1)

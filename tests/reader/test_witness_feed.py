@@ -20,8 +20,8 @@ from glasslog.checkpoint import Checkpoint
 from glasslog.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
 from glasslog.signed_note import Note
 from glasslog.witness_protocol import demand_witnesses
-from glasslog_cli.investigate.log.compare_copies import judge as judge_comparisons
-from glasslog_cli.investigate.log.compare_copies import run_comparison
+from glasslog_api.fork_detection import run_comparison
+from glasslog_cli.investigate.log.compare_copies import choose_status
 from glasslog_host.errors import StoreError
 from glasslog_host.log_folder import LogFolder
 from glasslog_reader.witnessing import feeder as feeding
@@ -148,7 +148,10 @@ def test_witness_that_others_feed_is_asked_from_the_size_it_has(mirror: Mirror, 
         behind = Mirror(tmp_path / "behind")
         behind.publish(400)
         cosigned, trouble = feed_once(behind, witnessing, tmp_path / "third")
-    assert (cosigned, trouble) == (False, {"a": "it has size 500 already, this log publishes 400"})
+    assert (cosigned, trouble) == (
+        False,
+        {"a": "the witness is already at size 500, but this log has published only 400"},
+    )
 
 
 def test_served_checkpoint_has_a_quorum_and_never_gets_smaller(mirror: Mirror, tmp_path: Path) -> None:
@@ -180,7 +183,7 @@ def check_culprits(folder: Path, tmp_path: Path) -> None:
     notes = sorted(str(path) for path in (folder / "conflicts").glob("*.note"))
     assert len(notes) == 2
     comparisons = run_comparison(notes, tmp_path / "policy")
-    assert judge_comparisons(comparisons) == 1
+    assert choose_status(comparisons) == 1
     assert len(comparisons[0].culprits) == 3
 
 
@@ -235,19 +238,19 @@ def test_refusal_without_another_history_is_kept_as_it_was_sent(
 @pytest.mark.parametrize(
     ("answer", "why"),
     [
-        ((400, {}, b"what?\n"), "it answered 400: 'what?"),
-        ((403, {}, b""), "it trusts none of the log keys"),
+        ((400, {}, b"what?\n"), "the witness answered 400: 'what?"),
+        ((403, {}, b""), "the witness trusts none of the log keys"),
         ((404, {}, b""), "it does not know the log " + ORIGIN),
-        ((429, {"retry-after": "7"}, b""), "asked less often"),
-        ((500, {}, b"\x1b[31m"), "it answered 500"),
-        ((302, {"location": "http://127.0.0.1:9/"}, b""), "it answered 302"),
+        ((429, {"retry-after": "7"}, b""), "rate-limiting"),
+        ((500, {}, b"\x1b[31m"), "the witness answered 500"),
+        ((302, {"location": "http://127.0.0.1:9/"}, b""), "the witness answered 302"),
         ((200, {}, b""), "no blank line, or no whole signature line"),
         ((200, {}, b"<html>\n"), "em dash"),
         ((200, {}, b"x" * 70_000), "larger than"),
         ((200, {"content-length": "99"}, b"short"), "no answer"),
-        ((409, {}, b"0\n"), "names size 0"),
-        ((409, {}, b"soon\n"), "a conflict without a size"),
-        ((409, {}, b"301\n"), "it has size 301 already"),
+        ((409, {}, b"0\n"), "reports size 0"),
+        ((409, {}, b"soon\n"), "the 409 response is not a decimal size"),
+        ((409, {}, b"301\n"), "already at size 301"),
     ],
 )
 def test_answer_that_is_no_cosignature_is_told_as_what_it_is(
@@ -272,7 +275,7 @@ def test_refusal_names_the_validator_whose_line_is_missing(
     with scripted(lambda _: (status, {}, b"")) as (odd, _):
         _, trouble = feed_once(Mirror(tmp_path / "mirror"), settings({"odd": odd}), tmp_path / "out")
     missing = world.membership.validators[3].name
-    assert (f"the line of {missing} is not under it" in str(trouble["odd"])) == (3 not in signers)
+    assert (f"lacks the signature of {missing}" in str(trouble["odd"])) == (3 not in signers)
 
 
 def test_witness_that_names_ever_other_sizes_is_left_alone(mirror: Mirror, tmp_path: Path) -> None:
@@ -329,4 +332,4 @@ def test_answer_that_never_ends_is_given_up(
     monkeypatch.setattr(feeding, "ANSWER_SECONDS_MAX", 0.2)
     mirror.publish(3)
     cosigned, trouble = feed_once(mirror, settings({"slow": hanging[0]}), tmp_path / "out")
-    assert (cosigned, "no whole answer within 0.2 s" in str(trouble["slow"])) == (False, True)
+    assert (cosigned, "no complete response within 0.2 s" in str(trouble["slow"])) == (False, True)

@@ -62,7 +62,7 @@ def test_audit_goes_on_from_a_saved_state(stored: Stored) -> None:
     audited = stored.ask(f"audit replica {TRUST} --state audit.state")
     assert {name: audited[name] for name in stored.expected["audit"]} == stored.expected["audit"]
     again = stored.ask(f"audit replica {TRUST} --state audit.state")
-    assert any("and not again" in notice for notice in again["notices"])
+    assert any("not read again" in notice for notice in again["notices"])
 
 
 def test_bundles_show_what_they_showed(stored: Stored) -> None:

@@ -327,8 +327,8 @@ def _comparisons(out: _ReportPdf, document: ReportDocument) -> None:
         return
     rows = [
         (
-            f"{pair.first}: {pair.first_digest or 'no checkpoint'}\n"
-            f"{pair.second}: {pair.second_digest or 'no checkpoint'}",
+            (f"{pair.first}: {pair.first_digest or 'no checkpoint'}\n"
+             f"{pair.second}: {pair.second_digest or 'no checkpoint'}"),
             labels.COMPARED[pair.result], show(pair.fact),
         )
         for pair in document.comparisons
