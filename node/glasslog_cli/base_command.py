@@ -5,6 +5,7 @@ An option's first long name is the current one. Further long names are released 
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from typer.core import TyperCommand, TyperOption
@@ -62,6 +63,8 @@ class Command(TyperCommand):
                 parameter.opts.append("--node")  # the file need not be a node's, so help keeps --config
             elif (name := renamed.get(parameter.opts[0])) and not getattr(parameter, "hidden", False):
                 parameter.opts = list(dict.fromkeys([name, *parameter.opts]))
+            if sum(name.startswith("--") for name in parameter.opts) > 1:  # usage errors name the current spelling only
+                vars(parameter)["get_error_hint"] = partial(repr, parameter.opts[0])
 
     def _replace(self, name: str, parameters: list[Any], metavar: str, about: str) -> None:
         """Hide parameters behind a new option. Of two parameters, the first takes a file and the second an address."""

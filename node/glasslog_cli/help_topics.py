@@ -20,7 +20,7 @@ EXIT_CODES = {
     output.EXIT_UNABLE: "The command could not run: wrong usage, or something is missing or unreadable.",
     output.EXIT_UNCONFIRMED: "Undetermined: nothing is wrong, but no trusted signature confirms the result.",
     output.EXIT_BUG: "A bug in glasslog. The message says where the details are.",
-    output.EXIT_AGAIN: "A temporary failure of a `glasslog node` command. Try again.",
+    output.EXIT_AGAIN: "A temporary failure of a node. Try again.",
     output.EXIT_INTERRUPTED: "Interrupted by Ctrl-C.",
     output.EXIT_UNREAD: "The program that read the output closed it, as `| head` does.",
 }

@@ -222,7 +222,7 @@ def test_bad_settings_are_refused(cli: Cli, ledger: Path, node: StubNode, words:
     ("text", "cause"),
     [
         ("", "CONTEXT-01 .* is not JSON"),
-        ("[]", "CONTEXT-01 .* holds no object"),
+        ("[]", "CONTEXT-01 .* does not contain an object"),
         ('{"contexts": {}}', "CONTEXT-01 .* 'version'"),
         ('{"version": 2}', "CONTEXT-02 .* format version 2"),
         ('{"version": 1, "current": "a", "contexts": {}}', "CONTEXT-01 .* no such context"),
@@ -321,7 +321,7 @@ def test_precedence_is_option_environment_context(cli: Cli, ledger: Path, monkey
 
 
 def test_without_a_context_required_options_are_missing(cli: Cli) -> None:
-    assert "Missing option '--in'" in cli("find " + "00" * 32).err
+    assert "Missing option '--log'." in cli("find " + "00" * 32).err
     assert "Missing argument" in cli("audit").err
     assert cli("status").err.startswith("CLIENT-03 name one node")
 
@@ -359,7 +359,7 @@ def test_a_context_never_makes_attest_submit_but_submit_uses_it(cli: Cli, node: 
     assert cli(ATTEST).json["predicateType"] == Model.type_uri()
     assert cli(f"{ATTEST} --wait").err.startswith("EMIT-02")
     step = cli(f"{ATTEST} -o a.json").out.splitlines()[-1]
-    assert (step, node.submissions) == ("Next: glasslog submit a.json --wait", [])
+    assert (step, node.submissions) == ("Next: glasslog log submit a.json --wait", [])
     assert cli("submit a.json").status == 0
     assert node.submissions == [f"Bearer {TOKEN}"]
 

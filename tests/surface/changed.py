@@ -41,7 +41,7 @@ IN_0_3: Mapping[str, str] = {
         ("commands > coins draws > needs: --model came to", "commands > coins draws > options > --model > default:"),
         "the default was an internal marker, so the command never worked without --model",
     ),
-    "modules > glasslog_lab.watermark.huggingface > CoinsProcessor > members > generate > needs: args came to": (
+    "modules > glasslog_lab.coins.huggingface > CoinsProcessor > members > generate > needs: args came to": (
         "it is *args, which may be empty: positional arguments are passed on to the model"
     ),
 }

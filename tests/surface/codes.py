@@ -7,7 +7,9 @@ import tomllib
 from importlib.util import find_spec
 from pathlib import Path
 
-PACKAGES = [f"glasslog{name}" for name in ("", "_host", "_node", "_reader", "_lab", "_api", "_trials", "_cli")]
+PACKAGES = [
+    f"glasslog{name}" for name in ("", "_host", "_store", "_node", "_reader", "_lab", "_api", "_trials", "_cli")
+]
 _CODE = re.compile(r'"([A-Z][A-Z0-9]*)-([0-9]{2})\b')  # a string begins with it
 _FORMER = re.compile(r"([A-Z][A-Z0-9]*)-([0-9]{2})")
 
