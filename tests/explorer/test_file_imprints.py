@@ -234,7 +234,7 @@ def test_the_page_says_what_trace_says(cases: dict[str, tuple[Case, list[str]]])
         found = answers[name]
         assert (read_links(found), name_verdicts(found)) == (case.trace(), verdicts), name
         assert name_notes(found) == ([] if verdicts else ["none"])
-        assert "glasslog trace" in found["notes"][-1][1]
+        assert "glasslog model match" in found["notes"][-1][1]
         assert found["progress"] == sorted(found["progress"])
         assert found["progress"][-1] == 1
         roots = {one.index: one.root.hex() for one in case.list_logged()}
@@ -260,7 +260,7 @@ def test_what_was_not_looked_at_leaves_a_link_unsaid(cases: dict[str, tuple[Case
     answers = ask("files", [question for question, _, _ in asked])
     assert [(name_verdicts(one), name_notes(one)) for one in answers] == [tuple(one[1:]) for one in asked]
     assert [one["hasMore"] for one in answers] == [False, True, False, False, False]
-    assert "the oldest 1 of the log's 2 imprints" in answers[1]["described"][1]
+    assert "the oldest 1 of the log's 2 weight fingerprints" in answers[1]["described"][1]
 
 
 @pytest.mark.parametrize(

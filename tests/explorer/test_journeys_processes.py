@@ -47,7 +47,7 @@ def played(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
 
 def test_the_readme_quotes_what_the_demonstration_prints(played: tuple[Path, str]) -> None:
     _, printed = played
-    quoted = next(block for block in blocks(ROOT / "README.md", "text") if "data set" in block)
+    quoted = next(block for block in blocks(ROOT / "README.md", "text") if re.search("data ?set", block))
     assert not [line for line in quoted.splitlines() if bare(line) not in bare(printed)], printed
 
 

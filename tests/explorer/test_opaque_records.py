@@ -161,11 +161,11 @@ def test_exclusion_of_one_record_is_refused_and_undecided_if_forced(opaque: dict
 def test_shard_can_be_shown_missing_among_shards(opaque: dict[str, Attested], tmp_path: Path) -> None:
     (shard := tmp_path / "other.bin").write_bytes(struct.pack("<3H", 1, 2, 3))
     status, said = command("prove-record", opaque["megatron"].index, shard, "-o", tmp_path / "proof")
-    assert (status, "is not in the data set" in said) == (0, True)
+    assert (status, "is not in the dataset" in said) == (0, True)
 
 
 @pytest.mark.parametrize(("name", "line"), [("tabs as lines", f"3\t{ABSENT}"), ("one id a line", "17")])
 def test_line_can_be_shown_missing_among_lines_of_its_form(opaque: dict[str, Attested], name: str, line: str) -> None:
     index = opaque[name].index
     status, said = command("prove-record", index, "--value", line, "-o", index.with_name("proof"))
-    assert (status, "is not in the data set" in said) == (0, True)
+    assert (status, "is not in the dataset" in said) == (0, True)

@@ -114,7 +114,12 @@ def test_a_digest_is_found_as_people_paste_it(reader: Reader, site: Host) -> Non
     reader.search(digits[:16])
     assert "parts cannot be searched for" in reader.told
     reader.search(root("nobody's").hex())
-    for said in ("No attestation with this digest", "not an accusation", "The first 4,096 lines", "One entry is sealed"):
+    for said in (
+        "No attestation with this digest",
+        "not an accusation",
+        "The first 4,096 lines",
+        "One entry is sealed",
+    ):
         assert said in reader.told
 
 
@@ -151,7 +156,7 @@ def test_the_wall_lives(reader: Reader, tmp_path: Path) -> None:
         write_site(world, site.folder)
         reader.page.clock.fast_forward(100_000)
         expect(main).to_contain_text(
-            f"No signature by {world was seen in the last minute.membership.validators[3].name}"
+            f"No signature by {world.membership.validators[3].name} was seen in the last minute"
         )
         expect(main).to_contain_text("other.example has the same history, and 3 lines less")
         site.changed["checkpoint"] = None

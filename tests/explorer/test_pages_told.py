@@ -260,7 +260,7 @@ def test_notice_stands_on_top_where_it_is_believed_and_reaches_an_entry(told: di
     doubted = told["doubted"]
 
     def list_notices(name: str) -> list[list[int]]:
-        return [one["indices"] for one in doubted("model", root(name))["warnings"] if "other hands" in one["said"]]
+        return [one["indices"] for one in doubted("model", root(name))["warnings"] if "been compromised" in one["said"]]
 
     assert list_notices("base") == [], "its entries are the lab's first six"
     (own,) = list_notices("tuned")
@@ -277,9 +277,13 @@ def test_lab_is_told_with_who_says_what_of_it(told: dict[str, Told]) -> None:
     assert list_said(lab["about"]) == [f"{LAB} says that it is Lab One (United States). Its roles: data provider."]
     assert [one["indices"][0] for one in lab["notices"]] == doubted.at("late", "own")
     assert [one["indices"][0] for one in other["notices"]] == doubted.at("second", "first")
-    assert other["notices"][0]["said"].startswith(f"{EXAMINER} says that a key of {OTHER_LAB} may have been in other")
+    assert other["notices"][0]["said"].startswith(
+        f"{EXAMINER} says that a key of {OTHER_LAB} may have been compromised"
+    )
     assert (lab["evidence"], other["about"]) == ([], [])
-    assert other["evidence"][0]["said"].startswith(f"{EXAMINER} states that {OTHER_LAB} signed two histories")
+    assert other["evidence"][0]["said"].startswith(
+        f"{EXAMINER} states that {OTHER_LAB} signed two conflicting versions"
+    )
 
 
 def test_alerts_are_the_newest_and_leave_out_what_is_no_evidence(told: dict[str, Told]) -> None:
@@ -311,12 +315,12 @@ def test_what_was_not_read_is_not_said_to_be_missing(told: dict[str, Told]) -> N
 def test_long_run_is_one_moment_and_a_missing_part_is_told(told: dict[str, Told]) -> None:
     def tell_steps(name: str) -> str:
         return str(
-            [one for one in told["flooded"]("model", root(name))["timeline"] if "Steps" in one["kind"]][-1]["said"]
+            [one for one in told["flooded"]("model", root(name))["timeline"] if "steps" in one["kind"]][-1]["said"]
         )
 
     assert tell_steps("long") == (
-        f"{LAB} recorded the training run “long-run” up to step 200, in 200 segments. This page read only some parts, and"
-        " cannot tell whether any is missing. It says that the run is finished."
+        f"{LAB} recorded the training run “long-run” up to step 200, in 200 segments."
+        " This page read only some segments, and cannot tell whether any is missing. It says that the run is finished."
     )
     assert told["flooded"].answers["model", root("long")]["entries"] < 40
     assert "One segment is not in the log." in tell_steps("tuned")
@@ -332,7 +336,9 @@ def test_every_kind_of_entry_has_its_sentence(
         assert entry["things"][0]["kind"] in ("model", "dataset")
     unreadable, foreign = kinds("entry", max(said) + 1), kinds("entry", max(said) + 2)
     assert (unreadable["kind"], unreadable["said"], unreadable["isUnreadable"]) == ("Member identity", None, True)
-    assert foreign["said"] == f"{LAB} made an attestation of a type that glasslog does not read: urn:glasslog:test:step:v1"
+    assert (
+        foreign["said"] == f"{LAB} made an attestation of a type that glasslog does not read: urn:glasslog:test:step:v1"
+    )
     assert told["files"]("entry", *told["files"].at("seal"))["kind"] == "Sealed entry"
 
 

@@ -191,7 +191,7 @@ def swap_policy(data: bytes) -> bytes:
 @pytest.mark.parametrize(
     ("path", "alter", "status", "says"),
     [
-        (SHARD, lambda data: data[:-14], 1, f"SITE-03 {SHARD} is not what"),
+        (SHARD, lambda data: data[:-14], 1, f"SITE-03 {SHARD} does not match"),
         (SHARD, None, 2, f"SITE-04 {SHARD} is missing"),
         ("index/head", None, 2, "SITE-04 index/head is missing"),
         ("index/head", lambda data: data.replace(b"v1\x19\x10", b"v1\x19\x20"), 2, "SITE-04 index/head covers more"),
@@ -203,7 +203,7 @@ def swap_policy(data: bytes) -> bytes:
         ),
         ("index.html", swap_policy, 1, "SITE-03 the policy in index.html names validators"),
         ("index.html", lambda data: data.replace(b'"genesis":"', b'"genesis":"00'), 1, "SITE-03 index.html is the"),
-        ("index.html", lambda _: b"<h1>Hello</h1>", 2, "SITE-04 index.html is no explorer"),
+        ("index.html", lambda _: b"<h1>Hello</h1>", 2, "SITE-04 index.html is damaged, or not the explorer"),
         ("policy", lambda _: World(7).policy.format(), 1, "SITE-03 policy names validators"),
         ("policy", None, 2, "SITE-04 policy is missing"),
     ],
@@ -240,7 +240,7 @@ def test_validator_that_stated_a_false_index_is_named(glasslog: Glasslog, site: 
     (liar,) = state(world, range(3, 4), indexed=IndexState(4096, bytes(32)))
     write_mirror(world, tmp_path / "source")
     status, said = glasslog("mirror", "sync", tmp_path / "source", site)
-    assert (status, f"SITE-05      {liar} stated another index" in said) == (0, True)
+    assert (status, f"SITE-05      {liar} attested a different index" in said) == (0, True)
     assert "by institute-0.example, institute-1.example\n" in said
     status, said = glasslog("mirror", "check", site)
     assert (status, said[:6]) == (1, "BROKEN")

@@ -193,7 +193,7 @@ def test_each_range_is_stated_once_and_not_too_often_and_a_fault_is_outlasted(tm
             await validator.rest()
             assert validator.list_stated() == [first, second], "not again so soon"
             keeper._silent_until = 0
-            await until(lambda: keeper._stated != second)
+            await until(lambda: keeper._attested != second)
             await validator.rest()
         assert validator.list_stated() == [first, second, validator.make_statement(12_288)]
 

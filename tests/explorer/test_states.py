@@ -135,7 +135,9 @@ def test_two_histories_end_every_page(reader: Reader, tmp_path: Path, seen: str)
             one.folder = other.folder
             reader.open(one.address)
         expect(reader.status).to_contain_text("two conflicting histories")
-        refuse_everywhere(reader, told, "contradicts", "This log has forked: institutes signed two conflicting histories.")
+        refuse_everywhere(
+            reader, told, "contradicts", "This log has forked: institutes signed two conflicting histories."
+        )
         notes = {reader.save(f"Save history-{number}.note", tmp_path).read_bytes() for number in (1, 2)}
         assert notes == {(tmp_path / name / "checkpoint").read_bytes() for name in ("one", "other")}
 
@@ -214,5 +216,5 @@ def name_kind(path: str) -> str:
 def shown(reader: Reader) -> str:
     """What is told, without what rests on hints: where those are spoilt, a date has no lower bound."""
     expect(reader.page.get_by_text("Checking on your device")).to_have_count(0)
-    basis = ", by one institute's clock|, within 30 seconds|, by the clock of one institute alone"
+    basis = ", by one institute's clock|, accurate to 30 seconds|, by a single institute's clock"
     return re.sub(f"{basis}|(The (first|last)|All) [0-9,]+ lines.*", "", reader.told)

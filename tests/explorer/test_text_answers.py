@@ -171,7 +171,7 @@ def test_question_has_no_word_of_the_text_and_its_command_works_as_typed(
     words = [dataset.index if word == "INDEX" else word for word in shlex.split(question["command"])[1:]]
     status, said = command(*words)
     (written,) = tmp_path.glob("answer-*.txt")
-    assert (status, said.splitlines()[-1]) == (0, f"Next: send {written.name} to whoever asked")
+    assert (status, said.splitlines()[-1]) == (0, f"Next: send {written.name} to the sender of the question")
     assert dataset.verify(written.read_bytes(), POEM)["verdict"] == "in"
     status, said = command("verify-record", written, "--value", POEM)
     assert (status, f"verify {written} --statement STATEMENT --content TEXT" in said) == (2, True), said
@@ -332,7 +332,7 @@ def test_stranger_who_states_the_same_root_later_decides_nothing(world: World, t
     in_log = {**checking(answer, POEM), "mirror": export(log, tmp_path)}
     said, flooded = ask("records", [in_log, checking(answer, POEM, *[rows.stated()] * 51)])
     assert [one["verdict"] for one in said] == ["undecided", "undecided", "in", "in"]
-    earlier = f"{LAB} stated the same records earlier, at log index {said[0]['index']}"
+    earlier = f"{LAB} attested the same records earlier, at log index {said[0]['index']}"
     assert said[1]["says"].startswith(f"{earlier}, and describes them differently")
     assert [any(earlier in line for line in one["more"]) for one in said[2:]] == [False, True]
     assert len(flooded) == 50
