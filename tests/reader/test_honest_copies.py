@@ -96,7 +96,7 @@ COPIES: dict[str, tuple[Script, int, str]] = {
     "a redirect to the copy": (
         lambda path, _: answer(path[4:]) if path.startswith("/new") else moved(f"/new{path}"), 0, "INTACT",
     ),
-    "a slow server": (silent, 2, "silence for 0.3 seconds"),
+    "a slow server": (silent, 2, "no data for 0.3 seconds"),
 }  # fmt: skip
 
 
@@ -150,7 +150,7 @@ def test_bundle_of_a_key_that_the_policy_does_not_know_asks_for_a_newer_policy(
     policy.write_bytes(older_key(grown()[2]).format())
     (tmp_path / "bundle").write_bytes(make_dated_bundle(SourceReader(ServedFiles(honest())), 8))
     assert run(["verify", str(tmp_path / "bundle"), "--policy", str(policy)]) == 1
-    assert "Next: ask an institute of the log for its newest policy" in capsys.readouterr().err
+    assert "Next: get the current trust policy from one of the log's institutes" in capsys.readouterr().err
 
 
 def test_policy_that_an_editor_saved_anew_is_read(policy: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -295,7 +295,7 @@ def test_mirror_is_all_that_find_and_assess_need(tmp_path: Path) -> None:
     assert glasslog("mirror", "sync", served, mirror).returncode == 0
     shutil.rmtree(served)
     log = ("--in", mirror, "--policy", tmp_path / "policy")
-    assert "found  10 statements" in glasslog("find", root("tuned").hex(), *log).stdout
+    assert "found  10 attestations" in glasslog("find", root("tuned").hex(), *log).stdout
     assert glasslog("assess", root("tuned").hex(), *log).returncode == 0
 
 

@@ -205,8 +205,8 @@ def test_hostile_text_is_harmless_and_legible_on_the_page() -> None:
     assert not {c for c in body if not c.isprintable()} - {"\n"}
     assert "漢字 עברית" in page.text
     assert "more characters in the JSON" in page.text
-    assert "x" * 2_001 not in page.text.partition("The words below")[0]
-    assert "x" * 10_000 in page.text.partition("The words below")[2]
+    assert "x" * 2_001 not in page.text.partition("The text below")[0]
+    assert "x" * 10_000 in page.text.partition("The text below")[2]
     assert "\u0301" * 5 not in page.text
 
 

@@ -58,11 +58,11 @@ def mirror(tmp_path: Path) -> Mirror:
 
 
 @contextmanager
-def stranger(folder: Path, name: str) -> Generator[Table]:
+def run_witness(folder: Path, name: str) -> Generator[Table]:
     """A witness's process; gives its entry for the configuration."""
     keys = [validator.cosigner.log.format() for validator in make_validators(4)]
-    command = [sys.executable, str(TESTS / "support/independent_witness.py"), str(folder), name, ORIGIN, *keys]
-    process = subprocess.Popen(command, stdout=subprocess.PIPE)
+    command = [sys.executable, "-m", "support.independent_witness", str(folder), name, ORIGIN, *keys]
+    process = subprocess.Popen(command, stdout=subprocess.PIPE, cwd=TESTS)
     try:
         assert process.stdout is not None
         yield json.loads(process.stdout.readline())
@@ -119,10 +119,10 @@ def served(folder: Path) -> Checkpoint:
 # --- witnesses as they should be ----------------------------------------------------------------------
 
 
-def test_growing_log_is_cosigned_and_a_stranger_s_policy_reader_agrees(mirror: Mirror, tmp_path: Path) -> None:
+def test_growing_log_is_cosigned_and_an_independent_policy_reader_agrees(mirror: Mirror, tmp_path: Path) -> None:
     out = tmp_path / "out"
     down = {"url": "http://127.0.0.1:9", "keys": [some_key()]}
-    with stranger(tmp_path / "a", "a.example/w") as a, stranger(tmp_path / "b", "b.example/w") as b:
+    with run_witness(tmp_path / "a", "a.example/w") as a, run_witness(tmp_path / "b", "b.example/w") as b:
         witnessing = settings({"a": a, "b": b, "down": down}, quorum=2)
         for size in (3, 256, 300, 700):  # each time by a new process, which has the folder only
             mirror.publish(size)
@@ -138,7 +138,7 @@ def test_growing_log_is_cosigned_and_a_stranger_s_policy_reader_agrees(mirror: M
 
 
 def test_witness_that_others_feed_is_asked_from_the_size_it_has(mirror: Mirror, tmp_path: Path) -> None:
-    with stranger(tmp_path / "a", "a.example/w") as a:
+    with run_witness(tmp_path / "a", "a.example/w") as a:
         witnessing = settings({"a": a})
         mirror.publish(300)
         assert feed_once(mirror, witnessing, tmp_path / "one")[0]
@@ -156,7 +156,7 @@ def test_witness_that_others_feed_is_asked_from_the_size_it_has(mirror: Mirror, 
 
 def test_served_checkpoint_has_a_quorum_and_never_gets_smaller(mirror: Mirror, tmp_path: Path) -> None:
     out, down = tmp_path / "out", {"url": "http://127.0.0.1:9", "keys": [some_key()]}
-    with stranger(tmp_path / "a", "a.example/w") as a, stranger(tmp_path / "b", "b.example/w") as b:
+    with run_witness(tmp_path / "a", "a.example/w") as a, run_witness(tmp_path / "b", "b.example/w") as b:
         mirror.publish(300)
         assert not feed_once(mirror, settings({"a": a, "down": down}, quorum=2), out)[0]
         assert not (out / "checkpoint").exists()
@@ -170,7 +170,7 @@ def test_served_checkpoint_has_a_quorum_and_never_gets_smaller(mirror: Mirror, t
 def test_witness_outlives_its_own_restart(mirror: Mirror, tmp_path: Path) -> None:
     for size in (5, 9):
         mirror.publish(size)
-        with stranger(tmp_path / "a", "a.example/w") as a:
+        with run_witness(tmp_path / "a", "a.example/w") as a:
             assert feed_once(mirror, settings({"a": a}), tmp_path / "out")[0]
 
 
@@ -190,7 +190,7 @@ def check_culprits(folder: Path, tmp_path: Path) -> None:
 @pytest.mark.parametrize("size", [300, 400])
 def test_log_that_forks_after_it_was_cosigned_ends_the_feeding(mirror: Mirror, tmp_path: Path, size: int) -> None:
     out = tmp_path / "out"
-    with stranger(tmp_path / "a", "a.example/w") as a:
+    with run_witness(tmp_path / "a", "a.example/w") as a:
         mirror.publish(300)
         assert feed_once(mirror, settings({"a": a}), out)[0]
         fork = Mirror(tmp_path / "fork", "other")
@@ -205,7 +205,7 @@ def test_log_that_forks_after_it_was_cosigned_ends_the_feeding(mirror: Mirror, t
 
 
 def test_history_that_others_showed_the_witness_is_found_and_kept(mirror: Mirror, tmp_path: Path) -> None:
-    with stranger(tmp_path / "a", "a.example/w") as a:
+    with run_witness(tmp_path / "a", "a.example/w") as a:
         fork = Mirror(tmp_path / "fork", "other")
         fork.publish(300)
         assert feed_once(fork, settings({"a": a}), tmp_path / "liar")[0]
@@ -240,7 +240,7 @@ def test_refusal_without_another_history_is_kept_as_it_was_sent(
     [
         ((400, {}, b"what?\n"), "the witness answered 400: 'what?"),
         ((403, {}, b""), "the witness trusts none of the log keys"),
-        ((404, {}, b""), "it does not know the log " + ORIGIN),
+        ((404, {}, b""), "the witness does not know the log " + ORIGIN),
         ((429, {"retry-after": "7"}, b""), "rate-limiting"),
         ((500, {}, b"\x1b[31m"), "the witness answered 500"),
         ((302, {"location": "http://127.0.0.1:9/"}, b""), "the witness answered 302"),
@@ -318,7 +318,7 @@ def test_slow_and_busy_witnesses_delay_nobody(
             nursery.cancel_scope.cancel()
 
     with (
-        stranger(tmp_path / "a", "a.example/w") as a,
+        run_witness(tmp_path / "a", "a.example/w") as a,
         scripted(lambda _: (429, {"retry-after": "1000"}, b"")) as (busy, asked),
     ):
         busy["keys"] = [some_key("busy.example")]
