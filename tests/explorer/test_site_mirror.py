@@ -21,7 +21,7 @@ from glasslog_host.log_folder import LogFolder
 from glasslog_reader.mirror.site import SiteOptions
 from glasslog_reader.mirror.sync import sync_mirror
 from glasslog_reader.sources.tlog import TilesFolder
-from reader.test_mirror import Site as Served
+from reader.mirror.test_sync import Site as Served
 from support.audit_ledger import LAB, World, flip, make_validator, make_world
 from support.stored_ledger import write_store
 

@@ -21,7 +21,7 @@ from glasslog.policy import Policy
 from glasslog.signed_note import Note
 from glasslog.tiles import entries_path, split_entries, tile_path
 from glasslog_trials import testnet as testnets
-from reader.test_served_mirror import NGINX, serve_by_nginx
+from reader.mirror.test_served import NGINX, serve_by_nginx
 from support.aics_oracle import install_oracle
 from support.paths import TESTS
 from support.running_testnet import COMMAND, run_testnet

@@ -153,7 +153,7 @@ def test_hand_over_is_read_from_a_file(tmp_path: Path) -> None:
     assert refused(lambda: client.update(tmp_path / "log")).code in ("LIGHT-04", "LIGHT-08")
     head = client.update(tmp_path / "log", hand_overs=[tmp_path / "hand-over"])
     assert head.checkpoint.size == world.state.size
-    assert "keys of the past" in head.caution, "nothing says how old the checkpoint is that was pinned"
+    assert "retired keys" in head.caution, "nothing says how old the checkpoint is that was pinned"
     assert client.update(tmp_path / "log") == replace(head, caution="")
 
 

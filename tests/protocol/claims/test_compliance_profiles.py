@@ -11,7 +11,7 @@ from glasslog.claims.compliance_profiles import SYSTEMIC_RISK, RequirementResult
 from glasslog.predicates.rights import Rights
 from glasslog.predicates.rights import Rule as Term
 from glasslog.predicates.values import TENSORS
-from protocol.test_claims_search import answered, assessed
+from protocol.claims.test_lineage_and_search import answered, assessed
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, Story, names, subject

@@ -16,7 +16,7 @@ import pytest
 
 from glasslog.witness_protocol import demand_witnesses
 from node.api_world import bound
-from reader.test_witness_feed import Mirror, feed_once, served, settings
+from reader.witnessing.test_feeder import Mirror, feed_once, served, settings
 from support.independent_policy import judge
 from support.small_log import ORIGIN, make_policy, make_validators
 

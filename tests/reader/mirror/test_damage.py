@@ -18,7 +18,7 @@ from glasslog_reader.mirror.site import SiteOptions
 from glasslog_reader.mirror.site_check import check_site
 from glasslog_reader.mirror.sync import sync_mirror
 from glasslog_reader.sources.tlog import TilesFolder, find_compression
-from reader.test_mirror import Site
+from reader.mirror.test_sync import Site
 from support.audit_ledger import LAB, flip, make_dated_world, make_validator
 from support.audit_ledger import World as Log
 
