@@ -225,7 +225,7 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
         maker = None if ngrams is None else ngrams.prepare(location, index, blinding, options or ReadOptions())
         measured = measure_dataset(
             location, index, options=options, blinding=blinding, croissant=croissant, apart=apart, sequences=maker,
-            means=means,
+            execution=means,
         )  # fmt: skip
     return IndexedDataset(measured, index, secret, blinding, None if maker is None else maker.made)
 

@@ -195,7 +195,8 @@ def draw_text(lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf) -> l
         described.add((digest, node.author))
         suffix = f": {terms[digest]}" if is_new and digest in terms and node is lineage.nodes[digest] else ""
         for claim in node.withdrawals[:1] if is_new else ():
-            suffix += f"; WITHDRAWN since {claim.predicate.since}, reason: {claim.predicate.reason}{format_log_indices([claim.index])}"
+            suffix += f"; WITHDRAWN since {claim.predicate.since}, reason: {claim.predicate.reason}"
+            suffix += format_log_indices([claim.index])
         lines.append(f"{'  ' * depth}{label}{_title(node, date)}{' (see above)' if is_repeated else ''}{suffix}")
         if not is_repeated:
             shown.add(digest)
