@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from glasslog import codec
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
-from glasslog.detection.watermark.case_file import CASE_DOMAIN, Case, open_case
+from glasslog.detection.watermark.case_file import CASE_DOMAIN, CaseFile, open_case
 from glasslog.detection.watermark.score_table import G_VALUES_MAX, LARGEST, TABLE_HEAD, TOKENS_MAX, Table, make_table
 from glasslog.detection.watermark.scoring import (
     apply_tournament,
@@ -141,8 +141,8 @@ def test_chances_are_the_same_on_average_over_keys() -> None:
 def test_case_has_one_encoding(
     plan: bytes, coins: bytes, secret: bytes, drawn: tuple[bytes, ...], logged: list[bytes]
 ) -> None:
-    case = Case(plan, coins, secret, drawn, tuple(logged))
-    assert Case.decode(case.encode()) == case
+    case = CaseFile(plan, coins, secret, drawn, tuple(logged))
+    assert CaseFile.decode(case.encode()) == case
 
 
 @pytest.mark.parametrize(
@@ -153,11 +153,11 @@ def test_case_has_one_encoding(
 )  # fmt: skip
 def test_what_is_no_case(data: bytes) -> None:
     with pytest.raises(DecodeError, match="COINS-14"):
-        Case.decode(data)
+        CaseFile.decode(data)
 
 
 @pytest.fixture(scope="module")
-def told() -> tuple[Trial, bytes, Case]:
+def told() -> tuple[Trial, bytes, CaseFile]:
     """A log in which two secrets were announced and bytes drawn four times, with the first one's case."""
     trial = Trial()
     trial.draw()
@@ -169,9 +169,9 @@ def told() -> tuple[Trial, bytes, Case]:
     return trial, coins, trial.make_case(coins)
 
 
-def test_a_case_gives_the_key_that_the_owner_served_with(told: tuple[Trial, bytes, Case]) -> None:
+def test_a_case_gives_the_key_that_the_owner_served_with(told: tuple[Trial, bytes, CaseFile]) -> None:
     trial, coins, case = told
-    opened = open_case(Case.decode(case.encode()), trial.world.policy)
+    opened = open_case(CaseFile.decode(case.encode()), trial.world.policy)
     assert opened.key == derive_key(seed("first"), trial.roots[coins], trial.beacons[1][1])
     assert (opened.owner, opened.group) == (OWNER, "new customers")
     assert opened.beacon is not None
@@ -180,7 +180,7 @@ def test_a_case_gives_the_key_that_the_owner_served_with(told: tuple[Trial, byte
     assert "key=" not in repr(opened)
 
 
-def test_random_bytes_that_came_later_make_no_key(told: tuple[Trial, bytes, Case]) -> None:
+def test_random_bytes_that_came_later_make_no_key(told: tuple[Trial, bytes, CaseFile]) -> None:
     """An owner who could wait for bytes that suit it could choose its key."""
     trial, _, case = told
     reader, places = (
@@ -194,7 +194,7 @@ def test_random_bytes_that_came_later_make_no_key(told: tuple[Trial, bytes, Case
         assert (opened.rules[1].rule, opened.rules[1].state, opened.key) == ("COINS-07", "broken", None)
 
 
-def test_another_secret_than_the_announced_one_makes_no_key(told: tuple[Trial, bytes, Case]) -> None:
+def test_another_secret_than_the_announced_one_makes_no_key(told: tuple[Trial, bytes, CaseFile]) -> None:
     trial, coins, case = told
     other = next(id_ for id_ in trial.roots if id_ != coins)
     opened = open_case(replace(case, secret=trial.make_case(other).secret), trial.world.policy)
@@ -203,7 +203,7 @@ def test_another_secret_than_the_announced_one_makes_no_key(told: tuple[Trial, b
     assert open_case(replace(case, secret=unopened), trial.world.policy).key is None
 
 
-def test_bundles_that_do_not_belong_together_are_no_case(told: tuple[Trial, bytes, Case]) -> None:
+def test_bundles_that_do_not_belong_together_are_no_case(told: tuple[Trial, bytes, CaseFile]) -> None:
     trial, _, case = told
     policy, other = trial.world.policy, make_world()
     stranger = make_dated_bundle(other.reader(), len(other.genesis))

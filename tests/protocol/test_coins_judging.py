@@ -17,7 +17,7 @@ from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.disclosure import open_bundle
 from glasslog.claims.watermark_case import count_attempts
 from glasslog.detection.grading import count_tries, recompute_grade
-from glasslog.detection.watermark.case_file import open_case, read_logged
+from glasslog.detection.watermark.case_file import add_entry, open_case
 from glasslog.detection.watermark.finding import make_finding
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, evaluate, read_digests
 from glasslog.detection.watermark.multiple_testing import KEYS, SUSPECTS
@@ -463,7 +463,7 @@ def test_a_sealed_look_counts_with_all_that_its_author_sealed_since() -> None:
         trial.seal_statement(trial.find(table, seed(number)), EXAMINER)
     claims = trial.hear()
     pending = open_bundle(make_dated_bundle(trial.world.reader(), index), opening)
-    case = read_logged(pending, trial.world.policy, trial.open(coins))
+    case = add_entry(pending, trial.world.policy, trial.open(coins))
     counted = count_attempts(claims, case, read_digests(table, "suspect"), {})
     judged = evaluate(WatermarkInputs(table, sha256(table.encode()).digest()), case, counted)
     assert (judged.grade, broken(judged)) == ("evidence", [])

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.detection.watermark.case_file import Case
+from glasslog.detection.watermark.case_file import CaseFile
 from glasslog.detection.watermark.score_table import Table, make_table
 from glasslog.detection.watermark.scoring import derive_key
 from glasslog.entry import HeightEnd, decode_leaf
@@ -139,7 +139,7 @@ def test_looks_are_not_left_out_by_an_older_copy_of_the_log(
     place: Place, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """A case without the entries about suspects is one too, and the second look came after the first."""
-    case = Case.decode((place.folder / "case").read_bytes())
+    case = CaseFile.decode((place.folder / "case").read_bytes())
     (tmp_path / "case").write_bytes(replace(case, logged=()).encode())
     sizes = [at + 1 for at, leaf in enumerate(place.trial.world.leaves) if isinstance(decode_leaf(leaf), HeightEnd)]
     given = ["--opened", str(tmp_path / "case"), "--policy", place / "policy", "--in", place / "log"]

@@ -23,7 +23,7 @@ from glasslog.bundle.disclosure import fits, open_bundle
 from glasslog.claims import Claims
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.claims.watermark_case import count_attempts, find_case
-from glasslog.detection.watermark.case_file import Case, OpenedCase, open_case
+from glasslog.detection.watermark.case_file import CaseFile, VerifiedCase, open_case
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, evaluate, read_digests
 from glasslog.detection.watermark.multiple_testing import LogCounts
 from glasslog.detection.watermark.score_table import Table, make_table
@@ -166,7 +166,7 @@ class Trial:
         assert audit(self.world.source(), self.world.policy, listener=claims).findings.kept == []
         return claims
 
-    def make_case(self, coins: bytes, claims: Claims | None = None) -> Case:
+    def make_case(self, coins: bytes, claims: Claims | None = None) -> CaseFile:
         """Make the owner's case out of the log."""
         claims = claims or self.hear()
         reader = self.world.reader()
@@ -181,9 +181,9 @@ class Trial:
         drawn, logged = (
             tuple([make_dated_bundle(reader, at) for at in some]) for some in (places.drawn, places.logged)
         )
-        return Case(plan, announced, secret, drawn, logged)
+        return CaseFile(plan, announced, secret, drawn, logged)
 
-    def open(self, coins: bytes) -> OpenedCase:
+    def open(self, coins: bytes) -> VerifiedCase:
         return open_case(self.make_case(coins), self.world.policy)
 
     def judge(self, table: Table, coins: bytes, *, counting: bool = True, **given: Any) -> WatermarkResult:

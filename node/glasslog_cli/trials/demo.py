@@ -21,7 +21,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.installation import advise_extra
 from glasslog_host.shell_commands import format_command, format_serve_command
 from glasslog_lab.locations import Location, is_url, mask_credentials, resolve
-from glasslog_trials.demo.scenario import Scene, Story, play
+from glasslog_trials.demo.scenario import DemoResult, TrainingOutcome, run_demo
 from glasslog_trials.demo.screen import PrintLine, Screen, is_terminal
 from glasslog_trials.demo.tampering import TamperAttempt, run_attempts
 from glasslog_trials.fleet import open_fleet
@@ -94,13 +94,13 @@ def _find_model(word: str) -> Location:
 
 async def _run(
     model: Location | None, validators: int, folder: Path, tamper: bool, ends: bool, screen: Screen
-) -> tuple[list[TamperAttempt], Scene]:
+) -> tuple[list[TamperAttempt], DemoResult]:
     tell = screen.tell
     now = time.time_ns() // 1_000_000
     testnet = new_testnet(folder / "network", validators=validators, labs=1, time_ms=now, explorer=True)
     tell(f"starting {validators} validators and a lab as processes on this machine, in {folder}")
     async with open_fleet(testnet) as fleet:
-        scene = await play(fleet, model, folder, screen)
+        scene = await run_demo(fleet, model, folder, screen)
         if scene.story is not None:
             _show_lineage(scene.story, tell)
         _show(scene, tell)
@@ -159,7 +159,7 @@ def _run_watermark_demo(validators: int, keep: Path | None, screen: Screen, tell
     return case.held
 
 
-def _show_lineage(story: Story, tell: PrintLine) -> None:
+def _show_lineage(story: TrainingOutcome, tell: PrintLine) -> None:
     lineage = story.lineage
     width = shutil.get_terminal_size().columns
     tell("")
@@ -179,7 +179,7 @@ def _show_lineage(story: Story, tell: PrintLine) -> None:
     )
 
 
-def _show(scene: Scene, tell: PrintLine) -> None:
+def _show(scene: DemoResult, tell: PrintLine) -> None:
     tell("")
     for validator in scene.validators:
         place = f"height {validator['height']}  size {validator['size']}  root {validator['root'][:16]}…"
@@ -190,7 +190,7 @@ def _show(scene: Scene, tell: PrintLine) -> None:
     tell(f"policy: {scene.testnet.policy_path}")
 
 
-def _suggest_commands(scene: Scene, tell: PrintLine) -> None:
+def _suggest_commands(scene: DemoResult, tell: PrintLine) -> None:
     network, policy = scene.testnet, scene.testnet.policy_path
     address = f"http://{network.validators[0].config.http.bind}"
     tell("")
@@ -203,7 +203,7 @@ def _suggest_commands(scene: Scene, tell: PrintLine) -> None:
     tell(f"Or see it in your browser: open {address}/ and {_describe_drop(scene)}")
 
 
-def _describe_drop(scene: Scene) -> str:
+def _describe_drop(scene: DemoResult) -> str:
     what = "a file of weights from this folder" if scene.model.is_folder else "this file"
     if scene.model.path is None:
         return f"download {what} and drop it on the page: {scene.model}"

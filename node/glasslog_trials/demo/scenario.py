@@ -22,7 +22,7 @@ REPLAYED_SEGMENTS = 2
 
 
 @dataclass(frozen=True, slots=True)
-class Story:
+class TrainingOutcome:
     """The demo's training run with its replay result and its lineage from the log."""
 
     trained: TrainingResult
@@ -32,7 +32,7 @@ class Story:
 
 
 @dataclass(frozen=True, slots=True)
-class Scene:
+class DemoResult:
     """The results of the main demo. ``validators`` and ``audits`` are as ``demo --json`` prints them."""
 
     testnet: Testnet
@@ -43,7 +43,7 @@ class Scene:
     verified: bool
     audits: list[dict[str, str]]
     site: Path  # a static mirror with the explorer, which outlasts the network
-    story: Story | None  # None if the user's own model was attested
+    story: TrainingOutcome | None  # None if the user's own model was attested
 
     @property
     def held(self) -> bool:
@@ -68,7 +68,7 @@ class Scene:
         return value
 
 
-async def play(fleet: Fleet, model: Location | None, folder: Path, screen: Screen) -> Scene:
+async def run_demo(fleet: Fleet, model: Location | None, folder: Path, screen: Screen) -> DemoResult:
     """Run the main demo on a running network: train a model, or attest the one at ``model``.
 
     Raises:
@@ -98,7 +98,7 @@ async def play(fleet: Fleet, model: Location | None, folder: Path, screen: Scree
         audited = await glasslog("audit", str(node.config.data), "--policy", policy, "--json")
         audits.append({"path": str(node.config.data), "verdict": audited.value.get("verdict") or audited.complaint})
     site = await _export_site(testnet, folder / "site")
-    return Scene(testnet, model, bundle, published, validators, verified.status == 0, audits, site, story)
+    return DemoResult(testnet, model, bundle, published, validators, verified.status == 0, audits, site, story)
 
 
 async def _export_site(testnet: Testnet, site: Path) -> Path:
@@ -110,7 +110,7 @@ async def _export_site(testnet: Testnet, site: Path) -> Path:
     return site
 
 
-async def _train(fleet: Fleet, folder: Path, screen: Screen) -> tuple[Story, PublishedBatch]:
+async def _train(fleet: Fleet, folder: Path, screen: Screen) -> tuple[TrainingOutcome, PublishedBatch]:
     """Train, have a validator replay segments sampled by the log root, and trace the weights back to the data."""
     testnet = fleet.testnet
     screen.tell(f"{testnet.labs[0].name} trains a model")
@@ -130,7 +130,7 @@ async def _train(fleet: Fleet, folder: Path, screen: Screen) -> tuple[Story, Pub
     copy = folder / "replica"
     await glasslog("node", "backup", str(copy), "--node", str(holder.config_path))
     lineage = await follow(trained.weights, copy, testnet.policy_path, folder / "bundles")
-    story = Story(trained, replayed.value["state"], holder.name, lineage)
+    story = TrainingOutcome(trained, replayed.value["state"], holder.name, lineage)
     return story, PublishedBatch([release], published.checkpoint, trained.seconds)
 
 

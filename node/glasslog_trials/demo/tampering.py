@@ -30,7 +30,7 @@ from glasslog_node.network.transport import Lane, PeerConnected
 from glasslog_node.node import make_transport, validator_keys
 from glasslog_store.store import Store
 from glasslog_trials.demo.commands import PATIENCE_SECONDS, CommandResult, glasslog, run
-from glasslog_trials.demo.scenario import Scene
+from glasslog_trials.demo.scenario import DemoResult
 from glasslog_trials.demo.training import PROGRAM, replay
 from glasslog_trials.fleet import Fleet
 from glasslog_trials.testnet import TestnetNode
@@ -57,7 +57,7 @@ class TamperAttempt:
         return {"name": self.name, "told": self.told, "caught": self.caught, "code": self.code, "says": self.says}
 
 
-async def run_attempts(fleet: Fleet, scene: Scene, folder: Path) -> list[TamperAttempt]:
+async def run_attempts(fleet: Fleet, scene: DemoResult, folder: Path) -> list[TamperAttempt]:
     """Run the six attempts, on copies of the demo's files, and return their results."""
     return [
         await altered_replica(scene, folder),
@@ -69,7 +69,7 @@ async def run_attempts(fleet: Fleet, scene: Scene, folder: Path) -> list[TamperA
     ]
 
 
-async def altered_replica(scene: Scene, folder: Path) -> TamperAttempt:
+async def altered_replica(scene: DemoResult, folder: Path) -> TamperAttempt:
     """Change one byte of an attestation in a validator's copy of the log, and audit the copy."""
     node = scene.testnet.validators[0]
     copy = folder / "altered-replica"
@@ -87,7 +87,7 @@ async def altered_replica(scene: Scene, folder: Path) -> TamperAttempt:
     )
 
 
-async def forged_bundle(scene: Scene, folder: Path) -> TamperAttempt:
+async def forged_bundle(scene: DemoResult, folder: Path) -> TamperAttempt:
     """Change the model's name in a proof bundle, and verify it."""
     bundle = folder / "forged-bundle"
     name = scene.model.name.encode()
@@ -97,7 +97,7 @@ async def forged_bundle(scene: Scene, folder: Path) -> TamperAttempt:
     return _read_rejection("forged-bundle", attempt, answer)
 
 
-async def loosened_policy(scene: Scene, folder: Path) -> TamperAttempt:
+async def loosened_policy(scene: DemoResult, folder: Path) -> TamperAttempt:
     """Verify a bundle against a trust policy whose quorum was lowered by one."""
     policy = folder / "loosened-policy"
     quorum = scene.testnet.genesis.membership.quorum
@@ -113,7 +113,7 @@ def _read_rejection(name: str, attempt: str, answer: CommandResult) -> TamperAtt
     return TamperAttempt(name, attempt, code if answer.status else "", fact)
 
 
-def lone_fork(scene: Scene) -> TamperAttempt:
+def lone_fork(scene: DemoResult) -> TamperAttempt:
     """Sign a forked checkpoint with one validator's real keys, and check it against the trust policy."""
     node, genesis = scene.testnet.validators[1], scene.testnet.genesis
     member, origin = genesis.member(node.name), genesis.genesis.origin
@@ -130,7 +130,7 @@ def lone_fork(scene: Scene) -> TamperAttempt:
     return TamperAttempt("lone-fork", attempt, "", "the checkpoint was accepted")
 
 
-async def swapped_labels(scene: Scene, folder: Path) -> TamperAttempt:
+async def swapped_labels(scene: DemoResult, folder: Path) -> TamperAttempt:
     """Train one step on other labels than those recorded, which only a replay can detect."""
     run_folder = folder / "swapped-labels"
     size = ("--steps", str(TAMPERED_STEPS), "--every", str(TAMPERED_STEPS // TAMPERED_SEGMENTS))
@@ -148,7 +148,7 @@ async def swapped_labels(scene: Scene, folder: Path) -> TamperAttempt:
     )
 
 
-async def double_history(fleet: Fleet, scene: Scene) -> TamperAttempt:
+async def double_history(fleet: Fleet, scene: DemoResult) -> TamperAttempt:
     """Equivocate as the lab: sign two blocks with the same number, and send each to half of the validators."""
     lab = scene.testnet.labs[0]
     await fleet.kill(lab.name)
@@ -186,7 +186,7 @@ async def _repeat(transport: Libp2pTransport, deliveries: list[tuple[Block, list
         await trio.sleep(1)
 
 
-def _block(scene: Scene, lab: TestnetNode, tip: Tip, word: str) -> Block:
+def _block(scene: DemoResult, lab: TestnetNode, tip: Tip, word: str) -> Block:
     statement = encode_statement(
         {
             "_type": STATEMENT_TYPE,
@@ -207,7 +207,7 @@ def _block(scene: Scene, lab: TestnetNode, tip: Tip, word: str) -> Block:
     )
 
 
-async def _evidence(scene: Scene) -> bytes:
+async def _evidence(scene: DemoResult) -> bytes:
     """Wait until a validator has stored the proof of misbehaviour and every log has grown by its attestation."""
     with ExitStack() as stack:
         stores = [stack.enter_context(Store.open(node.config.data, readonly=True)) for node in scene.testnet.validators]

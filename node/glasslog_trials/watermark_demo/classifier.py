@@ -23,7 +23,7 @@ _KEPT = "<f4"  # the dtype in the weights file
 
 
 @dataclass(frozen=True, slots=True)
-class Reader:
+class Classifier:
     """A two-layer classifier: the hidden weights and bias, then the output weights and bias."""
 
     parameters: tuple[Numbers, Numbers, Numbers, Numbers]

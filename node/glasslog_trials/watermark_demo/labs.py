@@ -16,7 +16,7 @@ import numpy as np
 
 from glasslog_lab.detection.watermark.plan import INPUTS, SETTINGS, Choice, read_plan
 from glasslog_trials.digits.data import INK_MAX, load_digits
-from glasslog_trials.watermark_demo.classifier import Labels, Numbers, Reader
+from glasslog_trials.watermark_demo.classifier import Classifier, Labels, Numbers
 
 IMAGES = 600  # unlabelled images
 _OWN, _OTHERS = 500, 400  # labelled digits of the owner, and of each other lab
@@ -33,7 +33,7 @@ class Digits:
     images: Numbers
     labels: Labels
 
-    def count_right(self, reader: Reader) -> int:
+    def count_right(self, reader: Classifier) -> int:
         """Count the images that a classifier labels correctly."""
         return int((reader.weigh(self.images).argmax(axis=1) == self.labels).sum())
 
@@ -58,22 +58,22 @@ class Labs:
         owner, first, second, unseen = (Digits(images[part], labels[part]) for part in parts)
         return cls(rng, owner, (first, second), unseen, _blur(unseen, rng))
 
-    def train_owner(self) -> Reader:
+    def train_owner(self) -> Classifier:
         """Train the classifier that the owner serves."""
-        return Reader.train(self.owner.images, self.owner.labels, _ROUNDS, self.rng)
+        return Classifier.train(self.owner.images, self.owner.labels, _ROUNDS, self.rng)
 
-    def train_other(self, digits: Digits, answer: Answer) -> Reader:
+    def train_other(self, digits: Digits, answer: Answer) -> Classifier:
         """Train a lab's classifier on its own digits and on the shared images as labelled by ``answer``."""
         images = np.concatenate([digits.images, self.shared])
         labels = np.concatenate([digits.labels, answer(self.shared)])
-        return Reader.train(images, labels, _MORE_ROUNDS, self.rng)
+        return Classifier.train(images, labels, _MORE_ROUNDS, self.rng)
 
-    def train_alone(self, digits: Digits) -> Reader:
+    def train_alone(self, digits: Digits) -> Classifier:
         """Train a lab's classifier on its own digits only."""
-        return Reader.train(digits.images, digits.labels, _ROUNDS, self.rng)
+        return Classifier.train(digits.images, digits.labels, _ROUNDS, self.rng)
 
 
-def find_ambiguous(reader: Reader, images: Numbers) -> list[Choice]:
+def find_ambiguous(reader: Classifier, images: Numbers) -> list[Choice]:
     """Return the images on which a classifier is torn between two digits, with the more likely digit first."""
     probabilities = reader.weigh(images)
     likeliest = np.argsort(-probabilities, axis=1)[:, :2]
@@ -92,14 +92,14 @@ def write_plan(folder: Path, choices: Sequence[Choice], suspects: Path, meant: S
     (folder / SETTINGS).write_text(f'suspects = {{ list = "{digest}", count = {len(meant)} }}\n', encoding="ascii")
 
 
-def serve(reader: Reader, picked: Path, images: Numbers) -> Labels:
+def serve(reader: Classifier, picked: Path, images: Numbers) -> Labels:
     """Return the served labels: the key's pick for the plan's images, and the most likely digit for the others."""
     predicted: Labels = reader.weigh(images).argmax(axis=1)
     answers = {row["input"]: int(row["answer"]) for row in map(json.loads, picked.read_text("ascii").splitlines())}
     return np.array([answers.get(_encode(image), digit) for image, digit in zip(images, predicted, strict=True)])
 
 
-def question(suspect: Reader, plan: Path, output: Path) -> int:
+def question(suspect: Classifier, plan: Path, output: Path) -> int:
     """Write a suspect's probabilities of both candidates for each plan image, and return the number of images."""
     choices = read_plan(plan).inputs
     probabilities = suspect.weigh(np.array([_read(choice.input) for choice in choices]))

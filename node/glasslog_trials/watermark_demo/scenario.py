@@ -22,7 +22,7 @@ from glasslog_lab.detection.watermark.plan import Choice
 from glasslog_trials.demo.commands import PATIENCE_SECONDS, glasslog, make_environment
 from glasslog_trials.fleet import Fleet
 from glasslog_trials.testnet import TestnetNode
-from glasslog_trials.watermark_demo.classifier import Reader
+from glasslog_trials.watermark_demo.classifier import Classifier
 from glasslog_trials.watermark_demo.labs import IMAGES, Answer, Labs, find_ambiguous, question, serve, write_plan
 
 SUSPECTS = "lab-2.example", "lab-3.example"
@@ -98,7 +98,7 @@ class WatermarkDemo:
 
     # --- key setup, before serving ---------------------------------------------------------------------
 
-    async def _prepare(self, reader: Reader, choices: Sequence[Choice]) -> dict[str, Any]:
+    async def _prepare(self, reader: Classifier, choices: Sequence[Choice]) -> dict[str, Any]:
         """Commit the test plan and a secret, obtain a beacon value, and return the output of `watermark init`."""
         weights, attestation = self.folder / "lab-1.safetensors", self.folder / "lab-1.json"
         reader.write(weights)
@@ -154,7 +154,7 @@ class WatermarkDemo:
 
     # --- training and testing the suspects -------------------------------------------------------------
 
-    def _train(self, labs: Labs, answer: Answer) -> tuple[Reader, Reader]:
+    def _train(self, labs: Labs, answer: Answer) -> tuple[Classifier, Classifier]:
         """Train both suspects: one on the owner's labels, the other on labels from its own model."""
         first, second = labs.others
         student = labs.train_other(first, answer)
@@ -164,7 +164,7 @@ class WatermarkDemo:
         self.tell(f"{self.unrelated.name} trains on the same images, but labels them with a model of its own.")
         return student, unrelated
 
-    async def _measure(self, readers: Sequence[tuple[Suspect, Reader]], announcement: str) -> None:
+    async def _measure(self, readers: Sequence[tuple[Suspect, Classifier]], announcement: str) -> None:
         """Attest both suspects, measure them without the secret, and commit to their score tables."""
         places = 0
         for suspect, reader in readers:

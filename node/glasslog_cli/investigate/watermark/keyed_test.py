@@ -19,7 +19,7 @@ from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
 from glasslog.claims import Claims
 from glasslog.claims.watermark_case import count_attempts, find_case
 from glasslog.detection.grading import EVIDENCE_BOUND, LEAD_BOUND, count_tries, format_count, format_odds
-from glasslog.detection.watermark.case_file import CASE_BYTES_MAX, Case, OpenedCase, read_logged
+from glasslog.detection.watermark.case_file import CASE_BYTES_MAX, CaseFile, VerifiedCase, add_entry
 from glasslog.detection.watermark.case_file import open_case as read_case
 from glasslog.detection.watermark.finding import make_finding
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, evaluate, read_digests
@@ -105,7 +105,7 @@ def reveal(
         drawn, logged = (
             tuple([make_dated_bundle(reader, at) for at in indices]) for indices in (places.drawn, places.logged)
         )
-    case = Case(plan, announcement, secret, drawn, logged)
+    case = CaseFile(plan, announcement, secret, drawn, logged)
     broken = [rule for rule in read_case(case, trusted).rules if rule.state == "broken"]
     if broken:
         refuse(broken[0].rule, broken[0].note or "")
@@ -245,10 +245,10 @@ def run_test(  # noqa: PLR0913 - a command's options
         given = WatermarkInputs(Table.decode(data), sha256(data).digest(), *since)
         known = read_digests(given.table, "suspect"), read_digests(given.table, "reference")
     with about_file(opened):
-        case = read_case(Case.decode(read_small(opened, CASE_BYTES_MAX)), trusted)
+        case = read_case(CaseFile.decode(read_small(opened, CASE_BYTES_MAX)), trusted)
     if pending is not None:
         with about_file(pending):
-            case = read_logged(read_small(pending, BUNDLE_BYTES_MAX), trusted, case)
+            case = add_entry(read_small(pending, BUNDLE_BYTES_MAX), trusted, case)
     if suspects is not None:
         given = replace(given, named=_check_list(suspects, case))
     judged = evaluate(given, case, None if log is None else _count_attempts(log, policy, at, case, *known))
@@ -269,7 +269,7 @@ def _read_since(option: str, text: str | None) -> str | None:
     return text
 
 
-def _check_list(path: Path, case: OpenedCase) -> int:
+def _check_list(path: Path, case: VerifiedCase) -> int:
     """Verify the list of suspects against the plan, and return its length without the salt line, at least 1."""
     fixed = None if case.plan.suspects is None else case.plan.suspects.list.digest.get("sha256")
     if fixed is None:
@@ -285,7 +285,7 @@ def _check_list(path: Path, case: OpenedCase) -> int:
 
 
 def _count_attempts(
-    log: str, policy: Path, at: int | None, case: OpenedCase, suspect: Digests, reference: Digests
+    log: str, policy: Path, at: int | None, case: VerifiedCase, suspect: Digests, reference: Digests
 ) -> LogCounts:
     """Count the attempts in a copy of the log, which must be the case's log and at least as recent."""
     with _read_claims(log, policy, at) as claims:
@@ -301,7 +301,7 @@ def _count_attempts(
 @dataclass(frozen=True, slots=True)
 class _TestResult:
     given: WatermarkInputs
-    case: OpenedCase
+    case: VerifiedCase
     judged: WatermarkResult
     thrown: NullDistribution | None
 

@@ -26,7 +26,7 @@ from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.language_models import LanguageModel, Torch
 from glasslog_lab.detection.watermark.logits_update import Watermarker
 from glasslog_lab.detection.watermark.model_outputs import read_outputs
-from glasslog_lab.detection.watermark.pair_scores import Passage, Reader, Scores, Tokens, share_out
+from glasslog_lab.detection.watermark.pair_scores import Passage, Scorer, Scores, Tokens, softmax
 from glasslog_lab.detection.watermark.quality_models import apply_chat_template
 from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Vocabulary
 from glasslog_lab.progress import Steps, tell_nobody
@@ -53,7 +53,7 @@ class SamplingDistribution:
     filters, applied between temperature and watermark.
     """
 
-    model: Reader
+    model: Scorer
     silent: NDArray[np.bool_]
     temperature: float = 1.0
     cuts: Sequence[Callable[[Scores], Scores]] = ()
@@ -70,10 +70,10 @@ class SamplingDistribution:
             scores = cut(scores)
         if self.watermarker is not None:
             scores = self.watermarker.favour(scores, [*_follow(self.watermarker.vocabulary, passage)])
-        return share_out(np.where(self.silent, np.nan, scores))
+        return softmax(np.where(self.silent, np.nan, scores))
 
 
-def read_all(model: Reader, passage: Passage, size: int) -> Scores:
+def read_all(model: Scorer, passage: Passage, size: int) -> Scores:
     """Return a model's scores for all ``size`` tokens at each position of a passage."""
     every = np.broadcast_to(np.arange(size), (len(passage.tokens) - passage.first, size))
     return model.read([passage]).look_up(np.ascontiguousarray(every))
@@ -104,8 +104,8 @@ class KeylessMeasurement:
     """A keyless measurement of a suspect against a reference. All three models must share a tokenizer."""
 
     server: SamplingDistribution
-    reference: Reader
-    suspect: Reader
+    reference: Scorer
+    suspect: Scorer
     longest: int = TOKENS_MAX
     steps: Steps = tell_nobody
     scores_at_once: int = SCORES_AT_ONCE
@@ -164,9 +164,9 @@ class KeylessMeasurement:
             found.append(fit(chances, usual.weigh(before, chances), drawn, STRENGTHS))
         return found
 
-    def _read(self, model: Reader, passage: Passage) -> Scores:
+    def _read(self, model: Scorer, passage: Passage) -> Scores:
         silent = self.server.silent
-        return share_out(np.where(silent, np.nan, read_all(model, passage, silent.size)))
+        return softmax(np.where(silent, np.nan, read_all(model, passage, silent.size)))
 
 
 class BigramCounts:

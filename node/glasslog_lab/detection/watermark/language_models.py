@@ -23,7 +23,7 @@ from glasslog_host.files import write_atomically
 from glasslog_host.installation import advise_packages
 from glasslog_host.text_files import quote
 from glasslog_lab.cache import Cache
-from glasslog_lab.detection.watermark.pair_scores import Passage, Ranked, Scores, Tokens
+from glasslog_lab.detection.watermark.pair_scores import Passage, RankedScores, Scores, Tokens
 from glasslog_lab.detection.watermark.plan_settings import Settings
 from glasslog_lab.detection.watermark.tokenization import PASSAGE_TOKENS, Tokenizer
 from glasslog_lab.locations import STANDARD_WEIGHTS, is_configuration, is_url, mask_credentials, resolve
@@ -122,7 +122,7 @@ class LanguageModel:
         known = self.tokenizer.get_vocab()
         return all(known.get(word) == number for word, number in tokenizer.words.items())
 
-    def read(self, passages: Sequence[Passage]) -> Ranked:
+    def read(self, passages: Sequence[Passage]) -> RankedScores:
         """Return the model's logits at all scored positions of the passages."""
         torch, longest = self._torch, max(len(passage.tokens) for passage in passages)
         filled = torch.zeros((2, len(passages), longest), dtype=torch.long)

@@ -34,7 +34,7 @@ class Passage(NamedTuple):
     begin: int = 0
 
 
-class Said(Protocol):
+class TokenScores(Protocol):
     """A model's next-token scores at each position: log-probabilities up to a constant."""
 
     def look_up(self, tokens: Tokens) -> Scores:
@@ -42,7 +42,7 @@ class Said(Protocol):
         ...
 
 
-class Ranked(Said, Protocol):
+class RankedScores(TokenScores, Protocol):
     """Next-token scores that cover the whole vocabulary."""
 
     def rank(self, count: int) -> tuple[Tokens, Scores]:
@@ -50,21 +50,21 @@ class Ranked(Said, Protocol):
         ...
 
 
-class Reader(Protocol):
+class Scorer(Protocol):
     """A source of next-token scores: a model or saved API responses. ``tokens_at_once`` limits a padded batch."""
 
     @property
     def tokens_at_once(self) -> int: ...  # noqa: D102 - documented by the class
 
-    def read(self, passages: Sequence[Passage]) -> Said:
+    def read(self, passages: Sequence[Passage]) -> TokenScores:
         """Return the scores at all scored positions of the passages, concatenated."""
         ...
 
 
-class Reference(Reader, Protocol):
+class Reference(Scorer, Protocol):
     """A model that scores the whole vocabulary."""
 
-    def read(self, passages: Sequence[Passage]) -> Ranked:
+    def read(self, passages: Sequence[Passage]) -> RankedScores:
         """Return the scores at all scored positions of the passages, concatenated."""
         ...
 
@@ -109,7 +109,7 @@ class PairSums:
         return bytes(entries[scaled != 0].tobytes())
 
 
-class Measured(NamedTuple):
+class PairMeasurement(NamedTuple):
     """The pair sums of a suspect and of the test texts, and the number of positions measured."""
 
     suspect: PairSums
@@ -125,11 +125,11 @@ def measure_passages(
     passages: Iterable[Passage],
     *,
     reference: Reference,
-    suspect: Reader | None,
+    suspect: Scorer | None,
     kept: int,
     words: NDArray[np.bool_] | None = None,
     on_progress: Callable[[int], None] = lambda _places: None,
-) -> Measured:
+) -> PairMeasurement:
     """Measure how a suspect differs from a reference over the reference's ``kept`` top tokens at each position.
 
     If ``suspect`` is None, the passages are the suspect's own outputs. Both models must use the owner's tokenizer.
@@ -144,7 +144,7 @@ def measure_passages(
         tokens, expected = reference.read(batch).rank(kept)
         counted, fits = (np.ones(ids.shape, bool) if words is None else words[ids] for ids in (tokens, actual[:, None]))
         written.add(previous, actual[:, None], fits.astype(np.float64))
-        written.add(previous, tokens, -share_out(np.where(counted, expected, np.nan)) * fits)
+        written.add(previous, tokens, -softmax(np.where(counted, expected, np.nan)) * fits)
         read += actual.size
         if suspect is None:
             places = read
@@ -153,10 +153,12 @@ def measure_passages(
             preferred.add(previous, tokens, compare(expected, np.where(counted, scores, np.nan)))
             places += int(np.isfinite(scores).any(axis=1).sum())
         on_progress(read)
-    return Measured(written, PairSums(), places) if suspect is None else Measured(preferred, written, places)
+    return (
+        PairMeasurement(written, PairSums(), places) if suspect is None else PairMeasurement(preferred, written, places)
+    )
 
 
-def share_out(scores: Scores) -> Scores:
+def softmax(scores: Scores) -> Scores:
     """Apply softmax to each row, giving probability 0 to unknown scores."""
     known = np.isfinite(scores)
     most = np.max(scores, axis=-1, keepdims=True, where=known, initial=-np.inf)
@@ -171,7 +173,7 @@ def compare(reference: Scores, suspect: Scores) -> Scores:
     The mean is weighted by r over the tokens that both models score, so positions with few such tokens weigh little.
     """
     known = np.isfinite(reference) & np.isfinite(suspect)
-    weights: Scores = share_out(reference) * known
+    weights: Scores = softmax(reference) * known
     log_ratio: Scores = np.where(known, suspect, 0.0) - np.where(known, reference, 0.0)
     total: Scores = weights.sum(axis=-1, keepdims=True)
     mean: Scores = (weights * log_ratio).sum(axis=-1, keepdims=True) / np.maximum(total, 1e-300)

@@ -31,7 +31,7 @@ from glasslog_lab.detection.watermark.model_outputs import (
     read_output,
     read_usable_outputs,
 )
-from glasslog_lab.detection.watermark.pair_scores import Passage, Reader, measure_passages
+from glasslog_lab.detection.watermark.pair_scores import Passage, Scorer, measure_passages
 from glasslog_lab.detection.watermark.plan import TOKENIZER, Plan, describe_plan, make_table_header
 from glasslog_lab.detection.watermark.tokenization import PASSAGE_TOKENS, Tokenizer, split_outputs, split_texts
 from glasslog_lab.locations import is_url
@@ -115,7 +115,7 @@ class Examination:
     def _describe(self, suspect: Mapping[str, bytes], access: str, plan: WatermarkPlan) -> dict[str, Any]:
         return make_table_header(suspect, access, plan) | {"reference": {TENSORS: self.root.hex()}}
 
-    def _measure(self, passages: Iterable[Passage], suspect: Reader | None, about: Mapping[str, Any]) -> Table:
+    def _measure(self, passages: Iterable[Passage], suspect: Scorer | None, about: Mapping[str, Any]) -> Table:
         settings, read = self.plan.settings, [*passages]
         total = sum(len(passage.tokens) - passage.first for passage in read)
         if not total:

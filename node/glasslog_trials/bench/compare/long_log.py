@@ -13,7 +13,7 @@ import trio
 
 from glasslog.statement import STATEMENT_TYPE
 from glasslog_host.errors import OperatingError
-from glasslog_trials.bench.compare.network import ENTRY_BYTES, START_SECONDS, connected, found
+from glasslog_trials.bench.compare.network import ENTRY_BYTES, START_SECONDS, connected, create_network
 from glasslog_trials.bench.compare.process_cost import run
 from glasslog_trials.bench.compare.rows import FLAT, BenchSettings, Outcome, Pairs, Row, Trial, Unmeasured
 from glasslog_trials.bench.load import fill
@@ -36,7 +36,7 @@ class _Restart(NamedTuple):
 
 def _grow(setting: BenchSettings, count: int) -> tuple[Testnet, float]:
     """Fill a new network with ``count`` attestations, and return it with the sum of its nodes' peak memory in MiB."""
-    testnet = found(setting.ours, setting.scratch, 4)
+    testnet = create_network(setting.ours, setting.scratch, 4)
 
     async def drive() -> int:
         async with connected(testnet, setting.ours) as fleet, trio.open_nursery() as watching:

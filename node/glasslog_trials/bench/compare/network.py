@@ -29,7 +29,7 @@ _LONGER = 4  # 25 validators are measured this many times longer, because lag bu
 _RELEASE = "the release"
 
 
-def found(installation: Installation, scratch: Path, validators: int) -> Testnet:
+def create_network(installation: Installation, scratch: Path, validators: int) -> Testnet:
     """Create a network with one lab and without the optional search index, in a spelling that every release accepts."""
     folder = Path(tempfile.mkdtemp(dir=scratch))
     run(installation, "testnet", "new", folder, "--validators", validators)
@@ -51,7 +51,7 @@ async def connected(testnet: Testnet, installation: Installation) -> AsyncGenera
 
 def _load(setting: BenchSettings, installation: Installation, validators: int, *loads: Load) -> list[LoadResult]:
     """Measure each load in turn on one new network."""
-    testnet = found(installation, setting.scratch, validators)
+    testnet = create_network(installation, setting.scratch, validators)
 
     async def drive() -> list[LoadResult]:
         async with connected(testnet, installation) as fleet:
@@ -74,7 +74,7 @@ def _load_both(
     return [[(mine[number], other[number]) for mine, other in pairs] for number in range(len(rates))]
 
 
-def _seen(figure: float | None) -> float:
+def _require(figure: float | None) -> float:
     if not figure:
         raise OperatingError("BENCH-03", "nothing was published during the measurement", "give more --seconds")
     return figure
@@ -83,10 +83,12 @@ def _seen(figure: float | None) -> float:
 def _compare(
     pairs: Sequence[tuple[LoadResult, LoadResult]], pick: Callable[[LoadResult], float | None], note: str = ""
 ) -> Pairs:
-    return Pairs([(_seen(pick(ours)), _seen(pick(theirs))) for ours, theirs in pairs], note)
+    return Pairs([(_require(pick(ours)), _require(pick(theirs))) for ours, theirs in pairs], note)
 
 
-def _tell(pairs: Sequence[tuple[LoadResult, LoadResult]], what: str, pick: Callable[[LoadResult], float | None]) -> str:
+def _format_medians(
+    pairs: Sequence[tuple[LoadResult, LoadResult]], what: str, pick: Callable[[LoadResult], float | None]
+) -> str:
     ours, theirs = (median(pick(pair[side]) or 0 for pair in pairs) for side in (0, 1))
     return f"{what} {ours:,.0f} against {theirs:,.0f}"
 
@@ -98,23 +100,25 @@ def _measure_full(setting: BenchSettings) -> list[Outcome]:
         ours = [_load(setting, setting.ours, 4, load)[0] for _ in range(setting.pairs)]
     else:
         (pairs,) = _load_both(setting, 4, None)
-        note = _tell(
-            pairs, "CPU µs of all nodes per attestation:", lambda result: 1000 * _seen(result.cpu_seconds_per_1000)
+        note = _format_medians(
+            pairs, "CPU µs of all nodes per attestation:", lambda result: 1000 * _require(result.cpu_seconds_per_1000)
         )
         ours, rate = [pair[0] for pair in pairs], _compare(pairs, lambda result: result.attestations_per_second, note)
-    return [Pairs([(_seen(result.sent_bytes_per_attestation), 4 * ENTRY_BYTES) for result in ours]), rate]
+    return [Pairs([(_require(result.sent_bytes_per_attestation), 4 * ENTRY_BYTES) for result in ours]), rate]
 
 
 def _measure_light(setting: BenchSettings) -> list[Outcome]:
     light, idle = _load_both(setting, 4, 100, 0)
-    whole = _tell(light, "ms from before the request: p50", lambda result: result.p50_whole_ms)
-    longest = [max(_seen(pair[side].longest_ms) for pair in light) for side in (0, 1)]
+    whole = _format_medians(light, "ms from before the request: p50", lambda result: result.p50_whole_ms)
+    longest = [max(_require(pair[side].longest_ms) for pair in light) for side in (0, 1)]
     return [
         _compare(
             light, lambda result: result.p50_ms, f"{whole}, the longest {longest[0]:,.0f} against {longest[1]:,.0f}"
         ),
         _compare(
-            light, lambda result: result.cpu_seconds_per_second, _tell(light, "heights:", lambda result: result.heights)
+            light,
+            lambda result: result.cpu_seconds_per_second,
+            _format_medians(light, "heights:", lambda result: result.heights),
         ),
         _compare(idle, lambda result: result.cpu_seconds_per_second),
     ]
@@ -122,16 +126,16 @@ def _measure_light(setting: BenchSettings) -> list[Outcome]:
 
 def _measure_heights(setting: BenchSettings) -> list[Outcome]:
     (pairs,) = _load_both(setting, 13, 10)
-    note = f"{_tell(pairs, 'heights:', lambda run: run.heights)}; {_tell(pairs, 'p50 in ms:', lambda run: run.p50_ms)}"
+    note = f"{_format_medians(pairs, 'heights:', lambda run: run.heights)}; {_format_medians(pairs, 'p50 in ms:', lambda run: run.p50_ms)}"
     return [_compare(pairs, lambda run: run.cpu_ms_per_height, note)]
 
 
 def _measure_many(setting: BenchSettings) -> list[Outcome]:
     load = Load(ENTRY_BYTES, 10, _LONGER * setting.seconds)
     runs = [_load(setting, setting.ours, 25, load)[0] for _ in range(setting.pairs)]
-    longest = [max(_seen(result.longest_ms) / 1000, result.drain_seconds) for result in runs]
+    longest = [max(_require(result.longest_ms) / 1000, result.drain_seconds) for result in runs]
     p50, busy = (
-        median(_seen(result.p50_ms) for result in runs),
+        median(_require(result.p50_ms) for result in runs),
         median(result.cpu_seconds_per_second for result in runs),
     )
     note = f"p50 {p50:,.0f} ms; the nodes kept {busy:.2f} processors busy"

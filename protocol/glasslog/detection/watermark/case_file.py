@@ -103,7 +103,7 @@ def _verify_dated(data: bytes, policy: Policy) -> tuple[Verified, Statement, Pla
 
 
 @dataclass(frozen=True, slots=True)
-class Case:
+class CaseFile:
     """The version 2 bundles in a case file. The secret's bundle includes its reveal.
 
     ``drawn`` holds the first beacon value after the announcement and its predecessor; it is empty for a key without a
@@ -121,7 +121,7 @@ class Case:
         return codec.encode([CASE_DOMAIN, self.plan, self.announcement, self.secret, [*self.drawn], [*self.logged]])
 
     @classmethod
-    def decode(cls, data: bytes) -> Case:
+    def decode(cls, data: bytes) -> CaseFile:
         """Parse a case file without verifying its bundles.
 
         Raises:
@@ -150,7 +150,7 @@ def _read_bundles(reader: ArrayReader, name: str, most: int) -> tuple[bytes, ...
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class CaseEntry:
     """A logged attestation with its log index, author, time in milliseconds, ID and predicate."""
 
     index: int
@@ -163,7 +163,7 @@ class Entry:
 
 
 @dataclass(frozen=True, slots=True)
-class OpenedCase:
+class VerifiedCase:
     """A verified case file. ``key`` is None if the secret or the beacon value fails its check.
 
     ``born`` is the last log index before the key could be known, and ``time`` its time in milliseconds. ``size`` is the
@@ -178,11 +178,11 @@ class OpenedCase:
     secret: str | None = field(repr=False)
     size: int
     group: str | None
-    beacon: Entry | None
+    beacon: CaseEntry | None
     born: int
     time: int
     key: bytes | None = field(repr=False)
-    logged: tuple[Entry, ...]
+    logged: tuple[CaseEntry, ...]
     rules: tuple[TestedRule, TestedRule]
 
     @property
@@ -191,15 +191,15 @@ class OpenedCase:
         return self.announced.verified.author
 
 
-class _Proven(NamedTuple):
+class _ProvenEntry(NamedTuple):
     """A verified bundle, its attestation if readable, and the last log index of its height."""
 
     verified: Verified
-    entry: Entry | None
+    entry: CaseEntry | None
     ending: int
 
 
-def open_case(case: Case, policy: Policy) -> OpenedCase:
+def open_case(case: CaseFile, policy: Policy) -> VerifiedCase:
     """Verify a case file against a trust policy. Violated test rules are reported in ``rules``, not raised.
 
     Raises:
@@ -224,12 +224,12 @@ def open_case(case: Case, policy: Policy) -> OpenedCase:
     if plan.entry.id != (announced.predicate.plan.digest or {}).get(STATEMENT):
         raise ProofError("COINS-14", "the test plan in the case file is not the plan that the announcement names")
     opened, same = _check_secret(announced, secret)
-    random, first = _check_drawn(announced, case, drawn, policy)
-    last = drawn[0] if drawn else _Proven(announced.verified, None, announced.ending)
+    random, first = _check_beacon(announced, case, drawn, policy)
+    last = drawn[0] if drawn else _ProvenEntry(announced.verified, None, announced.ending)
     key = None
     if opened is not None and random is not None:
         key = derive_key(base64.b64decode(opened.secret), announced.root, random)
-    return OpenedCase(
+    return VerifiedCase(
         genesis_hash=announced.verified.genesis_hash,
         announced=announced,
         plan=plan.entry.predicate,
@@ -246,7 +246,7 @@ def open_case(case: Case, policy: Policy) -> OpenedCase:
     )
 
 
-def read_logged(data: bytes, policy: Policy, case: OpenedCase) -> OpenedCase:
+def add_entry(data: bytes, policy: Policy, case: VerifiedCase) -> VerifiedCase:
     """Add a separately supplied bundle to a verified case.
 
     Raises:
@@ -260,25 +260,25 @@ def read_logged(data: bytes, policy: Policy, case: OpenedCase) -> OpenedCase:
     return replace(case, logged=(*case.logged, proven.entry))
 
 
-def _prove(data: bytes, policy: Policy) -> _Proven:
+def _prove(data: bytes, policy: Policy) -> _ProvenEntry:
     verified = verify_bundle(data, policy)
     if verified.ending is None:
         raise ProofError("COINS-14", f"the bundle of log entry {verified.index} has no date")
     statement = verified.statement
     predicate = None if statement is None else read_statement(statement)
     if statement is None or predicate is None:
-        return _Proven(verified, None, verified.ending.index)
+        return _ProvenEntry(verified, None, verified.ending.index)
     subjects, is_sealed = tuple(list_subjects(statement)), verified.kind is LeafKind.SEALED
     time, attestation_id = _time(verified), statement_id(statement)
-    entry = Entry(verified.index, verified.author, time, attestation_id, subjects, predicate, is_sealed)
-    return _Proven(verified, entry, verified.ending.index)
+    entry = CaseEntry(verified.index, verified.author, time, attestation_id, subjects, predicate, is_sealed)
+    return _ProvenEntry(verified, entry, verified.ending.index)
 
 
 def _time(verified: Verified) -> int:
     return 0 if verified.date is None else verified.date.time
 
 
-def _check_secret(announced: Announcement, proven: _Proven) -> tuple[WatermarkSecret | None, TestedRule]:
+def _check_secret(announced: Announcement, proven: _ProvenEntry) -> tuple[WatermarkSecret | None, TestedRule]:
     """Check that the revealed secret matches the announced commitment (COINS-02)."""
     verified, entry, places = proven.verified, proven.entry, {"leaf": proven.verified.index}
     places["coins"] = announced.verified.index
@@ -291,8 +291,8 @@ def _check_secret(announced: Announcement, proven: _Proven) -> tuple[WatermarkSe
     return entry.predicate, TestedRule(rule="COINS-02", state="held", note=say("finding.coins.rule.secret", **places))
 
 
-def _check_drawn(
-    announced: Announcement, case: Case, drawn: list[_Proven], policy: Policy
+def _check_beacon(
+    announced: Announcement, case: CaseFile, drawn: list[_ProvenEntry], policy: Policy
 ) -> tuple[bytes | None, TestedRule]:
     """Return the key's beacon value, and check that it is the first after the announcement (COINS-07)."""
     if not drawn and announced.predicate.institute is None:

@@ -7,7 +7,7 @@ from hashlib import sha256
 from typing import Any, Literal, TypeAlias, cast, get_args
 
 from glasslog.detection.grading import LEAD_BOUND, count_tries
-from glasslog.detection.watermark.case_file import OpenedCase
+from glasslog.detection.watermark.case_file import VerifiedCase
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, read_digests
 from glasslog.detection.watermark.score_table import Table
 from glasslog.detection.watermark.scoring import log10_p_bound, required_z_score
@@ -25,7 +25,7 @@ _TEXT_MAX = 2_000  # characters in a text field of an attestation
 
 
 def make_finding(
-    given: WatermarkInputs, case: OpenedCase, result: WatermarkResult, examiner: Organisation
+    given: WatermarkInputs, case: VerifiedCase, result: WatermarkResult, examiner: Organisation
 ) -> Statement:
     """Build the finding attestation of a test result, with numbers rounded conservatively.
 

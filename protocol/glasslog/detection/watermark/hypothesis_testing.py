@@ -12,7 +12,7 @@ from typing import Any, Literal, cast
 
 from glasslog.codec import Value
 from glasslog.detection.grading import LEAD_BOUND, Grade, count_tries, format_count, format_odds, grade
-from glasslog.detection.watermark.case_file import Entry, OpenedCase
+from glasslog.detection.watermark.case_file import CaseEntry, VerifiedCase
 from glasslog.detection.watermark.multiple_testing import LogCounts, is_for_case, list_tries
 from glasslog.detection.watermark.score_table import Table
 from glasslog.detection.watermark.scoring import (
@@ -67,12 +67,12 @@ class WatermarkResult:
     rules: tuple[TestedRule, ...]
     says: str
     does_not_show: str
-    logged: Entry | None
+    logged: CaseEntry | None
     lean: Correlation | None = None
     tries: tuple[Tries, ...] = ()
 
 
-def evaluate(given: WatermarkInputs, case: OpenedCase, counted: LogCounts | None) -> WatermarkResult:
+def evaluate(given: WatermarkInputs, case: VerifiedCase, counted: LogCounts | None) -> WatermarkResult:
     """Test a score table against the key of a verified case.
 
     ``counted`` comes from a full copy of the log. Without it the multiple-testing factor is unknown, and the grade is a
@@ -135,7 +135,7 @@ def read_digests(table: Table, name: str) -> Mapping[str, bytes]:
 
 
 def _describe_link(
-    case: OpenedCase, rules: Sequence[TestedRule], final_grade: Grade, log10_bound: float, count: int
+    case: VerifiedCase, rules: Sequence[TestedRule], final_grade: Grade, log10_bound: float, count: int
 ) -> str:
     """Describe a positive result, in words that also hold for indirect distillation and for scraped outputs."""
     use = case.announced.predicate.use
@@ -169,14 +169,14 @@ def _rule(code: str, state: State, note: str) -> TestedRule:
 # --- the rules ----------------------------------------------------------------------------------------
 
 
-def _is_about(entry: Entry, digests: Mapping[str, bytes]) -> bool:
+def _is_about(entry: CaseEntry, digests: Mapping[str, bytes]) -> bool:
     """Return whether an entry has the suspect as a subject, which is how the log indexes and counts it."""
     return any(digests.get(name) == digest for subject in entry.subjects for name, digest in subject.digest.items())
 
 
 def _check_logged(
-    digest: bytes, case: OpenedCase, entries: Sequence[Entry], counted: LogCounts | None
-) -> tuple[Entry | None, TestedRule]:
+    digest: bytes, case: VerifiedCase, entries: Sequence[CaseEntry], counted: LogCounts | None
+) -> tuple[CaseEntry | None, TestedRule]:
     """Find the commitment to the table and check that it precedes the reveal (specs/watermark.md, B14).
 
     A later table could be forged with the key. Each commitment covers one table for one secret, or an examiner could
@@ -207,12 +207,14 @@ def _check_logged(
     return logged, _rule("COINS-01", "held", note)
 
 
-def _find_reveal(case: OpenedCase, counted: LogCounts | None) -> int:
+def _find_reveal(case: VerifiedCase, counted: LogCounts | None) -> int:
     """Return the log index from which the secret counts as revealed: as logged, or when the case file was made."""
     return case.size if counted is None or counted.opened is None else min(case.size, counted.opened)
 
 
-def _check_age(case: OpenedCase, entries: Sequence[Entry], since: str | None, accusers: Collection[str]) -> TestedRule:
+def _check_age(
+    case: VerifiedCase, entries: Sequence[CaseEntry], since: str | None, accusers: Collection[str]
+) -> TestedRule:
     """Check that the suspect is newer than the key, according to the log or else to the examiner.
 
     Any entry about the suspect proves that it existed by then. Only a third party's entry shows that it is new.
@@ -234,7 +236,7 @@ def _check_age(case: OpenedCase, entries: Sequence[Entry], since: str | None, ac
     return _rule("COINS-03", "held", note)
 
 
-def _check_reveal(case: OpenedCase, entries: Sequence[Entry], counted: LogCounts | None) -> TestedRule:
+def _check_reveal(case: VerifiedCase, entries: Sequence[CaseEntry], counted: LogCounts | None) -> TestedRule:
     """Check that the suspect was logged before the secret was first revealed (specs/watermark.md, B15)."""
     if counted is None:
         return _rule("COINS-04", "unknown", say("finding.coins.rule.opening-unseen"))
@@ -247,7 +249,7 @@ def _check_reveal(case: OpenedCase, entries: Sequence[Entry], counted: LogCounts
 
 
 def _check_sources(
-    given: WatermarkInputs, case: OpenedCase, logged: Entry | None, counted: LogCounts | None
+    given: WatermarkInputs, case: VerifiedCase, logged: CaseEntry | None, counted: LogCounts | None
 ) -> TestedRule:
     """Check that the measurement's inputs predate the key, and that the examiner is not the owner."""
     owners = {case.owner} if counted is None else counted.owners
@@ -265,7 +267,7 @@ def _check_sources(
 
 
 def _check_reference(
-    given: WatermarkInputs, case: OpenedCase, counted: LogCounts | None, owners: Collection[str]
+    given: WatermarkInputs, case: VerifiedCase, counted: LogCounts | None, owners: Collection[str]
 ) -> tuple[bool, str]:
     """Check that the reference model is independent of the key, and return the reason.
 
@@ -286,7 +288,7 @@ def _check_reference(
     return False, say("finding.coins.rule.reference.unknown")
 
 
-def _list_unplanned(table: Table, case: OpenedCase) -> list[str]:
+def _list_unplanned(table: Table, case: VerifiedCase) -> list[str]:
     """Return the fields in which the plan used for measuring differs from the announced plan."""
     measured = table.about.get("plan")
     if table.layers != case.plan.layers:
@@ -308,7 +310,7 @@ def _to_json(value: Value) -> object:
     return value.hex() if isinstance(value, bytes) else value
 
 
-def _check_texts(table: Table, case: OpenedCase) -> TestedRule:
+def _check_texts(table: Table, case: VerifiedCase) -> TestedRule:
     """Check that the test texts are not watermarked themselves, which would cause a false positive."""
     if table.texts and case.key is not None:
         z = correlate(table.of_texts(), case.key).z
@@ -319,7 +321,7 @@ def _check_texts(table: Table, case: OpenedCase) -> TestedRule:
     return _rule("COINS-06", "unknown", say("finding.coins.rule.texts.unknown"))
 
 
-def _check_beacon(rule: TestedRule, case: OpenedCase, counted: LogCounts | None) -> TestedRule:
+def _check_beacon(rule: TestedRule, case: VerifiedCase, counted: LogCounts | None) -> TestedRule:
     """Confirm against the full log that the key's beacon value was the institute's first after the announcement."""
     if counted is None or case.beacon is None or rule.state == "broken":
         return rule

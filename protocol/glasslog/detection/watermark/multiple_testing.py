@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from glasslog.detection.watermark.case_file import Entry, OpenedCase
+from glasslog.detection.watermark.case_file import CaseEntry, VerifiedCase
 from glasslog.predicates.examination import GradedFinding, Tries
 from glasslog.predicates.values import STATEMENT
 from glasslog.sentences import say
@@ -38,14 +38,19 @@ class LogCounts:
     statements: int
     opened: int | None = None
     drawn: int | None = None
-    suspect: tuple[Entry, ...] = ()
-    reference: Entry | None = None
+    suspect: tuple[CaseEntry, ...] = ()
+    reference: CaseEntry | None = None
     tables: int = 0
     sealed: Mapping[str, int] = field(default_factory=dict[str, int])
 
 
 def list_tries(
-    case: OpenedCase, entries: Sequence[Entry], logged: Entry | None, counted: LogCounts | None, *, named: int = 0
+    case: VerifiedCase,
+    entries: Sequence[CaseEntry],
+    logged: CaseEntry | None,
+    counted: LogCounts | None,
+    *,
+    named: int = 0,
 ) -> tuple[Tries, ...]:
     """Return the factors of N.
 
@@ -75,7 +80,7 @@ def list_tries(
 
 
 def _count_measurements(
-    case: OpenedCase, entries: Sequence[Entry], logged: Entry | None, counted: LogCounts | None, *, named: int
+    case: VerifiedCase, entries: Sequence[CaseEntry], logged: CaseEntry | None, counted: LogCounts | None, *, named: int
 ) -> int:
     """Count the suspect's measurements before the reveal, plus one for each additional reference model.
 
@@ -95,7 +100,7 @@ def _count_measurements(
     return max(1, found) + max(0, len(case.plan.references) - 1)
 
 
-def is_for_case(finding: GradedFinding, case: OpenedCase) -> bool:
+def is_for_case(finding: GradedFinding, case: VerifiedCase) -> bool:
     """Return whether a finding belongs to this case's secret or plan."""
     named = {
         (resource.digest or {}).get(STATEMENT) for resource in (finding.reference, finding.plan) if resource is not None

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from glasslog.detection.watermark.case_file import Case
+from glasslog.detection.watermark.case_file import CaseFile
 from glasslog.detection.watermark.score_table import Table, make_table
 from glasslog.detection.watermark.scoring import correlate, max_z_score
 from system.fuzz.mutators import mutate_bytes, mutate_cbor
@@ -17,7 +17,7 @@ def run_table(data: bytes) -> None:
 
 
 def run_case(data: bytes) -> None:
-    case = Case.decode(data)
+    case = CaseFile.decode(data)
     with accepted():
         assert case.encode() == data, "accepted, and encoded otherwise"
 
@@ -29,8 +29,8 @@ def _list_tables() -> list[bytes]:
 
 def _list_cases() -> list[bytes]:
     return [
-        Case(b"plan", b"coins", b"secret", (b"drawn", b"before"), (b"logged",)).encode(),
-        Case(b"", b"", b"").encode(),
+        CaseFile(b"plan", b"coins", b"secret", (b"drawn", b"before"), (b"logged",)).encode(),
+        CaseFile(b"", b"", b"").encode(),
     ]
 
 
