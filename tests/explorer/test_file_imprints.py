@@ -1,4 +1,4 @@
-"""The page compares a dropped model with imprints as ``trace`` does, or says less (specs/fingerprint.md, F11, F12)."""
+"""The page compares a dropped model with fingerprints like ``model match``, or says less (specs/fingerprint.md, F11, F12)."""
 
 from __future__ import annotations
 
@@ -227,7 +227,7 @@ def cases(tmp_path_factory: pytest.TempPathFactory) -> dict[str, tuple[Case, lis
     return list_cases(tmp_path_factory.mktemp("cases"))
 
 
-def test_the_page_says_what_trace_says(cases: dict[str, tuple[Case, list[str]]]) -> None:
+def test_the_page_says_what_model_match_says(cases: dict[str, tuple[Case, list[str]]]) -> None:
     """F6 to F9: word for word."""
     answers = dict(zip(cases, ask("files", [case.question() for case, _ in cases.values()]), strict=True))
     for name, (case, verdicts) in cases.items():

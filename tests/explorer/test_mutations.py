@@ -1,4 +1,4 @@
-"""Both verifiers judge changed inputs alike: also those that a corrupt author and quorum have signed anew."""
+"""Both verifiers judge changed inputs alike: also those that a corrupt author and quorum have signed again."""
 
 from __future__ import annotations
 

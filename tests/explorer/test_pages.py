@@ -117,7 +117,7 @@ def test_a_digest_is_found_as_people_paste_it(reader: Reader, site: Host) -> Non
     for said in (
         "No attestation with this digest",
         "not an accusation",
-        "The first 4,096 lines",
+        "The first 4,096 entries",
         "One entry is sealed",
     ):
         assert said in reader.told
@@ -134,11 +134,11 @@ def test_long_lists_come_by_pages(reader: Reader, site: Host) -> None:
 
 
 def test_a_withdrawal_stands_above_the_answers(reader: Reader, tmp_path: Path) -> None:
-    told = tell(Story().add("taken back", Step(LAB, withdrawal_of("tuned"))))
+    told = tell(Story().add("withdrawal", Step(LAB, withdrawal_of("tuned"))))
     with host(write_site(told.world, tmp_path)) as site:
         for place in (MODEL, f"search/{root('tuned').hex()}"):
             reader.open(site.address, place)
-            assert str(told.indices["taken back"]) in reader.page.locator(".warnings").inner_text()
+            assert str(told.indices["withdrawal"]) in reader.page.locator(".warnings").inner_text()
             assert reader.told.index("Warnings") < reader.told.index("What was it trained on")
 
 

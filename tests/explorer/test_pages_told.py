@@ -238,14 +238,17 @@ def test_family_goes_down_through_runs_too(told: dict[str, Told]) -> None:
     ]
 
 
-def test_data_set_keeps_the_word_of_its_lab_apart_from_that_of_others(told: dict[str, Told]) -> None:
+def test_dataset_keeps_the_word_of_its_lab_apart_from_that_of_others(told: dict[str, Told]) -> None:
     files = told["files"]
     answers = files("dataset", root("corpus"))["answers"]
     assert [one["says"] for one in answers] == [
         f"“corpus” is crawled, says {LAB}.",
         f"“corpus” is under CC-BY-4.0, says {LAB}.",
         f"{LAB} grants everybody terms of use for “corpus”. Lab One allows everybody: train. Not allowed: distribute.",
-        f"{OTHER_LAB} grants everybody terms of use for “corpus”. Press allows everybody: train. Not allowed: distribute.",
+        (
+            f"{OTHER_LAB} grants everybody terms of use for “corpus”."
+            " Press allows everybody: train. Not allowed: distribute."
+        ),
         f"{LAB} says that it honoured the opt-outs that it found. Where it looked: robots.txt.",
         f"Yes, pseudonymised, says {LAB}.",
     ]

@@ -111,6 +111,6 @@ def ungroup(*texts: str) -> list[str]:
     return [re.sub(r"(?<=\d),(?=\d)", "", text) for text in texts]
 
 
-def test_rules_of_coins_are_explained_as_their_codes_are() -> None:
+def test_watermark_rules_are_explained_as_their_codes_are() -> None:
     codes = list_families()["COINS"].codes
     assert all(say(f"site.claims.rule.{one.rule}") == codes[one.rule].meaning for one in GRADED.rules)

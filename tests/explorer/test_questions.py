@@ -1,4 +1,4 @@
-"""What a reader asks beyond the log, in a browser: whether a text is in a data set, and what weights resemble."""
+"""What a reader asks beyond the log, in a browser: whether a text is in a dataset, and what weights resemble."""
 
 from __future__ import annotations
 
