@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from explorer.attributed import AUTHORS, VECTORS, WEIGHTS, Json, generate, make_story
-from explorer.telling import Question, tell
+from explorer.competing_logs import AUTHORS, VECTORS, WEIGHTS, Json, generate, make_story
+from explorer.page_content import Question, tell
 from glasslog.claims import Judgement
 from glasslog.claims.answers import answer_about
 from glasslog.claims.lineage import Lineage, trace

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from explorer.javascript import ask
-from explorer.judges import plain, tell_cosigners, tell_member, tell_statement
 from explorer.mirrors import write_mirror
+from explorer.python_verifier import plain, tell_cosigners, tell_member, tell_statement
 from explorer.varied_log import VariedLog
 from glasslog.block import build_block
 from glasslog.bundle.builder import make_dated_bundle

@@ -13,7 +13,7 @@ import pytest
 from playwright.sync_api import Browser
 
 from explorer.browser import read
-from explorer.indexed import main as make_long_log
+from explorer.indexed_logs import main as make_long_log
 from glasslog_explorer.page import make_page
 
 LINE = {"offline": False, "latency": 50, "downloadThroughput": 20_000_000 // 8, "uploadThroughput": 20_000_000 // 8}

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from explorer.judges import Case, compare
+from explorer.python_verifier import Case, compare
 from explorer.test_vectors import READERS, as_text, list_cases
 from explorer.varied_log import BY_FIELDS, SECRET, WHOLE, VariedLog
 from glasslog import codec, cose, merkle

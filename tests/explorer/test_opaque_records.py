@@ -14,9 +14,9 @@ from typing import Any
 import numpy as np
 import pytest
 
-from explorer.asking import Attested, attest, command, given
 from explorer.javascript import ask
 from explorer.test_text_answers import check_by_both
+from explorer.text_questions import Attested, attest, command, given
 from support.warc_files import write_warc
 
 TEXT = "The ferry left the harbour before the fog had lifted."

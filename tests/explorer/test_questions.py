@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
-from explorer.asking import attest, command
 from explorer.browser import Reader, host
 from explorer.sites import write_site
+from explorer.text_questions import attest, command
 from glasslog.statement import Statement, from_json
 from glasslog_lab.detection.fingerprint.attestations import make_fingerprint_attestation
 from glasslog_lab.detection.fingerprint.extraction import compute_fingerprint

@@ -11,9 +11,9 @@ from typing import Any, cast
 
 import pytest
 
-from explorer.indexed import bundles_of, export, grow, make_long_mirror, vouch, write_model
+from explorer.indexed_logs import bundles_of, export, grow, make_long_mirror, vouch, write_model
 from explorer.javascript import ask
-from explorer.searched import DIGESTS, INSTITUTES, TEXTS, TYPES, Scanned, fill, fits, make_sealed, scan
+from explorer.search_log import DIGESTS, INSTITUTES, TEXTS, TYPES, Scanned, fill, fits, make_sealed, scan
 from glasslog import codec, merkle
 from glasslog.search_index.keys import list_terms
 from glasslog.search_index.range_lists import IndexHead

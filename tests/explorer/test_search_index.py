@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from explorer.indexed import bundles_of, vouch
-from explorer.searched import INSTITUTES, fill
+from explorer.indexed_logs import bundles_of, vouch
+from explorer.search_log import INSTITUTES, fill
 from glasslog.search_index.keys import list_words
 from glasslog.search_index.range_lists import IndexHead
 from glasslog.search_index.shards import LARGE, SMALL, Range, cut_ranges

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from explorer.javascript import ask
-from explorer.searched import fill
+from explorer.search_log import fill
 from glasslog.entry import number_entry
 from glasslog.rule_versions import NEWEST
 from glasslog.search_index.keys import list_terms, list_words

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
+from explorer.attested_log import COPIES, LISTED, list_files, make_indexed_world, state
 from explorer.mirrors import write_mirror
-from explorer.stated_log import COPIES, LISTED, list_files, make_indexed_world, state
 from glasslog.policy import write_addresses
 from glasslog_cli.__main__ import run
 from glasslog_explorer.page import find_network, make_page

@@ -13,7 +13,7 @@ import pytest
 import trio
 from structlog.testing import capture_logs
 
-from explorer.stated_log import COPIES, LISTED, list_files, make_indexed_world, state
+from explorer.attested_log import COPIES, LISTED, list_files, make_indexed_world, state
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.membership import read_genesis
 from glasslog.search_index.range_lists import IndexHead

@@ -14,9 +14,9 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from explorer.asking import Attested, attest, command, given
-from explorer.indexed import export
+from explorer.indexed_logs import export
 from explorer.javascript import ask
+from explorer.text_questions import Attested, attest, command, given
 from glasslog.errors import ProtocolError
 from glasslog.records import Exclusion, Inclusion, encode_proof
 from glasslog.records.text_lookup import TextAnswer, encode_answer, parse_answer, parse_question

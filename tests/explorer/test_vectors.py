@@ -13,7 +13,7 @@ from typing import Any
 from unittest import mock
 
 from explorer.javascript import ask
-from explorer.judges import Case, compare
+from explorer.python_verifier import Case, compare
 from glasslog import codec, merkle, tiles
 from glasslog.errors import DecodeError
 from glasslog.membership import Membership

@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 import zstandard
 
-from explorer.asking import attest, command
+from explorer.text_questions import attest, command
 from glasslog.detection.overlap.ngrams import decode_texts, split_words
 from glasslog.records import record_digest, unicode
 from glasslog_host.errors import OperatingError

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from explorer.indexed import bundles_of, export, grow, make_blocks, vouch
+from explorer.indexed_logs import bundles_of, export, grow, make_blocks, vouch
 from explorer.mirrors import write_mirror
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.checkpoint import Checkpoint

@@ -14,7 +14,7 @@ from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from threading import Lock
 
-from explorer.indexed import write_long_mirror
+from explorer.indexed_logs import write_long_mirror
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.predicates.base import Subject

@@ -1,4 +1,4 @@
-/** Says of each input what the verifier reads in it, or that it refuses. `explorer/judges.py` does so in Python. */
+/** Says of each input what the verifier reads in it, or that it refuses. `explorer/python_verifier.py` does so in Python. */
 
 import { json } from "node:stream/consumers";
 import { readBundle } from "../../../node/glasslog_explorer/verifier/bundle.ts";

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from explorer import asking
+from explorer import text_questions
 from explorer.javascript import ask
 from glasslog_lab.datasets.canonical_json import write
 from glasslog_lab.datasets.record import _normalise_text
@@ -59,7 +59,7 @@ def test_browser_and_python_make_the_same_digests_of_odd_texts() -> None:
         texts.append(text)
 
     collect()
-    said = ask("records", [{"do": "digest", "text": asking.given(text)} for text in texts])
+    said = ask("records", [{"do": "digest", "text": text_questions.given(text)} for text in texts])
     for text, one in zip(texts, said, strict=True):
         assert (one["name"] if isinstance(one, dict) else one) == digest_in_python(text), ascii(text)[:200]
     assert {one[5] for one in said if isinstance(one, list)} == {None, "number", "newer", "long"}

@@ -12,7 +12,7 @@ from typing import Any
 import numpy as np
 import pytest
 
-from explorer.indexed import bundles_of, export, grow, vouch
+from explorer.indexed_logs import bundles_of, export, grow, vouch
 from explorer.javascript import ask
 from glasslog.entry import number_entry
 from glasslog.statement import Statement, encode_statement

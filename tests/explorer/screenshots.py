@@ -1,4 +1,4 @@
-"""Pictures of every page at three widths, light and dark, to be looked at: ``python -m explorer.pictures DIR``."""
+"""Pictures of every page at three widths, light and dark, to be looked at: ``python -m explorer.screenshots DIR``."""
 
 from __future__ import annotations
 

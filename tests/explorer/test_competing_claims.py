@@ -7,8 +7,8 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import Browser
 
-from explorer.attributed import AUTHORS, VECTORS, make_story
 from explorer.browser import Host, Reader, host, read
+from explorer.competing_logs import AUTHORS, VECTORS, make_story
 from explorer.sites import write_site
 from explorer.test_pages import HOSTILE, OURS, SHOWN, SIDEWAYS, find_barriers
 from support.claims_ledger import Story, root

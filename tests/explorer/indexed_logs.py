@@ -1,4 +1,4 @@
-"""Logs with a search index. ``python -m explorer.indexed FOLDER [ENTRIES]`` makes a long one for measurements."""
+"""Logs with a search index. ``python -m explorer.indexed_logs FOLDER [ENTRIES]`` makes a long one for measurements."""
 
 from __future__ import annotations
 

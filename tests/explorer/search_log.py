@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import Any
 
-from explorer.indexed import grow, make_blocks
+from explorer.indexed_logs import grow, make_blocks
 from glasslog import codec
 from glasslog.entry import LeafKind, SealedEntry, StatementEntry, decode_leaf, entry_prefix, number_entry
 from glasslog.statement import STATEMENT_TYPE, decode_statement, encode_statement, from_json, to_json

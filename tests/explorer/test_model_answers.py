@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from explorer.telling import list_edges, list_said, tell
+from explorer.page_content import list_edges, list_said, tell
 from glasslog.claims import Judgement
 from glasslog.claims.answers import answer_about
 from glasslog.claims.findings import list_examinations

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from explorer.telling import Question, list_said, outline, tell
+from explorer.page_content import Question, list_said, outline, tell
 from glasslog.claims.attestations import Claims
 from glasslog.entry import number_entry
 from glasslog.predicates.base import Predicate, Subject
