@@ -26,8 +26,8 @@ def test_check_refuses_new_keys_in_the_own_name_that_do_not_lie_here(
         assert run([*CHANGE, "propose", "--self", "-o", f"../{who}.change"]) == 0
     peers = [{"name": node.name, "connected": True, "height": 0, "standing": "votes"} for node in others]
     status, epoch = {"name": own.name, "height": 0, "peers": peers}, Epoch(net.genesis.membership)
-    here = check_change._Here(status, {"standing": "votes"}, epoch, frozenset(), size=0, handover={})
-    monkeypatch.setattr(check_change, "_look", lambda *_: here)  # what the node answers
+    here = check_change._LocalState(status, {"standing": "votes"}, epoch, frozenset(), size=0, handover={})
+    monkeypatch.setattr(check_change, "_read_local_state", lambda *_: here)  # what the node answers
     monkeypatch.chdir(own.folder)
     assert run([*CHANGE, "check", f"../{own.name}.change"]) == 0
     assert run([*CHANGE, "check", "../thief.change"]) == 2

@@ -109,7 +109,7 @@ def test_misuse_is_status_2_with_a_hint(arguments: list[str], capsys: pytest.Cap
 
 def test_misspelt_command_gets_the_nearest_one(capsys: pytest.CaptureFixture[str]) -> None:
     run(["statsu"])
-    assert "Did you mean 'status'?" in capsys.readouterr().err
+    assert "Did you mean 'glasslog node status' or " in capsys.readouterr().err
 
 
 # --- how commands end ------------------------------------------------------------------------------------
@@ -208,7 +208,7 @@ def test_operating_fault_is_one_line_from_a_shell(tmp_path: Path) -> None:
     assert (result.returncode, result.stdout) == (2, "")
     assert (
         result.stderr
-        == f"FILE-01 cannot read {tmp_path}/none.toml: no such file or directory. Next: pass the right --config FILE\n"
+        == f"FILE-01 cannot read {tmp_path}/none.toml: no such file or directory. Next: pass the right configuration file with --node FILE\n"
     )
 
 
@@ -254,7 +254,7 @@ def test_testnet_new_prints_one_object(tmp_path: Path) -> None:
 
 def test_trust_show_says_quorum_names_and_fingerprints(testnet: testnets.Testnet, tmp_path: Path) -> None:
     said = glasslog("trust", "show", str(testnet.policy_path))
-    assert "when 3 of these 4 validators cosigned it" in said.stdout
+    assert "when 3 of these 4 validators have cosigned it" in said.stdout
     value = json.loads(glasslog("trust", "show", str(testnet.policy_path), "--json").stdout)
     assert [each["jurisdiction"] for each in value["validators"]] == ["BR", "DE", "FR", "JP"]
     assert all(each["mldsa44"] in said.stdout for each in value["validators"])
@@ -334,7 +334,7 @@ def test_submit_reads_standard_input_and_tells_refusals(office: Office, tmp_path
         assert good.stdout.endswith("1 attestation(s) durably taken\n")
         bad = await shell("submit", "-", stdin='[{"_type": "x"}]')
         assert (bad.returncode, bad.stdout) == (2, "")
-        assert bad.stderr.startswith("STMT-08 statement 0: ")
+        assert bad.stderr.startswith("STMT-08 attestation 0: ")
         shell.token.write_text("w" * 32)
         wrong = await shell("submit", "-", stdin="{}")
         assert wrong.stderr.startswith("HTTP-02 ")
@@ -362,7 +362,7 @@ def test_status_of_a_node_that_is_down_says_how_to_start_it_or_that_its_disk_is_
     assert run(["status", "--config", str(config)]) == EXIT_UNABLE
     said = capsys.readouterr().err
     assert said.startswith("CLIENT-01 ")
-    assert said.endswith(f": glasslog node run --config {config}\n")
+    assert said.endswith(f": glasslog node run --node {config}\n")
     monkeypatch.setattr("glasslog_store.environment.free_bytes", lambda _: 0)
     assert run(["status", "--config", str(config)]) == EXIT_UNABLE
     assert capsys.readouterr().err.startswith("STORE-05 the disk of ")

@@ -157,7 +157,9 @@ _WAYS = {"by_model": "by its probabilities", "by_text": "by its text"}
 
 
 def _name_setting(evasion: str, share: float) -> str:
-    return f"{100 * share:.0f} % outputs" + f", {evasion}" * bool(evasion)
+    from glasslog_trials.calibration.labels import describe
+
+    return f"{100 * share:.0f} % outputs" + f", {describe(evasion)}" * bool(evasion)
 
 
 def _print_students(results: Results) -> None:

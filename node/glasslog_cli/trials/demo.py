@@ -165,7 +165,7 @@ def _show_lineage(story: TrainingOutcome, tell: PrintLine) -> None:
     tell("")
     tell(f"lineage of {story.trained.weights.name} (SHA-256 {lineage.file[:16]}…), read from {story.holder}:")
     for link in lineage.links:
-        head = f"  {link.index:3}  {link.kind:12}  "
+        head = f"  {link.index:3}  {link.label:12}  "
         line = f"{head}{link.says}; {link.shows}"
         if len(line) <= width:
             tell(line)
