@@ -39,6 +39,7 @@ from glasslog.reconfiguration.messages import (
     Approval,
     Candidate,
     Change,
+    Decision,
     Stopped,
     approval_bytes,
     candidate_bytes,
@@ -121,7 +122,7 @@ def test_every_leaf_is_in_the_grammar_of_its_rules(leaf: Leaf) -> None:
         signed,
         proposals.map(m.Proposal.encode),
         certificates.map(wire.encode_certificate),
-        decisions.map(m.Decision.encode),
+        decisions.map(Decision.encode),
         closings.map(ClosingStatement.encode),
         closings.map(lambda closing: closing.signed_bytes(H)),
     )
@@ -195,7 +196,7 @@ _CERTIFICATE = m.Certificate(1, 2, m.VoteKind.NOTARIZE, H, (0, 2), (S, S))
 _VALIDATOR = Member("v", Role.VALIDATOR, "DE", H, H, H, H, bytes(1312), H, H, 1, 2)
 _OBSERVER = Member("o", Role.OBSERVER, "BR", H, None, None, None, None, None, None, 0, 0)
 _CHANGE = Change(H, 1, H, H, 2, H, tokens=(("v", H),))
-_DECISION = m.Decision(_CHANGE, (Approval("v", Stopped.CLOSED, S),))
+_DECISION = Decision(_CHANGE, (Approval("v", Stopped.CLOSED, S),))
 _CLOSING = ClosingStatement("v", 1, True, _CERTIFICATE, 5, H, S)
 
 _LEAVES: list[Leaf] = [
@@ -233,7 +234,7 @@ READ: list[tuple[bytes, Callable[[bytes], object]]] = [
     (_EVIDENCE, decode_evidence),
     (_PROPOSAL.encode(), wire.decode_proposal),
     (wire.encode_certificate(_CERTIFICATE), wire.decode_certificate),
-    (_DECISION.encode(), m.decode_decision),
+    (_DECISION.encode(), decode_decision),
     (_CLOSING.encode(), decode_closing),
 ]
 SIGNED = [

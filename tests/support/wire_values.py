@@ -26,7 +26,7 @@ from glasslog.entry import (
     decode_leaf,
 )
 from glasslog.errors import DecodeError
-from glasslog.reconfiguration.messages import Approval, Change, Stopped
+from glasslog.reconfiguration.messages import Approval, Change, Decision, Stopped
 from glasslog.rule_versions import FIRST, NEWEST, Rules
 
 uints = st.one_of(
@@ -180,7 +180,7 @@ certificates = st.builds(
     uints, uints, kinds_and_digests, st.dictionaries(uints, signatures, max_size=5),
 )  # fmt: skip
 decisions = st.builds(
-    m.Decision,
+    Decision,
     changes,
     st.lists(st.builds(Approval, names, st.sampled_from(Stopped), signatures), max_size=3).map(tuple),
 )

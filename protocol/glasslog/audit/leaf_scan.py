@@ -150,7 +150,7 @@ class LeafScan:
         """Check the next run of leaves.
 
         Raises:
-            TrackLostError: The scan cannot continue.
+            ScanAbortedError: The scan cannot continue.
         """
         if run.first_index != self.index:
             fact = f"the next leaves in this copy begin at {run.first_index}"
@@ -245,7 +245,7 @@ class LeafScan:
         """Parse the genesis and membership leaves, once the last one has been read.
 
         Raises:
-            TrackLostError: They are invalid.
+            ScanAbortedError: They are invalid.
         """
         try:
             if not self._founding:
@@ -421,7 +421,7 @@ class LeafScan:
         """Stop the scan at a reconfiguration that needs newer software.
 
         Raises:
-            TrackLostError: The reconfiguration needs newer software.
+            ScanAbortedError: The reconfiguration needs newer software.
         """
         try:
             read_change(change)
@@ -436,7 +436,7 @@ class LeafScan:
         """Return the epoch that begins after the open height, or None if that height is not a reconfiguration.
 
         Raises:
-            TrackLostError: The next epoch's members cannot be determined.
+            ScanAbortedError: The next epoch's members cannot be determined.
         """
         if not self._change:
             return None

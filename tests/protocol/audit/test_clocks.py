@@ -82,7 +82,7 @@ def test_nobody_bounds_a_date_whom_no_policy_knows() -> None:
     """Anybody can found a log whose validators all say so."""
     report = audit(dated().source())
     assert str(report.newest) == "2027-01-15T08:00:00Z, claimed by the leader"
-    assert "nothing confirms whose validators" in report.clocks[-1].fact
+    assert "no trust policy confirms these validators" in report.clocks[-1].fact
 
 
 def test_no_later_than_is_what_holds_even_if_a_leader_dated_back() -> None:
@@ -149,7 +149,7 @@ def test_a_leader_may_have_dated_back_where_dates_have_no_lower_bound() -> None:
     )
     assert (report.verdict, report.status) == (Verdict.INTACT, 0)
     assert report.clocks[1].fact == (
-        "claimed by the leaders: 0 validators say that they vote by the clock rule, and it takes 3"
+        "claimed by the leaders: 0 validators have declared the clock rule, and 3 are needed"
     )
 
 

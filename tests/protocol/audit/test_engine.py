@@ -370,7 +370,7 @@ def test_entered_evidence_is_judged_and_breaks_nothing(convicts: bool) -> None:
     world.publish()
     report = judge(world.source(), world)
     assert report.status == 0
-    said = f"convicts {accused} of double-finalize" if convicts else "proves no misbehaviour"
+    said = f"proves double-finalize by {accused}" if convicts else "proves no misbehaviour"
     assert [notice for notice in report.notices if f"leaf {MEMBERS}" in notice and said in notice]
 
 

@@ -104,9 +104,9 @@ def test_bundle_shows_who_stated_what_and_by_when() -> None:
     assert verified.author_time == START + 5
     sentence = verified.sentence("noon")
     assert f"At size {verified.size}, finalized by institute-0.example (DE)" in sentence
-    assert f"author {LAB} had stated" in sentence
+    assert f"author {LAB} had attested" in sentence
     assert "no later than noon" in sentence
-    assert sentence.endswith("This does not show that the statement is true.")
+    assert sentence.endswith("This does not show that the attestation is true.")
 
 
 @pytest.mark.parametrize("index", range(FIRST, 22))

@@ -102,7 +102,7 @@ def test_words_say_what_the_date_rests_on() -> None:
     assert "no later than noon. Its date in the log is 2027-01-15T08:00:00Z, claimed by the leader." in early.sentence(
         "noon"
     )
-    words = "Its date in the log is 2027-01-15T08:00:00Z, within 30 s: 3 of 4 validators had said"
+    words = "Its date in the log is 2027-01-15T08:00:00Z, within 30 s: 3 of 4 validators had declared"
     assert words in late.sentence("noon")
     assert "noon" not in late.sentence("noon")
 
@@ -143,7 +143,7 @@ def test_only_validators_that_had_said_so_bound_a_date() -> None:
     last = entries(world)[-1]
     lab, *said = (world.place(index) for index in (last, *told(world)))
     assert "is not a clock-rule declaration" in refuse(last, lambda date: replace(date, rules=(*date.rules[:2], lab)))
-    assert "each once" in refuse(last, lambda date: replace(date, rules=date.rules[:1] * 3))
+    assert "repeated or not in log order" in refuse(last, lambda date: replace(date, rules=date.rules[:1] * 3))
     assert "a second clock-rule declaration" in refuse(
         last, lambda date: replace(date, rules=(said[0], said[1], said[4]))
     )

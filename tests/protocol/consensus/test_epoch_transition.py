@@ -334,7 +334,7 @@ def test_a_late_validator_cosigns_the_hand_over_before_any_larger_size(has_vouch
     if not has_vouched:  # else it cosigned this size with its old keys
         replica.publication.intent = None
     replica.publication.published = PublishedNote(state.size + 9, b"")
-    checkpoints = CheckpointPublisher(replica)
+    checkpoints = CheckpointPublisher(replica, replica.handover)
     for more in (10, 20):
         checkpoints.cosign(replace(state, edge=state.edge.extend(bytes(32 * more))[0]), WALL)
     intents = [record.size for record in records(bench.step(Tick())) if isinstance(record, CosignIntent)]

@@ -162,7 +162,7 @@ def test_flood_of_false_accusations_does_not_hide_the_true_one() -> None:
     source = world.source()
     source.kept = None
     notices = audit(source).notices
-    assert [notice for notice in notices if f"convicts {true.accused} of {true.fault.value}" in notice]
+    assert [notice for notice in notices if f"proves {true.fault.value} by {true.accused}" in notice]
     assert [notice for notice in notices if "more evidence entries" in notice] == [
         f"{1_100 - EVIDENCE_MAX} more evidence entries were not checked: the limit is {EVIDENCE_MAX} per author"
     ]

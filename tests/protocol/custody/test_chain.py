@@ -224,5 +224,5 @@ def test_shards_merge_whatever_order_they_come_in() -> None:
     assert shards_root(shards) == shards_root(shards[::-1])
     assert shards_root(shards[1:]) != shards_root(shards)
     assert merge_ranks([params(1), params(2)]) != merge_ranks([params(2), params(1)])
-    with pytest.raises(ValueError, match="one place"):
+    with pytest.raises(ValueError, match="same rank, name and offset"):
         shards_root([*shards, shards[0]])

@@ -265,7 +265,7 @@ def test_hand_over_that_leaves_an_epoch_out_is_refused() -> None:
 def test_epoch_that_ended_without_its_own_note_leads_nowhere() -> None:
     repaired = replace(second().hand_over, closing=b"")
     caught = refused(lambda: founded().follow(serve(second()), [repaired.encode()]))
-    assert (caught.code, "glasslog trust show" in caught.next_step) == ("LIGHT-14", True)
+    assert (caught.code, "glasslog log policy show" in caught.next_step) == ("LIGHT-14", True)
 
 
 @dataclass

@@ -214,7 +214,7 @@ def test_validators_of_different_checkpoints_are_not_added_up() -> None:
 
 def test_key_of_two_names_and_threshold_of_none_are_refused() -> None:
     receipts, keys = make_quorum()
-    with pytest.raises(ValueError, match="one validator"):
+    with pytest.raises(ValueError, match="two validators share a key"):
         count_signers(receipts, ENTRY, ORIGIN, {**keys, "again": keys["institute-0"]}, needed=1)
     with pytest.raises(ValueError, match="at least 1"):
         count_signers(receipts, ENTRY, ORIGIN, keys, needed=0)

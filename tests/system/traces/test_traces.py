@@ -1,4 +1,4 @@
-"""Golden transcripts of the agreement: each script tells one story, and today's core must tell it word for word.
+"""Golden transcripts of consensus: each script tells one story, and today's core must tell it word for word.
 
 ``GLASSLOG_UPDATE_TRACES=1`` rewrites them; the difference is then read, not trusted.
 """
