@@ -131,18 +131,18 @@ def test_weights_cited_through_two_authors_keep_each_name_and_withdrawal() -> No
     output, asked = assess("merged"), f"{root('merged').hex()} {LOG}"
     assert f"Its lineage cites “Aurora”, which {LAB} withdrew as of 2027-03-01. Reason: safety." in output
     (withdrawn,) = [line for line in output.splitlines() if "WITHDRAWN" in line]
-    assert f"model Aurora {PUBLIC[:16]}, entered by {LAB}" in withdrawn
+    assert f"model Aurora {PUBLIC[:16]}, logged by {LAB}" in withdrawn
     listed = json.loads(run_command(f"lineage {asked} --json")[1])["withdrawn_sources"]
     assert [(node["author"], node["name"]) for node in listed] == [(LAB, "Aurora")]
     for form in ("svg", "prov-json"):
-        assert f"Aurora, entered by {LAB}" in run_command(f"lineage {asked} --format {form}")[1], form
+        assert f"Aurora, attested by {LAB}" in run_command(f"lineage {asked} --format {form}")[1], form
 
 
 def test_correction_keeps_its_author_first() -> None:
     assessed = glasslog.assess(root("corrected").hex(), log="log", policy="policy")
     assert [claim["name"] for claim in assessed.claims] == ["original", "copy"]
     assert assessed.claims[0]["index"] < assessed.claims[1]["index"]
-    assert f"; {LAB} entered them first" in assess("corrected")
+    assert f"; {LAB} attested them first" in assess("corrected")
 
 
 def test_match_by_digest_is_marked_and_each_sentence_names_its_model() -> None:
@@ -164,13 +164,13 @@ def test_examiner_who_entered_a_suspect_is_not_its_owner_and_keeps_its_words() -
     answers = assess("suspect").partition("\nlineage\n")[0]
     assert f"{EXAMINER} entered them" in answers
     assert "“suspect” is linked with “the original”" in answers
-    assert f"{EXAMINER} itself entered what it examined." in answers
+    assert f"{EXAMINER} itself entered the suspect that it tested." in answers
 
 
 def test_drawing_and_prov_have_each_claim() -> None:
     drawing = ET.fromstring(run_command(f"lineage {PUBLIC} {LOG} --format svg")[1])
     texts = [text.text for text in drawing.iter("{http://www.w3.org/2000/svg}text")]
-    assert texts.index(ORDER) < texts.index("gpt2") < texts.index(f"entered by {LAB}")
+    assert texts.index(ORDER) < texts.index("gpt2") < texts.index(f"attested by {LAB}")
     prov = json.loads(run_command(f"lineage {PUBLIC} {LOG} --format prov-json")[1])
     entries = [
         (each["prov:label"], each["prov:agent"], each["glasslog:name"]) for each in prov["wasAttributedTo"].values()
@@ -193,7 +193,7 @@ def test_results_have_their_own_words_and_colours() -> None:
     for weights, colour, word in (("public", "contested", "contested"), ("named", "open", "incomplete")):
         run_command(f"{REPORT} --model {root(weights).hex()} -o page.html")
         page = Path("page.html").read_text("utf-8")
-        assert f'<div class="{colour}"><dt>The statements<span class="word">{word}</span>' in page
+        assert f'<div class="{colour}"><dt>The attestations<span class="word">{word}</span>' in page
         assert (ORDER in page) == (weights == "public")
 
 

@@ -166,7 +166,7 @@ def test_fork_leaves_files_that_convict(place: Path, client: LightClient, tmp_pa
     caught = refused(lambda: client.update(place / "fork"))
     assert isinstance(caught, ForkError)
     assert (tmp_path / "seen").read_bytes() == before
-    words = caught.next_step[caught.next_step.index("glasslog compare") :].split()
+    words = caught.next_step[caught.next_step.index("glasslog log compare") :].split()
     result = subprocess.run(
         [sys.executable, "-m", "glasslog_node", *words[1:], "--json"], capture_output=True, timeout=120, check=False
     )

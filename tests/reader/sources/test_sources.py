@@ -29,7 +29,7 @@ from support.audit_ledger import LAB, OTHER_LAB, World, flip, make_world, write_
 from support.paths import TESTS
 from support.stored_ledger import write_store
 
-CHILD = Path(__file__).with_name("audit_child.py")
+CHILD = TESTS / "reader/audit_child.py"
 
 
 def large_world() -> World:
