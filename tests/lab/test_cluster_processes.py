@@ -46,7 +46,7 @@ def test_two_workers_of_which_one_is_killed_make_the_same_index(folder: Path, mo
         assert str(refusal).startswith("CLUSTER-02 the cluster is gone, or has no worker left")
         said = list[str]()
         assert measure_all(folder, ExecutionOptions(jobs=1, report=said.append)) == expected
-        assert said[0].startswith("going on from an earlier run")
+        assert said[0].startswith("resuming an earlier run")
 
 
 class Worker(Executor):
@@ -75,7 +75,7 @@ def test_neither_secret_nor_record_travels(folder: Path, monkeypatch: pytest.Mon
     (folder / "g.jsonl").write_bytes((folder / "b.jsonl").read_bytes().decode().encode("utf-16"))
     found = measure_all(folder, ExecutionOptions(scheduler="there", report=said.append), secret=7, overlap=True)
     assert found == measure_all(folder, ExecutionOptions(jobs=1), secret=7, overlap=True)
-    assert "'g.jsonl' was keyed on this machine: workers can read no range of it by itself" in said
+    assert "'g.jsonl' was digested locally: workers cannot read it in ranges" in said
     wire = b"".join(worker.wire)
     assert wire.count(b"_key_ranges") > 5
     assert wire.count(b"read_batch") > 2
@@ -104,7 +104,7 @@ def test_worker_that_sees_another_file_is_noticed(
     ("ours", "theirs", "said"),
     [
         (b"with the sources", b"with our sources", "glasslog is "),
-        (b"datasets.stretches", b"datasets.stretched", "a task failed"),
+        (b"execution.scheduler", b"execution.scheduled", "a task failed"),
     ],
 )
 def test_worker_with_other_software_is_noticed(

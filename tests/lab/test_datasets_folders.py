@@ -120,7 +120,7 @@ def test_table_that_describes_pictures_is_no_record_and_any_other_is_asked_about
     assert measure(tmp_path / "a", format="csv").records == 1
     said = refuse(fill(tmp_path / "b", {**pictures, "labels.csv": about}))
     assert said.startswith(
-        "DATA-13 'train/1.png' is no container of records, and other files hold rows, such as 'labels.csv'"
+        "DATA-13 'train/1.png' is not in a record format of records, and other files hold rows, such as 'labels.csv'"
     )
     assert "--format csv" in said
     assert "--format files" in said

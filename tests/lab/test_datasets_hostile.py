@@ -447,7 +447,7 @@ def test_mixture_of_containers_and_other_files_asks_what_is_meant(tmp_path: Path
     folder.mkdir()
     (folder / "a.jsonl").write_text("{}\n")
     (folder / "LABELS").write_text("x")
-    assert "DATA-13 'LABELS' is no container" in refuse(folder)
+    assert "DATA-13 'LABELS' is not in a record format" in refuse(folder)
     measured = measure_dataset(folder, tmp_path / "i", options=ReadOptions(format="json"))
     assert [(file.name, file.records) for file in measured.files] == [("LABELS", None), ("a.jsonl", 1)]
     assert measure_dataset(folder, tmp_path / "i", options=ReadOptions(format="files")).records == 2

@@ -216,7 +216,7 @@ def test_columns_that_cannot_be_told_apart_are_refused(tmp_path: Path) -> None:
     thrice = arrow.Table.from_arrays(columns, names=["a", "a", "a (column 2)"])
     assert "two columns of one name, 'a'" in refuse(tmp_path / "a.parquet", written(thrice))
     inner = arrow.StructArray.from_arrays([arrow.array([1]), arrow.array([2])], names=["a", "a"])
-    assert "two members of one name" in refuse(tmp_path / "a.parquet", written(arrow.table({"s": inner})))
+    assert "two fields of one name" in refuse(tmp_path / "a.parquet", written(arrow.table({"s": inner})))
     keys = arrow.array([[("k", 1), ("k", 2)]], arrow.map_(arrow.string(), arrow.int8()))
     assert "has the member 'k' twice" in refuse(tmp_path / "a.parquet", written(arrow.table({"m": keys})))
 

@@ -47,7 +47,7 @@ def run(data: Path, **how: Any) -> tuple[DatasetMeasurement, bool]:
     """Return what is measured with the cache, which must be what is measured without, and whether files were read."""
     counts, said, index = list[int](), list[str](), data.parent / "index"
     means = ExecutionOptions(cache=Cache(data.parent / "cache"), report=said.append)
-    measured = measure_dataset(data, index, on_read=counts.append, means=means, **how)
+    measured = measure_dataset(data, index, on_read=counts.append, execution=means, **how)
     assert replace(measured, files=tuple(measured.files)) == measure_dataset(data, data.parent / "other", **how)
     assert index.read_bytes() == (data.parent / "other").read_bytes()
     assert any("--no-cache" in line for line in said) == (not counts)
@@ -121,7 +121,7 @@ def test_order_in_which_the_system_lists_files_is_no_change(data: Path, monkeypa
     scandir = os.scandir
     monkeypatch.setattr(os, "scandir", lambda folder: nullcontext([*scandir(folder)][::-1]))
     means = ExecutionOptions(cache=Cache(data.parent / "cache"))
-    measure_dataset(data, data.parent / "index", on_read=lambda _count: pytest.fail("a file is read"), means=means)
+    measure_dataset(data, data.parent / "index", on_read=lambda _count: pytest.fail("a file is read"), execution=means)
 
 
 @pytest.mark.parametrize("how", [[], ["--plain"]])

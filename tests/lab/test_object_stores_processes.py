@@ -142,7 +142,7 @@ def test_object_replaced_while_it_is_read_is_refused(
     read: Callable[[], object] = {
         "model": lambda: measure(url, on_read=replace_once),
         "dataset": lambda: measure_dataset(
-            url, tmp_path / "index", on_read=replace_once, means=ExecutionOptions(jobs=1)
+            url, tmp_path / "index", on_read=replace_once, execution=ExecutionOptions(jobs=1)
         ),
     }[kind]
     with pytest.raises(OperatingError, match=f"{'FILE-05' if kind == 'model' else 'DATA-12'} .* changed while"):
@@ -205,7 +205,7 @@ def test_dataset_equals_the_folder(form: str, s3: S3Server, memory: Any, tmp_pat
     write_dataset(folder, form)
     memory.pipe({f"/{form}/{path.name}": path.read_bytes() for path in folder.iterdir()})
     found = [
-        (measure_dataset(where, tmp_path / "index", means=ExecutionOptions(jobs=2)), (tmp_path / "index").read_bytes())
+        (measure_dataset(where, tmp_path / "index", execution=ExecutionOptions(jobs=2)), (tmp_path / "index").read_bytes())
         for where in (folder, s3.upload(folder, form), f"memory://{form}")
     ]
     assert found[0] == found[1] == found[2]

@@ -21,7 +21,7 @@ from glasslog_lab.datasets.index import sorting
 from glasslog_lab.datasets.measure import ExecutionOptions, measure_dataset
 from support.chunked_datasets import make_lines, measure_all, shrink, write_folder
 
-_ANEW = "beginning anew, not from an earlier run: "
+_ANEW = "starting over instead of resuming an earlier run: "
 
 
 class Runs:
@@ -53,7 +53,7 @@ class Runs:
         with pytest.raises(KeyboardInterrupt):
             self.finish(**options)
         self.most = float("inf")
-        assert self.said[-1] == f"what is done is kept in {self.left}: the same command goes on from there"
+        assert self.said[-1] == f"progress is saved in {self.left}: run the same command to resume"
         return self.keyed
 
 
@@ -70,7 +70,7 @@ def test_pass_that_is_stopped_again_and_again_keys_each_record_once(runs: Runs) 
     while total - done > 330:  # no stretch has more
         done += runs.stop(100, **options)
     assert runs.finish(**options) == expected
-    assert (runs.said, runs.keyed) == ([f"going on from an earlier run, which keyed {done} records"], total - done)
+    assert (runs.said, runs.keyed) == ([f"resuming an earlier run, which digested {done} records"], total - done)
 
 
 def test_pass_that_fails_while_it_sorts_keys_nothing_again(runs: Runs, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -93,7 +93,7 @@ def test_parquet_goes_on_within_a_file_only_if_all_of_it_is_the_same(runs: Runs)
     assert runs.stop(1) < 4_000
     change_unseen(runs.path, texts[5].encode(), texts[6].encode())
     assert runs.finish() != expected
-    assert (runs.keyed, runs.said) == (4_000, [_ANEW + "'a.parquet' is not as it was"])
+    assert (runs.keyed, runs.said) == (4_000, [_ANEW + "'a.parquet' has changed"])
 
 
 def change_unseen(path: Path, old: bytes = b"fox", new: bytes = b"cat") -> None:
@@ -124,8 +124,8 @@ def test_work_on_a_changed_file_is_done_again(
     runs.stop(350)
     change(runs.path / name)
     found, said = runs.finish(), runs.said
-    assert said[0].startswith("going on from")
-    assert said[0].endswith(f"its later work is done again: '{named}' is not as it was")
+    assert said[0].startswith("resuming")
+    assert said[0].endswith(f"its later work is done again: '{named}' has changed")
     assert found == runs.finish()
 
 
@@ -141,7 +141,7 @@ def test_work_of_other_options_secret_or_software_is_not_taken(
     if not other:
         monkeypatch.setattr("glasslog_lab.datasets.software._digest_files", lambda *_: "changed")
     runs.finish(**{"secret": 0} | other)
-    assert runs.said == [_ANEW + "it is of other options, another secret or other software, or is damaged"]
+    assert runs.said == [_ANEW + "its options, secret or software differ, or its journal is damaged"]
     assert runs.keyed == 100
 
 
@@ -184,9 +184,9 @@ def test_leftovers_that_others_could_write_are_not_taken(runs: Runs) -> None:
 def test_second_command_does_not_touch_the_work_of_the_first(runs: Runs) -> None:
     done = runs.stop(350)
     with hold_lock(runs.left / "lock", wait=False):
-        assert "another command works there" in str(measure_all(runs.path, ExecutionOptions(), secret=None))
+        assert "another command is using it" in str(measure_all(runs.path, ExecutionOptions(), secret=None))
     runs.finish()
-    assert runs.said == [f"going on from an earlier run, which keyed {done} records"]
+    assert runs.said == [f"resuming an earlier run, which digested {done} records"]
 
 
 def test_file_system_without_locks_does(runs: Runs, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -195,11 +195,11 @@ def test_killed_command_leaves_nobody_and_the_same_goes_on(tmp_path: Path, how: 
             time.sleep(0.01)
         assert [*map(_is_working, children)] == [False, False]
         if sent == signal.SIGINT:
-            kept = "what is done is kept in a.txt.records.partial: the same command goes on from there\n"
+            kept = "progress is saved in a.txt.records.partial: run the same command to resume\n"
             assert (command.returncode, said.lstrip()) == (130, kept)
         run = partial(subprocess.run, cwd=tmp_path, capture_output=True, text=True, check=True)
         again = run([sys.executable, "-m", "glasslog_cli", *given])
-    assert f"going on from an earlier run, which keyed {keyed} records\n600 records" in again.stderr
+    assert f"resuming an earlier run, which digested {keyed} records\n600 records" in again.stderr
     assert not list(tmp_path.glob("*.partial"))
     secret = tmp_path / "a.txt.records.secret"
     blinding = open_blinding(secret) if sent == signal.SIGINT else None

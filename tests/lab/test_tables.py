@@ -86,17 +86,17 @@ def test_what_is_said_about_a_table_is_kept(data: str | bytes, said: dict[str, A
 @pytest.mark.parametrize(
     ("data", "said"),
     [
-        ("1,hello\n2,world\n", "begins with '1, hello', which may be names or a record. Next: say --header"),
+        ("1,hello\n2,world\n", "begins with '1, hello', which may be names or a record. Next: use --header"),
         ("good film,pos\nbad film,neg\nso so,pos\n", "may be names or a record"),
-        ("a;b,c\n1;2,3\n", "say --separator comma or --separator semicolon"),
-        ("id:text\n1:a\n2:b\n", "say --separator colon or --separator comma"),
+        ("a;b,c\n1;2,3\n", "use --separator comma or --separator semicolon"),
+        ("id:text\n1:a\n2:b\n", "use --separator colon or --separator comma"),
         ('id\ttext\tn\n1\t"left\t0\n2\tshut"\t1\n', "--quote none if quotation marks are text"),
         ("id,text\n1,'a'\n2,'b'\n", "has text between apostrophes"),
-        ("Title\nquestion,answer\nwho,me\n", "say --skip-lines 1 if line 2 names the columns"),
-        ('"id" "text"\n"1" "a"\n', "say --separator space"),
+        ("Title\nquestion,answer\nwho,me\n", "use --skip-lines 1 if line 2 names the columns"),
+        ('"id" "text"\n"1" "a"\n', "use --separator space"),
         ("id,text\n1,\xfcber\n".encode("latin-1"), "'über' in cp1252"),
         ("id,text\n1,привет\n".encode("cp1251"), "'привет' in cp1251"),
-        ("id,text\n1,\x1b$B;d\x1b(B\n", "say --encoding iso-2022-jp"),
+        ("id,text\n1,\x1b$B;d\x1b(B\n", "use --encoding iso-2022-jp"),
     ],
 )
 def test_what_cannot_be_known_is_asked_for(data: str | bytes, said: str) -> None:
@@ -109,8 +109,8 @@ def test_what_cannot_be_known_is_asked_for(data: str | bytes, said: str) -> None
         ("2,b, c\n", "3 fields under 2 columns. Next: put text that holds a comma between quotation marks"),
         ("2", "1 field under 2 columns. Next: fetch the file again: it seems to end within a row"),
         ("```\n", "1 field under 2 columns: '```'"),
-        ('2, "b"\n', "has a space before a quotation mark, as no line before it"),
-        ('2,"say \\"hi\\""\n', "say --quote '\\\"' if a backslash stands before marks"),
+        ('2, "b"\n', "has a space before a quotation mark, unlike earlier lines"),
+        ('2,"say \\"hi\\""\n', "use --quote '\\\"' if quotes in the text are escaped"),
         ('2,"b\n', "unexpected end of data"),
         ("2,\x00\n", "holds a NUL"),
     ],
@@ -183,4 +183,4 @@ def test_what_a_library_writes_is_read_or_asked_about(
     try:
         assert rows(stream.getvalue().encode(encoding)) == meant
     except OperatingError as error:
-        assert "say --" in error.next_step  # noqa: PT017  either is fine: read as it was meant, or asked about
+        assert "use --" in error.next_step  # noqa: PT017  either is fine: read as it was meant, or asked about

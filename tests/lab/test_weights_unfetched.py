@@ -93,7 +93,7 @@ def test_empty_weights_are_refused(tmp_path: Path) -> None:
         path = tmp_path / name
         path.touch()
         for place in (path, tmp_path):
-            with pytest.raises(OperatingError, match=r"is empty\. Next: fetch it again"):
+            with pytest.raises(OperatingError, match=r"is empty\. Next: download it again"):
                 measure(place)
         path.unlink()
 

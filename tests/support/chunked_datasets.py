@@ -70,7 +70,7 @@ def measure_all(
     maker = IndexMaker(beside, bytes(32), 5, blinding, lambda _root: None) if overlap else None
     try:
         measured = measure_dataset(
-            path, index, options=ReadOptions(**options), blinding=blinding, sequences=maker, means=means
+            path, index, options=ReadOptions(**options), blinding=blinding, sequences=maker, execution=means
         )
     except OperatingError as error:
         return str(error)

@@ -161,7 +161,7 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
         else:
             indexed = index_dataset(
                 dataset, index=index, secret=secret, plain=plain, options=options, croissant=croissant, ngrams=ngrams,
-                exclude=[*list_values(facts), *list_values(exclude), *list_files(case)],
+                exclude=[*list_values(facts), *list_values(exclude), *(() if case is None else list_files(case))],
                 jobs=jobs, scheduler=scheduler, cache=cache, on_progress=on_progress, on_note=notes,
             )  # fmt: skip
         return _finish(indexed, declared, description, secret, submitter, notes)

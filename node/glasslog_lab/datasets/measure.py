@@ -111,7 +111,7 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
     on_read: OnRead = lambda _count: None,
     on_records: OnRecords | None = None,
     sequences: NgramConsumer | None = None,
-    means: ExecutionOptions | None = None,
+    execution: ExecutionOptions | None = None,
 ) -> DatasetMeasurement:
     """Read a dataset and write its index, resuming an interrupted identical call (D25).
 
@@ -123,7 +123,11 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
         OperatingError: DATA-nn, which leaves no index behind; CLUSTER-nn; LOCATION-nn.
     """
     path = as_location(path, "dataset")
-    options, means, notes = options or ReadOptions(), _adapt_execution(means or ExecutionOptions(), path), ReaderNotes()
+    options, execution, notes = (
+        options or ReadOptions(),
+        _adapt_execution(execution or ExecutionOptions(), path),
+        ReaderNotes(),
+    )
     described = None if croissant is None else open_croissant(croissant)
     others = [index, *list_leftovers(index), *apart, *([] if croissant is None else [croissant])]
     storage = path.storage
@@ -134,20 +138,20 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
         refuse("DATA-35", f"{path} holds no file")
     job, name, last = _make_job(options, blinding, described, sequences), path.name, None
     is_cacheable = on_records is None and sequences is None and not job.wants_md5
-    if means.cache is not None and is_cacheable and not isinstance(files, list):
-        last = IndexCache(means.cache, index, files, job, (name, None if described is None else described.data))
+    if execution.cache is not None and is_cacheable and not isinstance(files, list):
+        last = IndexCache(execution.cache, index, files, job, (name, None if described is None else described.data))
         if (known := last.find()) is not None:
-            means.report(f"no file has changed since {index} was written, so none was read; --no-cache reads them")
+            execution.report(f"no file has changed since {index} was written, so none was read; --no-cache reads them")
             return _describe(known, _check_declared(described, known.files, {}), described)
         last.prepare()
     from glasslog_lab.datasets.execution.resume import open_work_folder
     from glasslog_lab.datasets.readers.format_detection import plan  # imported late: a cache hit needs no reader
 
     planned = plan(files if isinstance(files, list) else name_sources(files), options, described, notes)
-    opened = _open_pass(job, planned, means, on_records, None if last is None else last.list_sizes(planned))
-    with opened as reader, open_work_folder(index, job, planned, means.report) as work:
+    opened = _open_pass(job, planned, execution, on_records, None if last is None else last.list_sizes(planned))
+    with opened as reader, open_work_folder(index, job, planned, execution.report) as work:
         keys_root = reader.machine.keying.start(_hash_bucket_keys, job)  # in parallel, and never on a cluster
-        found = _read(reader, work, means, on_read)
+        found = _read(reader, work, execution, on_read)
         if not found.records and not options.empty and options.reading != 1:
             refuse("DATA-35", f"{path} holds no records")
         declared = _check_declared(described, found.files, found.md5)
@@ -156,7 +160,7 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
             keys_root=keys_root(),
             tmp=options.tmp,
             workers=reader.sorters,
-            on_sorted=count_steps(means.on_steps, "sorting", 2 * sum(file.tell() // 32 for file in work.keys)),
+            on_sorted=count_steps(execution.on_steps, "sorting", 2 * sum(file.tell() // 32 for file in work.keys)),
         )
         with work.write_index() as file:
             keys = work.keys[0], work.keys[1] if options.normal else None
@@ -171,11 +175,15 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
     return _describe(indexed, declared, described)
 
 
-def _adapt_execution(means: ExecutionOptions, location: Location) -> ExecutionOptions:
+def _adapt_execution(execution: ExecutionOptions, location: Location) -> ExecutionOptions:
     """Adapt the options to a location: a store that allows one connection is read by one process."""
-    if means.scheduler is not None:
+    if execution.scheduler is not None:
         location.require_path("the workers of --scheduler read a shared file system")
-    return replace(means, jobs=1) if location.objects is not None and location.objects.store.connections == 1 else means
+    return (
+        replace(execution, jobs=1)
+        if location.objects is not None and location.objects.store.connections == 1
+        else execution
+    )
 
 
 def _make_job(
@@ -214,33 +222,33 @@ def _hash_bucket_keys(job: Job) -> bytes | None:
 
 
 def _open_pass(
-    job: Job, planned: ReadPlan, means: ExecutionOptions, on_records: OnRecords | None, sizes: Sequence[int] | None
+    job: Job, planned: ReadPlan, execution: ExecutionOptions, on_records: OnRecords | None, sizes: Sequence[int] | None
 ) -> AbstractContextManager[Scheduler]:
-    if means.scheduler is None or on_records is not None:
+    if execution.scheduler is None or on_records is not None:
         from glasslog_lab.datasets.execution.scheduler import open_scheduler
 
-        return open_scheduler(job, planned, means.jobs, on_records, sizes, means.report)
+        return open_scheduler(job, planned, execution.jobs, on_records, sizes, execution.report)
     from glasslog_lab.datasets.execution.cluster import open_cluster_scheduler
 
-    return open_cluster_scheduler(job, planned, means.jobs, means.scheduler, means.report)
+    return open_cluster_scheduler(job, planned, execution.jobs, execution.scheduler, execution.report)
 
 
-def _read(reader: Scheduler, work: WorkFolder, means: ExecutionOptions, on_read: OnRead) -> RunSummary:
+def _read(reader: Scheduler, work: WorkFolder, execution: ExecutionOptions, on_read: OnRead) -> RunSummary:
     """Read the files that are not done yet, and return the summary of all files."""
     total = sum(reader.sizes)
-    on_checked = count_steps(means.on_steps, "checking what is done", total)
+    on_checked = count_steps(execution.on_steps, "checking what is done", total)
     if message := work.resume(reader if reader.on_records is None else None, on_checked):
-        means.report(message)
-    done, advance = len(work.found.files), count_steps(means.on_steps, READING_BYTES, total)
+        execution.report(message)
+    done, advance = len(work.found.files), count_steps(execution.on_steps, READING_BYTES, total)
     advance(sum(reader.sizes[:done]))
 
     def report_progress(count: int) -> None:
         on_read(count)
         advance(count)
 
-    with closing(reader.read(done, work.found.mark, report_progress)) as stretches:
-        for stretch in stretches:
-            work.take(stretch)
+    with closing(reader.read(done, work.found.mark, report_progress)) as results:
+        for result in results:
+            work.take(result)
     return work.found
 
 

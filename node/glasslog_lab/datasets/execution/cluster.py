@@ -84,7 +84,7 @@ def _do_task(theirs: dict[str, str], task: bytes) -> bytes | str:
 class _Range(NamedTuple):
     """A chunk without its bytes, and the byte range of its file that holds them."""
 
-    piece: LinesChunk | RegularRowsChunk
+    chunk: LinesChunk | RegularRowsChunk
     start: int
     size: int
 
@@ -97,9 +97,9 @@ def _key_ranges(
         found = [_read_range(source, byte_range.start, byte_range.size) for byte_range in ranges]
     except OperatingError as error:
         return None, error
-    pieces = (replace(byte_range.piece, data=data) for byte_range, data in zip(ranges, found, strict=True))
+    chunks = (replace(byte_range.chunk, data=data) for byte_range, data in zip(ranges, found, strict=True))
     try:
-        return _digest(found), join_digests([piece.keys(job.keying) for piece in pieces])
+        return _digest(found), join_digests([chunk.keys(job.keying) for chunk in chunks])
     except OperatingError as error:
         return _digest(found), error
 
@@ -169,42 +169,40 @@ class ClusterScheduler(Scheduler):
         )
 
         def wait() -> TaskResult:
-            stretch = task()
-            seen = [digest for _, _, digest, _ in stretch.ends] + (
-                [] if stretch.mark is None else [stretch.mark.sha256]
-            )
+            result = task()
+            seen = [digest for _, _, digest, _ in result.ends] + ([] if result.mark is None else [result.mark.sha256])
             for file, theirs, ours in zip(files, seen, digests(), strict=False):
                 if theirs != ours:
                     self._find_fault(file, None)
-            if stretch.fault is not None:
-                self._find_fault(files[len(stretch.ends)], stretch.fault.fact)
-            return self._blind(stretch)
+            if result.fault is not None:
+                self._find_fault(files[len(result.ends)], result.fault.fact)
+            return self._blind(result)
 
         return wait
 
-    def start_pieces(
-        self, source: SourceFile, form: RecordFormat | None, pieces: Iterable[tuple[Chunk | None, TaskResult]]
+    def start_chunks(
+        self, source: SourceFile, form: RecordFormat | None, chunks: Iterable[tuple[Chunk | None, TaskResult]]
     ) -> Iterator[Task[TaskResult]]:
         """Start tasks that digest a file's chunks. Chunks stored as plain byte ranges go to the cluster in groups."""
         pending, end, sent, kept = list[tuple[_Range, bytes, TaskResult]](), 0, 0, 0
         try:
-            for piece, stretch in pieces:
+            for chunk, result in chunks:
                 start = None
                 if (
-                    isinstance(piece, LinesChunk | RegularRowsChunk)
-                    and stretch.mark is not None
+                    isinstance(chunk, LinesChunk | RegularRowsChunk)
+                    and result.mark is not None
                     and is_plain_text(source, form)
                 ):
-                    start = _locate(source, piece.data, end, stretch.mark.size)
+                    start = _locate(source, chunk.data, end, result.mark.size)
                     if start is not None:
-                        pending.append((_Range(replace(piece, data=b""), start, len(piece.data)), piece.data, stretch))
-                        end, sent = start + len(piece.data), sent + 1
+                        pending.append((_Range(replace(chunk, data=b""), start, len(chunk.data)), chunk.data, result))
+                        end, sent = start + len(chunk.data), sent + 1
                 if pending and (start is None or end - pending[0][0].start >= TASK_BYTES):
                     group, pending = pending, []
                     yield self._start_ranges(source, group)
                 if start is None:
-                    kept += piece is not None
-                    yield from Scheduler.start_pieces(self, source, form, [(piece, stretch)])
+                    kept += chunk is not None
+                    yield from Scheduler.start_chunks(self, source, form, [(chunk, result)])
         except OperatingError:
             if pending:  # an error in these ranges must be reported first
                 yield self._start_ranges(source, pending)
@@ -217,9 +215,9 @@ class ClusterScheduler(Scheduler):
     ) -> Task[TaskResult]:
         task = self.cluster.start(_key_ranges, self._sent, source, [result for result, _, _ in pending])
         digest = self.machine.threads.start(_digest, [data for _, data, _ in pending])
-        stretch = TaskResult(mark=pending[-1][2].mark)
+        result = TaskResult(mark=pending[-1][2].mark)
         for _, _, byte_range in pending:
-            stretch.notes.merge(byte_range.notes)
+            result.notes.merge(byte_range.notes)
 
         def wait() -> TaskResult:
             seen, keyed = task()
@@ -227,8 +225,8 @@ class ClusterScheduler(Scheduler):
                 _refuse_other(source, keyed.fact if seen is None and isinstance(keyed, OperatingError) else None)
             if isinstance(keyed, OperatingError):
                 raise keyed
-            stretch.add(keyed)
-            return self._blind(stretch)
+            result.add(keyed)
+            return self._blind(result)
 
         return wait
 
@@ -238,13 +236,13 @@ class ClusterScheduler(Scheduler):
             raise fault
         _refuse_other(file[0], worker_error)
 
-    def _blind(self, stretch: TaskResult) -> TaskResult:
+    def _blind(self, result: TaskResult) -> TaskResult:
         if self.job.keying.blinding is not None:
-            for level, parts in enumerate(stretch.keys):
+            for level, parts in enumerate(result.keys):
                 group = (part[at : at + _BLIND_BYTES] for part in parts for at in range(0, len(part), _BLIND_BYTES))
                 tasks = [self.machine.keying.start(_blind, self.job, level, digests) for digests in group]
                 parts[:] = [task() for task in tasks]
-        return stretch
+        return result
 
 
 def _locate(source: SourceFile, data: bytes, low: int, high: int) -> int | None:

@@ -99,28 +99,28 @@ class WorkFolder:
         message = f"resuming an earlier run, which digested {self.found.records} records"
         return message if why is None else f"{message}; its later work is done again: {why}"
 
-    def take(self, stretch: TaskResult) -> None:
+    def take(self, result: TaskResult) -> None:
         """Append the next task's result; raises OperatingError FILE-08."""
         found = self.found
         with self.writing():
-            for level, parts in enumerate(stretch.keys):
+            for level, parts in enumerate(result.keys):
                 for part in parts:
                     self.keys[level].write(part)
                     self._sums[level] = zlib.crc32(part, self._sums[level])
-        for records, size, digest, md5 in stretch.ends:
+        for records, size, digest, md5 in result.ends:
             source, form = self._planned[len(found.files)]
             before, found.in_files = found.in_files, found.records + records
             count = None if form is None else found.in_files - before
             found.files.append(DatasetFile(source.name, size, digest, count))
             if md5 is not None:
                 found.md5[source.name] = md5
-        found.mark = stretch.mark
-        found.records += stretch.records
-        found.sequences += stretch.sequences
-        found.without_text += stretch.without_text
-        found.shapes.merge(stretch.shapes)
-        found.notes.merge(stretch.notes)
-        self._saved.notes.merge(stretch.notes)
+        found.mark = result.mark
+        found.records += result.records
+        found.sequences += result.sequences
+        found.without_text += result.without_text
+        found.shapes.merge(result.shapes)
+        found.notes.merge(result.notes)
+        self._saved.notes.merge(result.notes)
         is_last = len(found.files) == len(self._planned)
         if time.monotonic() - self._saved_at >= SAVE_SECONDS or (is_last and self._check):
             self._save()
@@ -157,14 +157,14 @@ class WorkFolder:
                 self._whole = at, digest_file(self._planned[at][0])
             if (whole := self._whole[1]) is None or whole.state != mark.state:
                 return  # the file changed, and will be refused
-            mark = whole._replace(pieces=mark.pieces)
+            mark = whole._replace(chunks=mark.chunks)
         new = zip(found.files[self._saved_files :], self._planned[self._saved_files : at], strict=True)
         line: _Line = {
             "files": [
                 (entry.name, form, entry.size, entry.sha256.hex(), entry.records, found.md5.get(entry.name, b"").hex())
                 for entry, (_, form) in new
             ],
-            "mark": mark and (*self._name(at), mark.pieces, mark.size, mark.sha256.hex(), mark.state),
+            "mark": mark and (*self._name(at), mark.chunks, mark.size, mark.sha256.hex(), mark.state),
             "counts": (found.records, found.in_files, found.sequences, found.without_text),
             "keys": [(file.tell(), checksum) for file, checksum in zip(self.keys, self._sums, strict=True)],
             "notes": self._saved.notes.take().as_plain(),
@@ -231,7 +231,7 @@ class WorkFolder:
         if written[:2] != self._name(at):
             return False
         mark = _read_mark(written)
-        return digest_file(self._planned[at][0], mark.size, on_read) == mark._replace(pieces=0)
+        return digest_file(self._planned[at][0], mark.size, on_read) == mark._replace(chunks=0)
 
     def _take_line(self, line: _Line) -> None:
         found = self.found
@@ -247,8 +247,8 @@ class WorkFolder:
 
 
 def _read_mark(written: list[Any]) -> FilePosition:
-    pieces, size, digest, (length, modified) = written[2:]
-    return FilePosition(pieces, size, bytes.fromhex(digest), (length, modified))
+    chunks, size, digest, (length, modified) = written[2:]
+    return FilePosition(chunks, size, bytes.fromhex(digest), (length, modified))
 
 
 def _chain(before: bytes, text: bytes) -> bytes:

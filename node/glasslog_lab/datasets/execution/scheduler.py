@@ -60,12 +60,12 @@ _TEXT = {"json", "lines", "csv", "tsv"}
 
 
 class FilePosition(NamedTuple):
-    """A position in a file: after ``pieces`` chunks, split from its first ``size`` bytes, which hash to ``sha256``.
+    """A position in a file: after ``chunks`` chunks, split from its first ``size`` bytes, which hash to ``sha256``.
 
     ``size`` is 0 if a library seeks in the file. ``state`` is the file's ``Reading.state``.
     """
 
-    pieces: int
+    chunks: int
     size: int
     sha256: bytes
     state: tuple[int, int]
@@ -116,10 +116,10 @@ def read_batch(job: Job, files: ReadPlan) -> TaskResult:
             source, form = files[len(found.ends)]
             with read_source(source, with_md5=source.name in job.wants_md5) as reading:
                 if form is not None:
-                    for pieces, piece in enumerate(read_chunks(source, form, reading, options, notes), 1):
-                        key_bytes += found.add(piece.keys(keying))
+                    for chunks, chunk in enumerate(read_chunks(source, form, reading, options, notes), 1):
+                        key_bytes += found.add(chunk.keys(keying))
                         if key_bytes > BATCH_KEYS_BYTES_MAX:
-                            found.mark = FilePosition(pieces, 0, b"", reading.state)
+                            found.mark = FilePosition(chunks, 0, b"", reading.state)
                             break
             digests = reading.digests()
             if found.mark is not None:
@@ -164,12 +164,12 @@ def split_file(
     notes, is_same = ReaderNotes(), behind is None
     with read_source(source, on_read, with_md5=source.name in job.wants_md5) as reading:
         state = reading.state
-        pieces: Iterable[Chunk] = () if form is None else read_chunks(source, form, reading, job.options, notes)
-        for count, piece in enumerate(pieces, 1):
+        chunks: Iterable[Chunk] = () if form is None else read_chunks(source, form, reading, job.options, notes)
+        for count, chunk in enumerate(chunks, 1):
             mark = FilePosition(count, reading.size, reading.digests()["sha256"], state)
-            if behind is None or count > behind.pieces:
-                yield piece, TaskResult(notes=notes.take(), mark=mark)
-            elif count == behind.pieces:
+            if behind is None or count > behind.chunks:
+                yield chunk, TaskResult(notes=notes.take(), mark=mark)
+            elif count == behind.chunks:
                 is_same = mark[:3] == behind[:3]
     digests = reading.digests()
     if not is_same and behind is not None and digests["sha256"] != behind.sha256:
@@ -177,9 +177,9 @@ def split_file(
     yield None, TaskResult(notes=notes, ends=[(0, reading.size, digests["sha256"], digests.get("md5"))])
 
 
-def digest_chunk(job: Job, piece: Chunk) -> RecordDigests:
+def digest_chunk(job: Job, chunk: Chunk) -> RecordDigests:
     """Return a chunk's keys."""
-    return piece.keys(job.keying)
+    return chunk.keys(job.keying)
 
 
 def digest_file(
@@ -302,35 +302,35 @@ class Scheduler:
         listed: PlainReadPlan = [(name, place, form) for (name, place), form in files]
         return self.machine.processes.start(read_listed, self.job, listed)
 
-    def start_pieces(
-        self, source: SourceFile, form: RecordFormat | None, pieces: Iterable[tuple[Chunk | None, TaskResult]]
+    def start_chunks(
+        self, source: SourceFile, form: RecordFormat | None, chunks: Iterable[tuple[Chunk | None, TaskResult]]
     ) -> Iterator[Task[TaskResult]]:
         """Start tasks that digest a file's chunks."""
         del form
-        return (self._start_piece(source, piece, stretch) for piece, stretch in pieces)
+        return (self._start_chunk(source, chunk, result) for chunk, result in chunks)
 
-    def _start_piece(self, source: SourceFile, piece: Chunk | None, stretch: TaskResult) -> Task[TaskResult]:
-        if piece is None:
-            return lambda: stretch
+    def _start_chunk(self, source: SourceFile, chunk: Chunk | None, result: TaskResult) -> Task[TaskResult]:
+        if chunk is None:
+            return lambda: result
         if self.on_records is not None:
-            return partial(_complete, stretch, partial(self._show, source.name, piece, self.on_records))
-        if isinstance(piece, ParsedChunk):  # sending parsed records, which may be large, costs more than digesting them
-            keyed = piece.keys(self.job.keying)
-            return partial(_complete, stretch, lambda: keyed)
-        return partial(_complete, stretch, self.machine.keying.start(digest_chunk, self.job, piece))
+            return partial(_complete, result, partial(self._show, source.name, chunk, self.on_records))
+        if isinstance(chunk, ParsedChunk):  # sending parsed records, which may be large, costs more than digesting them
+            keyed = chunk.keys(self.job.keying)
+            return partial(_complete, result, lambda: keyed)
+        return partial(_complete, result, self.machine.keying.start(digest_chunk, self.job, chunk))
 
-    def _show(self, name: str, piece: Chunk, on_records: OnRecords) -> RecordDigests:
-        records = piece.records()
+    def _show(self, name: str, chunk: Chunk, on_records: OnRecords) -> RecordDigests:
+        records = chunk.records()
         keyed = key_records(name, records, self.job.keying)
         on_records(records)
         return keyed
 
     def _read(self, batches: Iterable[Batch], behind: FilePosition | None, on_read: OnRead) -> Generator[TaskResult]:
         with closing(self._start_all(batches, behind, on_read)) as tasks:
-            for stretch, left in in_order(tasks, lambda: self.prefetch):
-                yield stretch
+            for result, left in in_order(tasks, lambda: self.prefetch):
+                yield result
                 if left:
-                    yield from self._read([Batch(left, whole=False, work=0)], stretch.mark, on_read)
+                    yield from self._read([Batch(left, whole=False, work=0)], result.mark, on_read)
 
     def _start_all(
         self, batches: Iterable[Batch], behind: FilePosition | None, on_read: OnRead
@@ -341,8 +341,8 @@ class Scheduler:
                 yield partial(_take_batch, files, self.start_batch(files), on_read)
                 continue
             for source, form in files:
-                with closing(split_file(self.job, source, form, behind, on_read)) as pieces:
-                    yield from (partial(_leave_none, task) for task in self.start_pieces(source, form, pieces))
+                with closing(split_file(self.job, source, form, behind, on_read)) as chunks:
+                    yield from (partial(_leave_none, task) for task in self.start_chunks(source, form, chunks))
                 behind = None
 
 
@@ -396,16 +396,16 @@ def _slice(batches: Iterable[Batch], first: int, end: int) -> Iterator[Batch]:
 
 
 def _take_batch(files: ReadPlan, task: Task[TaskResult], on_read: OnRead) -> tuple[TaskResult, ReadPlan]:
-    stretch = task()
-    if stretch.fault is not None:
-        raise stretch.fault
-    on_read(sum([size for _, size, _, _ in stretch.ends]))
-    return stretch, files[len(stretch.ends) :]
+    result = task()
+    if result.fault is not None:
+        raise result.fault
+    on_read(sum([size for _, size, _, _ in result.ends]))
+    return result, files[len(result.ends) :]
 
 
-def _complete(stretch: TaskResult, task: Task[RecordDigests]) -> TaskResult:
-    stretch.add(task())
-    return stretch
+def _complete(result: TaskResult, task: Task[RecordDigests]) -> TaskResult:
+    result.add(task())
+    return result
 
 
 def _leave_none(task: Task[TaskResult]) -> tuple[TaskResult, ReadPlan]:

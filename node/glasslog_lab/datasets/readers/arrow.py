@@ -101,7 +101,7 @@ class ArrowChunk:
     batches: Sequence[ArrowObject]
 
     def records(self, limit: int | None = None) -> list[Record]:
-        """Return the records; raises as ``ArrowRowConverter.read``, and DATA-23 for a value that pyarrow cannot convert."""
+        """Return the records; raises as ``ArrowRowConverter.read``, and DATA-23 for an unconvertible value."""
         batches = self.batches if limit is None else [batch.slice(0, limit) for batch in self.batches[:limit]]
         return [record for batch in batches for record in self._read(batch)][:limit]
 
@@ -228,8 +228,8 @@ def _gather(
             pending.append(batch)
             size += batch_bytes + _ROW_BYTES * batch.num_rows
             if size >= _PIECE_BYTES:
-                piece, pending, size = ArrowChunk(source, rows, pending), [], 0
-                yield piece
+                chunk, pending, size = ArrowChunk(source, rows, pending), [], 0
+                yield chunk
     except Exception:
         if pending:
             yield ArrowChunk(source, rows, pending)  # an error in these rows must be reported first

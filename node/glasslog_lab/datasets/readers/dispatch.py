@@ -42,7 +42,7 @@ def read_records(
     source: SourceFile, form: RecordFormat, reading: HashingReader, options: ReadOptions, notes: ReaderNotes
 ) -> Iterator[list[Record]]:
     """Yield a file's records in batches; raises as ``read_chunks``."""
-    return (piece.records() for piece in read_chunks(source, form, reading, options, notes))
+    return (chunk.records() for chunk in read_chunks(source, form, reading, options, notes))
 
 
 def read_chunks(
@@ -75,28 +75,28 @@ def _read(
         record = read_file(name, iter(reading.read, b""), texts=options.texts)
         notes.contents |= classify_file(name, head, reading.size)
         return iter([ParsedChunk(name, [record])])
-    pieces = _read_container(name, form, reading, options, notes)
+    chunks = _read_container(name, form, reading, options, notes)
     if form == "lines" or options.field is not None or len(options.normal_fields) == 1:
-        return _classify_first(name, form, pieces, options, notes)
+        return _classify_first(name, form, chunks, options, notes)
     if form not in {"members", "warc"}:  # whose readers classify every record
         notes.contents.add("structured")
-    return pieces
+    return chunks
 
 
 def _classify_first(
-    name: str, form: RecordFormat, pieces: Iterator[Chunk], options: ReadOptions, notes: ReaderNotes
+    name: str, form: RecordFormat, chunks: Iterator[Chunk], options: ReadOptions, notes: ReaderNotes
 ) -> Iterator[Chunk]:
     """Yield the chunks, and classify the first lines or the first values of the chosen field (D29)."""
     values = list[Meaning]()
-    for piece in pieces:
+    for chunk in chunks:
         if (missing := SAMPLE_RECORDS - len(values)) > 0:
             with suppress(OperatingError):  # reported when the chunk is digested
-                values += [choose_field(record.meaning, options.normal_fields) for record in piece.records(missing)]
+                values += [choose_field(record.meaning, options.normal_fields) for record in chunk.records(missing)]
             if len(values) == SAMPLE_RECORDS:
                 notes.contents |= classify_lines(name, values) if form == "lines" else classify_values(values)
-        if form == "lines" and isinstance(piece, LinesChunk):
-            notes.contents |= classify_later_lines(piece.data)
-        yield piece
+        if form == "lines" and isinstance(chunk, LinesChunk):
+            notes.contents |= classify_later_lines(chunk.data)
+        yield chunk
     notes.contents |= classify_lines(name, values) if form == "lines" else classify_values(values)
 
 

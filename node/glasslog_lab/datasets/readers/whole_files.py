@@ -65,18 +65,18 @@ class SamplesChunk:
 
 
 def _key(
-    piece: FilesChunk | SamplesChunk, contents: list[bytes], parts: list[dict[str, bytes]] | None, keying: DigestOptions
+    chunk: FilesChunk | SamplesChunk, contents: list[bytes], parts: list[dict[str, bytes]] | None, keying: DigestOptions
 ) -> RecordDigests:
     """Return a chunk's keys, from the native extension if available; Python handles the records that it skips."""
     if keying.sequences is not None or not has_native_extension():
-        return key_records(piece.name, piece.records(), keying)
+        return key_records(chunk.name, chunk.records(), keying)
     from glasslog_kernel.contents import key_contents
 
     secret = b"" if keying.blinding is None else keying.blinding.secret
     fields = keying.normal_fields if keying.normal else None
     native = key_contents(contents, parts, secret, fields, SHAPES_MAX + 1, keying.unassigned)
-    left, shapes = key_records(piece.name, [piece.record(at) for at in native.left], keying), ShapeCollector()
-    shapes.add(piece.record(at) for at in native.unlike)
+    left, shapes = key_records(chunk.name, [chunk.record(at) for at in native.left], keying), ShapeCollector()
+    shapes.add(chunk.record(at) for at in native.unlike)
     places = [at - before for before, at in enumerate(native.left)]
     return insert_digests(RecordDigests(native.exact, native.normal, shapes), places, left)
 

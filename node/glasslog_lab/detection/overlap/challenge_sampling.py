@@ -59,7 +59,7 @@ class DataFiles:
         options = replace(self.options, texts=True, order=False, normal=False)
         measured = measure_dataset(
             self.path, index, options=options, blinding=self.blinding, croissant=self.croissant, apart=self.apart,
-            on_records=on_records, means=ExecutionOptions(on_steps=self.on_steps),
+            on_records=on_records, execution=ExecutionOptions(on_steps=self.on_steps),
         )  # fmt: skip
         return measured.records_root
 
