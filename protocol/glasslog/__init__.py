@@ -56,17 +56,17 @@ __all__ = [
     "audit",
     "publish",
     "verify",
-]  # fmt: skip
+]
 
 _MODULES = {
     "AssessResult": "glasslog_api.assess_model",
     "AuditResult": "glasslog_api.audit_log",
+    "CsvOptions": "glasslog_lab.datasets.options",
     "DatasetAttestation": "glasslog_api.attest.dataset",
     "ModelAttestation": "glasslog_api.attest.model",
     "OperatingError": "glasslog_host.errors",
     "Publication": "glasslog_api.publish.release",
     "ReadOptions": "glasslog_lab.datasets.options",
-    "Table": "glasslog_lab.datasets.options",
     "VerificationError": "glasslog_api.verify.result",
     "VerifiedModel": "glasslog_api.verify.result",
     "assess": "glasslog_api.assess_model",

@@ -80,4 +80,4 @@ def test_labels_from_plan_to_finding(tmp_path: Path, capsys: pytest.CaptureFixtu
     said = GradedFinding.read(from_json(finding.read_bytes()))
     assert (said.grade, said.examiner.name) == ("evidence", "An Institute")
     assert [one.count for one in said.tries] == ["1", "1", "3"]  # it has more lines than the plan says
-    assert "leans to the labels" in capsys.readouterr().out
+    assert "correlates with the watermark in lab-1.example's labels" in capsys.readouterr().out

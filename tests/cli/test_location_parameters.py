@@ -34,9 +34,11 @@ NOT_LOCATIONS = {
     },
     "a date or a list of names": {"suspect_since", "suspects"},
     "declared facts": {"license", "description", "data_source", "data_license", "source", "kind", "publish", "version"},
+    "facts whose help names the model or dataset": {"architecture", "consent", "language"},
+    "a local description or journal": {"croissant", "run: attest model"},
     "a demand on a verified model": {"publisher", "require", "log"},
     "glasslog's own files": {"proof", "statement", "index", "from_index", "secret", "case", "plan", "model: import"},
-    "a reference to an attestation or a root": {"root", "dataset", "derived_from", "parent"},
+    "a reference to an attestation or a root": {"root", "dataset", "derived_from", "parent", "rights"},
 }
 """Parameters that mention a model or dataset without being one, as ``NAME`` or ``NAME: COMMAND``."""
 

@@ -88,7 +88,7 @@ def test_folder_is_signed_with_a_new_key_and_imported(tmp_path: Path) -> None:
 def test_show_public_writes_nothing(tmp_path: Path) -> None:
     (tmp_path / "README.md").write_text("---\nlicense: mit\n---\n")
     shown = call("import", tmp_path / "README.md", "--show-public", "--author", "lab", "--evidence", tmp_path / "kept")
-    assert "a statement, public in full" in shown
+    assert "an attestation, public in full" in shown
     assert not (tmp_path / "kept").exists()
 
 

@@ -62,7 +62,9 @@ def test_a_model_is_attested_and_its_copy_traced(ledger: Ledger, tmp_path: Path)
     copy = save(tmp_path / "copy.onnx", renamed, onnx_of)
     status, said, told = ledger.run("trace", copy, *log, "--examiner", "Institute One")
     assert status == 0
-    assert told.startswith("8 of 8 matrices are of common origin or common start with model.safetensors (log index ")
+    assert told.startswith(
+        "8 of 8 matrices indicate a common origin or shared initialisation with model.safetensors (log index "
+    )
     predicate: Any = json.loads(said)["predicate"]
     assert (predicate["outcome"], predicate["grade"]) == ("linked", "lead")
     assert predicate["examiner"] == {"name": "Institute One"}
@@ -84,9 +86,9 @@ def test_two_fine_tunes_of_a_public_base_that_no_log_has(ledger: Ledger, tmp_pat
     ledger.world.add_height([ledger.world.say(OWNER, from_json(ledger.run("attest", "imprint", one)[1]))])
     log = ledger.publish()
     status, _, told = ledger.run("trace", other, *log)
-    assert (status, told[:53]) == (0, "8 of 8 matrices are of common origin or common start ")
-    assert "That is a lead, a reason to look further, and no evidence." in told
-    assert "both may come from a third" in told
+    assert (status, told[:66]) == (0, "8 of 8 matrices indicate a common origin or shared initialisation ")
+    assert "That is a lead (a reason to investigate further), not evidence." in told
+    assert "both may derive from a third model" in told
     status, said, told = ledger.run("trace", other, *log, "--public", base)
     root, predicate = (measure(base).content_root or b"").hex(), json.loads(said)["predicate"]
     assert (status, predicate["outcome"]) == (4, "inconclusive")
@@ -116,7 +118,7 @@ def test_a_recorded_seed_shows_that_nobody_else_began_so(ledger: Ledger, tmp_pat
     if seed < 1 << 60:  # the last one is what PyTorch's generators begin from if nobody gives them a seed
         assert (status, told.partition(", which others may")[0]) == (2, f"IMPRINT-03 run 'run' has the seed {seed}")
     else:
-        assert (status, told[:49]) == (0, "8 of 8 matrices are of common origin with model.s")
+        assert (status, told[:53]) == (0, "8 of 8 matrices indicate a common origin with model.s")
 
 
 def test_a_sealed_imprint_is_compared_once_it_is_opened(ledger: Ledger, tmp_path: Path) -> None:
@@ -136,7 +138,7 @@ def test_a_sealed_imprint_is_compared_once_it_is_opened(ledger: Ledger, tmp_path
     copy = save(tmp_path / "copy.safetensors", shuffled)
     assert ledger.run("trace", copy, *log)[0] == 4
     status, _, told = ledger.run("trace", copy, *log, "--opened", tmp_path / "i.bundle")
-    assert (status, told[:18]) == (0, "8 of 8 matrices ar")
+    assert (status, told[:18]) == (0, "8 of 8 matrices in")
     assert ledger.run("trace", copy, *log[:2], "--opened", tmp_path / "i.bundle")[0] == 2
     (tmp_path / "cut.bundle").write_bytes((tmp_path / "i.bundle").read_bytes()[:-9])
     assert ledger.run("trace", copy, *log, "--opened", tmp_path / "cut.bundle")[0] == 2  # 1 is a broken log
@@ -158,7 +160,7 @@ def test_what_was_not_read_of_a_log_is_said(ledger: Ledger, tmp_path: Path) -> N
     entries.unlink()
     status, _, told = ledger.run("trace", model, *log)
     assert status == 2
-    assert "This log could not be read whole, and may have more imprints." in told
+    assert "This log could not be read completely, and may have more fingerprints." in told
 
 
 def test_a_broken_log_is_no_ground_for_a_finding(ledger: Ledger, tmp_path: Path) -> None:

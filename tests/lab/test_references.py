@@ -139,7 +139,7 @@ def test_what_json_printed_is_a_file_of_statements_too(folder: Path) -> None:
 def test_release_on_results_of_other_weights_is_told_beforehand(folder: Path) -> None:
     assert run(Evaluation, "--subject", "x=sha256:" + "ab" * 32, "--dataset", "d", *EVALUATION, "-o", "x.json").stdout
     done = run(Release, "--about", "m.json", "--evaluations", "e.json", "--evaluations", "x.json", *RELEASE)
-    assert [line for line in done.stderr.splitlines() if "about what is released" in line] == [
+    assert [line for line in done.stderr.splitlines() if "shares no subject" in line] == [
         "warning: x.json shares no subject with this release"
     ]
 
@@ -207,15 +207,15 @@ def test_weights_and_indexes_are_known_by_what_is_in_them(folder: Path) -> None:
 @pytest.mark.parametrize(
     ("code", "option", "word", "said"),
     [
-        ("ATTEST-06", "--evaluations", "m.json", "m.json is a statement of type model, and evaluations takes one of"),
-        ("ATTEST-06", "--evaluations", "notes.pdf", "notes.pdf holds no statement"),
+        ("ATTEST-06", "--evaluations", "m.json", "is an attestation of type model, but evaluations takes one of"),
+        ("ATTEST-06", "--evaluations", "notes.pdf", "notes.pdf is not an attestation"),
         ("FILE-01", "--evaluations", "f.json", "cannot read f.json: there is no such file"),
         ("FILE-01", "--model", "absent.safetensors", "there is no such file"),
         ("FILE-01", "--runs", "./absent", "there is no such file"),
         ("ATTEST-02", "--runs", "", "is empty"),
         ("FILE-06", "--evidence", "lfs.pdf", "is a pointer of Git LFS"),
-        ("ATTEST-05", "--evaluations", "17", "17 is a log index, and no log is named.* --in LOG"),
-        ("ATTEST-05", "--evaluations", "my-key/0", "my-key/0 is an entry of a log"),
+        ("ATTEST-05", "--evaluations", "17", "17 is a log index, and no log is given.* --log with"),
+        ("ATTEST-05", "--evaluations", "my-key/0", "my-key/0 is a log entry"),
     ],
 )
 def test_what_cannot_be_meant_is_refused(code: str, option: str, word: str, said: str) -> None:
@@ -256,7 +256,7 @@ def test_subjects_need_a_statement(folder: Path) -> None:
     for word, said in (
         ("x.json", "ATTEST-03 x.json is not an attestation"),
         ("y.json", "FILE-01 cannot read y.json"),
-        (MODEL, "ATTEST-03 an id alone does not say"),
+        (MODEL, f"ATTEST-03 the subjects of {MODEL} cannot be determined from its id alone"),
     ):
         assert said in refused(said.split()[0], Release, "--about", word, *RELEASE)
     refused("ATTEST-06", Evaluation, "--about", "s.json", "--dataset", "s.json", *EVALUATION)
@@ -307,7 +307,7 @@ def test_models_data_sets_and_runs_refer_alike(folder: Path) -> None:
     assert said["datasets"] == [{"digest": CITED_DATA}, {"digest": {RECORDS: "ab" * 32}}]
     assert said["parent"] == {"digest": CITED_MODEL}
     assert _make_data_options(["d.json"], None) == {"dataset": RECORDS_ROOT.hex()}, "a run commits to its root alone"
-    with pytest.raises(OperatingError, match="RECORD-10 'mnist' gives no root"):
+    with pytest.raises(OperatingError, match="RECORD-10 'mnist' does not resolve to a 32-byte root"):
         call("run", "records/run.journal", "--dataset", "mnist")
 
 

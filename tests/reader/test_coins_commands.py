@@ -81,13 +81,13 @@ def test_a_student_is_evidence_and_the_finding_is_written(
 ) -> None:
     assert place.test("student", "-o", str(tmp_path / "finding.json")) == 0
     said = read(capsys)
-    assert said.startswith("EVIDENCE\nThe model leans to the words that lab-1.example's secret chose.")
+    assert said.startswith("EVIDENCE\nThe model correlates with lab-1.example's text watermark.")
     assert f"suspect  glasslogTensorsV1:{SUSPECT.hex()}" in said
-    assert "2,097,152  suspects: allowed for" in said
-    assert "of 10,000 fresh keys lean as far" in said
+    assert "2,097,152  suspects: assumed" in said
+    assert "of 10,000 random keys score as high" in said
     finding = GradedFinding.read(from_json((tmp_path / "finding.json").read_bytes()))
     assert (finding.outcome, finding.grade, finding.examiner.name) == ("linked", "evidence", EXAMINER)
-    assert "glasslog submit" in said
+    assert "glasslog log submit" in said
 
 
 def test_an_owner_looks_at_home_without_opening_anything(place: Place, capsys: pytest.CaptureFixture[str]) -> None:
@@ -122,7 +122,7 @@ def test_who_learned_nothing_is_not_found(place: Place, capsys: pytest.CaptureFi
 
 def test_without_a_copy_of_the_log_it_is_a_lead(place: Place, capsys: pytest.CaptureFixture[str]) -> None:
     assert place.test("student", log=False) == 3
-    assert "nobody counted them" in read(capsys)
+    assert "the attempts were not counted" in read(capsys)
 
 
 def test_a_suspect_on_the_plans_list_is_one_of_three(
@@ -154,9 +154,9 @@ def test_a_table_that_nobody_logged_cannot_be_tested(place: Place, capsys: pytes
     assert place.test("changed") == 1
     said = read(capsys)
     assert said.startswith(
-        "UNABLE to test\nIt could not be tested: the table that was fixed for this suspect is another"
+        "NOT TESTED\nThe test could not be run: a different measurement table was committed for this suspect"
     )
-    assert "BROKEN   COINS-01" in said
+    assert "FAILED   COINS-01" in said
 
 
 def test_case_is_private_and_says_what_it_ends(
@@ -198,7 +198,7 @@ def test_a_secret_is_not_opened_before_anybody_measured(tmp_path: Path, capsys: 
     given = ["--opened", str(tmp_path / "case"), "--in", str(tmp_path / "log"), "--policy", str(tmp_path / "policy")]
     capsys.readouterr()
     assert run(["coins", "test", str(tmp_path / "table"), *given]) == 1
-    assert "the log says nothing of the suspect up to size" in read(capsys)
+    assert "the suspect is not in the log up to size" in read(capsys)
 
 
 @pytest.mark.parametrize(

@@ -92,7 +92,7 @@ def test_one_file_is_found_by_both_its_digests(place: Path) -> None:
     assert set(value["sought"]) == {TENSORS, "sha256"}
     assert {one["digest"] for one in value["found"]} == set(value["sought"].values())
     said = glasslog(place, "find", "weights.safetensors").stdout
-    assert f"found  {value['statements']} statement" in said
+    assert f"found  {value['statements']} attestation" in said
     places = re.findall(r"^  log index (\d+) ", said, re.MULTILINE)
     assert len(places) == len(set(places)) == value["statements"] < value["count"]
 
@@ -137,7 +137,7 @@ def test_assess_proves_all_that_it_rests_on(place: Path, tmp_path: Path) -> None
     sought, proofs = root("tuned").hex(), ("--proofs", str(tmp_path / "proofs"))
     trusted = (str(place / "log"), "--policy", str(place / "policy"))
     hint = glasslog(place, "find", sought, *proofs).stdout.splitlines()[-1]
-    assert hint == f"Next: {shlex.join(['glasslog', 'assess', sought, *proofs, '--in', *trusted])}"
+    assert hint == f"Next: {shlex.join(['glasslog', 'model', 'assess', sought, *proofs, '--log', *trusted])}"
     assert "assess" not in glasslog(place, "find", root("corpus").hex()).stdout
     done = glasslog(place, "assess", sought, *proofs, "--json")
     assert done.returncode == 0, done.stderr
@@ -200,9 +200,10 @@ def test_digest_is_found_under_its_own_algorithm_alone(place: Path) -> None:
     for name in ("sha256", "foo"):
         other = glasslog(place, "find", f"{name}:{tuned}")
         assert other.returncode == 4
-        assert "found  0 statements" in other.stdout
+        assert "found  0 attestations" in other.stdout
         assert (
-            f"10 other statements have it under another algorithm or none. Next: glasslog find {tuned}" in other.stdout
+            "10 other attestations have this digest under another algorithm's name, or none. "
+            f"Next: glasslog log search {tuned}" in other.stdout
         )
 
 
@@ -222,7 +223,7 @@ def test_assess_shows_lineage_requirements_and_verdicts(place: Path) -> None:
     assert re.search(r"\n  exempt .*architecture, .*: exempt by Article 53\(2\)", result.stdout)
     for line in (
         "  model tuned ",
-        "  stated    ",
+        "  attested  ",
         "not assessed: the log cannot answer these",
         "only if the model has no systemic risk",
         "  claims       consistent",
@@ -253,8 +254,8 @@ def test_assess_refuses_what_it_cannot_answer(place: Path, arguments: tuple[str,
 def test_what_is_no_model_is_called_what_it_is(place: Path, command: str) -> None:
     weights = list_digests(place / "weights.safetensors")
     for digest, what, help_with in (
-        (root("corpus"), "but the dataset corpus (log index ", f"glasslog find {root('corpus').hex()} "),
-        (root("tune-run"), "but the head of the run or segment tune-run (log index ", "glasslog find "),
+        (root("corpus"), "but the dataset corpus (log index ", f"glasslog log search {root('corpus').hex()} "),
+        (root("tune-run"), "but the head of the run or segment tune-run (log index ", "glasslog log search "),
         (weights["sha256"], "but the sha256 of weights.safetensors (log index ", weights[TENSORS].hex()),
     ):
         result = glasslog(place, command, digest.hex())
@@ -347,5 +348,5 @@ def test_drawing_of_circles_and_of_hundreds_of_things_is_bounded() -> None:
     drawing = ET.fromstring(draw_svg(truncate_lineage(lineage, Report("").date), parts_max=PARTS_MAX))
     told = drawing.findtext("{http://www.w3.org/2000/svg}desc")
     assert told is not None
-    assert told.endswith(f" {601 - PARTS_MAX} more things are left out.")
+    assert told.endswith(f" {601 - PARTS_MAX} more nodes are not shown.")
     assert len(draw_text(lineage, {}, Report("").date)) <= 2_001

@@ -205,9 +205,9 @@ def test_command_prints_utf8_whatever_the_locale(places: list[str]) -> None:
     [
         (("--author", "lab1.example"), "LIST-04 lab1.example is not a member of .* did you mean lab-1.example?"),
         (("--type", "modle"), "LIST-03 unknown entry type modle. Next: did you mean 'model'?"),
-        (("--from", "2027-02-30"), "LIST-03 --from 2027-02-30 is no day"),
+        (("--from", "2027-02-30"), "LIST-03 --from 2027-02-30 is not a date"),
         (("--from", "2027-02-03", "--to", "2027-02-02"), "LIST-03 --from 2027-02-03 is after"),
-        (("--config", "x"), "LIST-03 --in and --config name two logs"),
+        (("--config", "x"), "LIST-03 --log and --node are both given"),
         (("--csv", "--json"), "LIST-03 --csv and --json are both given"),
     ],
 )
@@ -223,9 +223,9 @@ def test_text_says_what_is_sealed_what_was_checked_and_what_was_not_read(
     assert build_app()(words, standalone_mode=False) == 3
     said = capsys.readouterr().out
     assert "sealed: its contents are not in the log" in said
-    assert "nothing confirms whose log it is" in said
+    assert "no trust policy confirms the log" in said
     assert f"3 entries of {LAB} in " in said
-    assert "there are older ones" in said
+    assert "for older ones, raise --limit" in said
 
 
 def test_json_and_counts_say_the_same(places: list[str], capsys: pytest.CaptureFixture[str]) -> None:

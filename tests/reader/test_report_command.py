@@ -48,7 +48,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         "--bundle", "bundle.zip", "--statement", "statement.json",
     )  # fmt: skip
     assert done.returncode == 0, done.stderr
-    assert "The statements: contradictory." in done.stdout
+    assert "The attestations: contradictory." in done.stdout
     return folder
 
 
@@ -71,7 +71,7 @@ def test_two_signed_histories_are_said_first_of_all(folder: Path) -> None:
     done = glasslog(folder, "log", *ASKED, "--against", "other", "--bundle", "two.zip", "-o", "two.json")
     assert done.returncode == 1, done.stderr
     assert done.stdout.startswith("Two histories of this log were signed.\ninstitute-0.example (DE), institute-1")
-    assert "The record: broken." in done.stdout
+    assert "The log: broken." in done.stdout
     assert b"other copy" in (folder / "two.json").read_bytes()
     again = glasslog(folder, "--replay", "two.zip", "-o", "again.json")
     assert (again.returncode, "identical, byte for byte" in again.stdout) == (1, True)
@@ -105,7 +105,7 @@ def test_signature_is_verified_with_a_key_from_elsewhere(folder: Path) -> None:
         done = glasslog(folder, "--verify", "report.json", "--key", fingerprint(folder, algorithm))
         assert (done.returncode, done.stdout.splitlines()[0]) == (0, "VERIFIED"), done.stderr
     done = glasslog(folder, "--verify", "report.json")
-    assert "compared with none you trust" in done.stdout
+    assert "not compared with any that you trust" in done.stdout
 
 
 @pytest.mark.parametrize(

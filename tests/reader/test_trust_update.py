@@ -62,8 +62,8 @@ def test_policy_follows_every_change_and_the_old_one_is_kept(mirror: Path, tmp_p
     assert "joined institute-4.example; left institute-1.example" in result.output
     assert "with new keys institute-0.example" in result.output
     again = run(policy, mirror)
-    assert (again.exit_code, "is the newest policy" in again.output) == (0, True)
-    assert "no hand-over" not in result.output + again.output
+    assert (again.exit_code, "is already the newest policy" in again.output) == (0, True)
+    assert "without an epoch transition proof" not in result.output + again.output
 
 
 def test_newest_policy_goes_to_another_file(mirror: Path, tmp_path: Path) -> None:
@@ -104,8 +104,8 @@ def test_log_without_a_hand_over_leads_nowhere(present: set[int], tmp_path: Path
 def test_newest_policy_is_the_newest_also_where_nothing_led_to_it(tmp_path: Path) -> None:
     policy = write_policy(tmp_path, 3)
     result = run(policy, write_mirror(tmp_path / "mirror", {1: world().hand_overs[1]}))
-    assert (result.exit_code, "is the newest policy" in result.output) == (0, True), result.exception
-    assert "is in epoch 3, and has no hand-over into it" in result.output  # a quorum of an older one may sign it too
+    assert (result.exit_code, "is already the newest policy" in result.output) == (0, True), result.exception
+    assert "is in epoch 3 without an epoch transition proof" in result.output  # an older quorum may sign it too
 
 
 def test_mirror_takes_over_what_leads_over_changes(tmp_path: Path) -> None:

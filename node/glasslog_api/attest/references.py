@@ -23,7 +23,6 @@ from glasslog.statement import Statement
 from glasslog_api.attest.attestation_lookup import LookupSources, find_in_default_log, find_statements, is_id
 from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import format_command
-from glasslog_lab.evidence import digest_file
 from glasslog_lab.formats.reading import DIGEST_HEX
 from glasslog_lab.locations import as_location, mask_credentials
 from glasslog_lab.unfetched import POINTER_BYTES_MAX, recognise_pointer
@@ -358,6 +357,8 @@ def parse_resource(word: str) -> Resource:
         return resource
     path = Path(word)
     if path.is_file():
+        from glasslog_lab.evidence import digest_file
+
         digest = bytes.fromhex(digest_file(path))
         if path.stat().st_size <= POINTER_BYTES_MAX and (pointer := recognise_pointer(path.read_bytes())) is not None:
             raise OperatingError("FILE-06", f"{word} is {pointer.what}", pointer.next_step)
