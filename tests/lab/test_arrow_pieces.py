@@ -179,7 +179,7 @@ def test_text_that_is_not_utf8_is_refused_alike(bad: bytes, *, as_dictionary: bo
 
 def test_a_fault_in_a_row_comes_before_one_of_the_file_behind_it() -> None:
     twice = arrow.array([[("a", 1), ("a", 2)], [("a", 1)]], arrow.map_(arrow.string(), arrow.int8()))
-    assert "has the member 'a' twice" in str(key_all(cut(write(arrow.table({"m": twice}), "arrow", 1)[:-20]), PLAIN))
+    assert "has the field 'a' twice" in str(key_all(cut(write(arrow.table({"m": twice}), "arrow", 1)[:-20]), PLAIN))
 
 
 @needs_kernel

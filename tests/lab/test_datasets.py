@@ -325,10 +325,10 @@ def test_declared_digests_are_checked_and_junk_is_kept_as_unverified(data: Path)
     assert found == {
         "a.jsonl": (DigestCheck.VERIFIED, None),
         "b.jsonl": (DigestCheck.VERIFIED_MD5, None),
-        "c.jsonl": (DigestCheck.UNVERIFIED, "what is declared is no digest"),
+        "c.jsonl": (DigestCheck.UNVERIFIED, "the declared value is not a digest"),
         "absent.jsonl": (DigestCheck.UNVERIFIED, "the file is not there"),
         "web": (DigestCheck.UNVERIFIED, "not a file beside the description"),
-        "set": (DigestCheck.UNVERIFIED, "a set of files, which Croissant has no digest for"),
+        "set": (DigestCheck.UNVERIFIED, "a file set, for which Croissant has no digest"),
     }
     assert measured.croissant is not None
     said, notes = read_croissant_facts(measured.croissant)
@@ -440,13 +440,13 @@ def test_commands_prove_one_record_in_and_one_out(data: Path, *, plain: bool) ->
     (data.parent / "record.json").write_text(inside)
     run("prove", index, data.parent / "record.json", "--as", "json", "-o", proof)
     of = ["--statement", data.parent / "statement.json"]
-    assert "is in the data set, 1 time(s)" in run("verify", proof, *of, "--as", "json", "--value", inside)
+    assert "is in the dataset, 1 time(s)" in run("verify", proof, *of, "--as", "json", "--value", inside)
     assert "DATA-0" in run("verify", proof, *of, "--as", "json", "--value", outside, ok=False)
     answer = json.loads(run("prove", index, "--as", "json", "--value", outside, "-o", proof, "--json"))
     assert (answer["verdict"], answer["total"]) == ("not-in", 700)
-    assert "is not in the data set" in run("verify", proof, *of, "--digest", answer["record"])
+    assert "is not in the dataset" in run("verify", proof, *of, "--digest", answer["record"])
     root = predicate["recordsRoot"]["digest"]["glasslogRecordsV1"]
-    assert "is not in the data set" in run("verify", proof, "--root", root, "--digest", answer["record"])
+    assert "is not in the dataset" in run("verify", proof, "--root", root, "--digest", answer["record"])
     run("prove", index, "--as", "json", "--value", inside, "--place", "7", "-o", proof)
     assert "record 7 of 700" in run("verify", proof, *of, "--as", "json", "--value", inside)
     assert "DATA-32" in run("verify", proof, "--value", inside, ok=False)
@@ -503,7 +503,7 @@ def test_facts_that_cannot_be_are_refused(data: Path, facts: str) -> None:
 def test_statement_without_a_source_is_none(data: Path) -> None:
     write_jsonl(data / "a.jsonl", ROWS[:3])
     said = run("attest", data, "--index", data.parent / "index", ok=False)
-    assert said.startswith("DATA-28 nothing says where the data comes from. Next: --source")
+    assert said.startswith("DATA-28 the source of the data is not declared. Next: --source")
     for size in ("text", "text=-1", "cake=1", "text=nan"):
         assert "DATA-28" in run("attest", data, "--index", data.parent / "i", "--size", size, ok=False)
 
@@ -516,7 +516,7 @@ def test_sample_is_proved_from_its_files(data: Path) -> None:
     measure_dataset(data / "a.tar", data.parent / "index")
     files = [data.parent / name for name in reversed(parts)]
     said = run("prove", data.parent / "index", *files, "--as", "sample", "-o", data.parent / "p")
-    assert "is in the data set" in said
+    assert "is in the dataset" in said
 
 
 @pytest.mark.parametrize(

@@ -137,7 +137,7 @@ WHOLE = zipped(ROW)
         (mark(WHOLE, 10, 93), "'a.zip/a.jsonl' is packed with zstd, which is not read here"),
         (WHOLE[:-30], "is cut off or damaged"),
         (WHOLE[:36] + b"!" + WHOLE[37:], "differ"),
-        (PAGE, "is no ZIP archive but a web page"),
+        (PAGE, "is not a ZIP archive but a web page"),
         (b"", "is empty"),
         (zipped(), "holds no records"),
     ],
@@ -195,8 +195,8 @@ def test_archive_that_expands_too_much_is_refused(tmp_path: Path, monkeypatch: p
         ("a.csv", zipped(ROW), "is a ZIP archive"),
         ("a.csv", gzip.compress(b"a\n1\n", mtime=0), "is compressed with gzip. Next: give it a name that ends in .gz"),
         ("a.jsonl", PAGE, "is a web page (HTML)"),
-        ("a.parquet", PAGE, "is no Parquet but a web page (HTML)"),
-        ("a.arrow", PAGE, "is no Arrow but a web page (HTML)"),
+        ("a.parquet", PAGE, "is not Parquet but a web page (HTML)"),
+        ("a.arrow", PAGE, "is not Arrow but a web page (HTML)"),
         ("a.tar", gzip.compress(bytes(1024), mtime=0), "is compressed with gzip"),
         ("a.csv", b"SQLite format 3\x00" + bytes(90), "is an SQLite database"),
         ("a.tsv", parquet(), "is a Parquet file. Next: add --format parquet"),
@@ -228,7 +228,7 @@ def test_text_that_begins_like_another_format_is_text(tmp_path: Path, text: byte
         ("a.txt", b"one\ntwo\n", "the whole file is one record; --format lines makes each of its lines one"),
         ("a.png", b"\x89PNG\x00", "the whole file is one record"),
         ("a.png", PAGE, "a web page (HTML)"),
-        ("a.txt.gz", gzip.compress(b"x", mtime=0), "compressed, and one record as it lies; --format lines"),
+        ("a.txt.gz", gzip.compress(b"x", mtime=0), "compressed, and taken as one record; --format lines"),
     ],
 )  # fmt: skip
 def test_file_taken_whole_is_said_to_be(tmp_path: Path, name: str, data: bytes, fact: str) -> None:

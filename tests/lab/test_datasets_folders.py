@@ -106,7 +106,7 @@ def test_picture_folder_has_pictures_for_records(tmp_path: Path) -> None:
     assert plain.records_root == left.records_root
     assert counted(left) == dict.fromkeys(pictures, 1) | {"README.md": None}
     assert (says_otherwise(plain), says_otherwise(left)) == (False, True)
-    assert any("'.DS_Store' and 1 more: left there by some program" in note for note in left.notes)
+    assert any("'.DS_Store' and 1 more: left there by a tool" in note for note in left.notes)
     assert measure(tmp_path / "b", reading=1).records == 6
     assert measure(tmp_path / "b", format="files").records == 4
 
@@ -120,7 +120,7 @@ def test_table_that_describes_pictures_is_no_record_and_any_other_is_asked_about
     assert measure(tmp_path / "a", format="csv").records == 1
     said = refuse(fill(tmp_path / "b", {**pictures, "labels.csv": about}))
     assert said.startswith(
-        "DATA-13 'train/1.png' is not in a record format of records, and other files hold rows, such as 'labels.csv'"
+        "DATA-13 'train/1.png' is not in a record format, and other files hold rows, such as 'labels.csv'"
     )
     assert "--format csv" in said
     assert "--format files" in said
@@ -142,13 +142,15 @@ def test_repository_of_a_hub_is_its_rows(tmp_path: Path) -> None:
     assert counted(measured)["README.md"] is None
     assert not any(name.startswith(".cache") for name in counted(measured))
     fill(tmp_path / "a", {".cache/huggingface/download/x.incomplete": "half"})
-    assert "DATA-10 '.cache/huggingface/download/x.incomplete' is, by its name, of a download" in refuse(tmp_path / "a")
+    assert "DATA-10 '.cache/huggingface/download/x.incomplete' is named like an unfinished download" in refuse(
+        tmp_path / "a"
+    )
 
 
 @pytest.mark.parametrize("suffix", ["part", "crdownload", "parquet.tmp"])
 def test_half_a_download_is_refused_unless_files_are_meant(tmp_path: Path, suffix: str) -> None:
     folder = fill(tmp_path / "a", {"a.jsonl": LINES, f"b.{suffix}": "{"})
-    assert refuse(folder).startswith(f"DATA-10 'b.{suffix}' is, by its name")
+    assert refuse(folder).startswith(f"DATA-10 'b.{suffix}' is named like an unfinished")
     assert measure(folder, format="files").records == 2
 
 
@@ -169,7 +171,7 @@ def test_saved_folders_of_datasets_are_their_rows(tmp_path: Path) -> None:
     fill(tmp_path / "a", {"train/data-00000-of-00001.arrow": stream_of(ROWS), "test/cache-0123456789abcdef.arrow": "x"})
     again = measure(tmp_path / "a")
     assert again.records_root == measured.records_root, "files of an earlier save, and results that were kept"
-    assert any("not named in the state.json" in note for note in again.notes)
+    assert any("not listed in the state.json" in note for note in again.notes)
     (tmp_path / "a" / "test" / "data-00000-of-00001.arrow").unlink()
     assert "DATA-10 'test/data-00000-of-00001.arrow' is not there" in refuse(tmp_path / "a")
 

@@ -158,7 +158,7 @@ def test_depth_allowed_is_the_same_however_deep_the_caller_stands() -> None:
 
 def test_line_of_the_fault_is_named(tmp_path: Path) -> None:
     said = refuse_bytes(tmp_path, "a.jsonl", b'{"a":1}\n\n{"a":NaN}\n')
-    assert said.startswith("DATA-15 'a.jsonl' line 3 holds NaN, which JSON has not. Next: ")
+    assert said.startswith("DATA-15 'a.jsonl' line 3 holds NaN, which is not valid JSON. Next: ")
 
 
 @pytest.mark.parametrize(
@@ -299,14 +299,14 @@ PLAIN = tar_of(("a.txt", b"content"))
         (tar_of(("a.x", b""), ("a.y", b""), ("a.x", b"")), "twice in one sample"),
         (PLAIN[:1023], "ends inside a file"),
         (PLAIN[:700], "ends inside a file"),
-        (PLAIN[:1024], "without the mark of its end"),
-        (PLAIN[:100], "without the mark of its end"),
-        (b"", "without the mark of its end"),
-        (PLAIN + b"more", "goes on after its end"),
-        (PLAIN + PLAIN, "goes on after its end"),
+        (PLAIN[:1024], "without an end marker"),
+        (PLAIN[:100], "without an end marker"),
+        (b"", "without an end marker"),
+        (PLAIN + b"more", "has data after its end marker"),
+        (PLAIN + PLAIN, "has data after its end marker"),
         (b"x" * 1024, "not a tar archive"),
         (PLAIN[:3] + b"X" + PLAIN[4:], "a header's sum is wrong"),
-        (resum(PLAIN[:124] + b"9" * 12 + PLAIN[136:]), "number is none"),
+        (resum(PLAIN[:124] + b"9" * 12 + PLAIN[136:]), "has an invalid number"),
         (resum(PLAIN[:124] + b"\xff" * 12 + PLAIN[136:]), "impossible size"),
         (resum(PLAIN[:124] + b"77777777777\0" + PLAIN[136:]), "ends inside a file"),
         (resum(PLAIN[:124] + b"77777777777\0" + PLAIN[136:156] + b"x" + PLAIN[157:]), "has a header of"),
@@ -332,7 +332,7 @@ def test_globals_may_comment_but_not_name(tmp_path: Path) -> None:
             assert measure_dataset(tmp_path / "a.tar", tmp_path / "i").records == 1
             (tmp_path / "i").unlink()
         else:
-            assert "at once" in refuse(tmp_path / "a.tar")
+            assert "sets the name or size of all files" in refuse(tmp_path / "a.tar")
 
 
 def test_too_many_parts_are_no_sample(tmp_path: Path) -> None:
@@ -519,6 +519,6 @@ def test_any_bytes_are_records_or_refused_by_code(data: bytes, name: str) -> Non
 def test_an_index_takes_no_devices_place(tmp_path: Path) -> None:
     (tmp_path / "a.txt").write_text("x")
     os.mkfifo(tmp_path / "pipe")
-    with pytest.raises(OperatingError, match=r"^FILE-08 .* is no file"):
+    with pytest.raises(OperatingError, match=r"^FILE-08 .* is not a regular file"):
         measure_dataset(tmp_path / "a.txt", tmp_path / "pipe")
     assert (tmp_path / "pipe").is_fifo()

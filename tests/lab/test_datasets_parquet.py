@@ -218,7 +218,7 @@ def test_columns_that_cannot_be_told_apart_are_refused(tmp_path: Path) -> None:
     inner = arrow.StructArray.from_arrays([arrow.array([1]), arrow.array([2])], names=["a", "a"])
     assert "two fields of one name" in refuse(tmp_path / "a.parquet", written(arrow.table({"s": inner})))
     keys = arrow.array([[("k", 1), ("k", 2)]], arrow.map_(arrow.string(), arrow.int8()))
-    assert "has the member 'k' twice" in refuse(tmp_path / "a.parquet", written(arrow.table({"m": keys})))
+    assert "has the field 'k' twice" in refuse(tmp_path / "a.parquet", written(arrow.table({"m": keys})))
 
 
 def test_column_that_is_not_there_is_refused(tmp_path: Path) -> None:
@@ -243,7 +243,7 @@ def test_column_of_a_type_without_a_form_is_refused(tmp_path: Path) -> None:
 def test_large_row_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(record, "RECORD_BYTES_MAX", 1_000)
     table = arrow.table({"a": ["x" * 1_001]})
-    assert refuse(tmp_path / "a.parquet", written(table)).startswith("DATA-16 'a.parquet' has a row that is of")
+    assert refuse(tmp_path / "a.parquet", written(table)).startswith("DATA-16 'a.parquet' has a row that has ")
 
 
 def test_file_that_expands_too_much_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -154,10 +154,10 @@ def test_float32_is_found_as_it_was_written(tmp_path: Path, level: tuple[str, ..
     dataset = attest(tmp_path, {"a.parquet": (tmp_path / "a.parquet").read_bytes()}, "--plain")
     prove = ("prove-record", dataset.index, "--as", "json", "-o", tmp_path / "proof", *level, "--value")
     said, step = command(*prove, '{"a":0.1,"b":0.1,"c":[0.3]}')[1].splitlines()
-    assert "is in the data set" in said
+    assert "is in the dataset" in said
     assert command(*shlex.split(step)[2:]) == (0, f"{said}\n")
     assert "float32" in command(*prove, '{"a":0.2,"b":0.1,"c":[0.3]}')[1]
-    assert "is not in the data set" in command(*prove, '{"a":0.5,"b":0.5,"c":[0.5]}')[1]
+    assert "is not in the dataset" in command(*prove, '{"a":0.5,"b":0.5,"c":[0.5]}')[1]
 
 
 def count(folder: Path, files: dict[str, str | bytes], *options: str) -> str:
@@ -201,7 +201,7 @@ def test_questions_follow_the_reading_version_of_the_index(tmp_path: Path, readi
 
 def test_count_says_that_records_gave_no_text(tmp_path: Path) -> None:
     said = count(tmp_path, {"a.bin": b"\0" + RUSSIAN.encode(), "b.txt": "one two three four five six seven eight"})
-    assert said.startswith("UNDECIDED: 1 of the 2 indexed records gave no text")
+    assert said.startswith("UNDECIDED: 1 of the 2 indexed records had no text")
 
 
 def test_backslashes_outside_json_stay() -> None:

@@ -65,12 +65,12 @@ def test_text_is_found_in_a_file_that_was_saved_again_by_another_program(rows: P
     assert predicate["normalForms"] == first
     index, proof, statement = rows.parent / "index", rows.parent / "proof", rows.parent / "statement.json"
     said = run("prove", index, "--value", "Grüße aus Köln", "--normal", "-o", proof)
-    assert "is in the data set, 1 time(s), among 2 records" in said
+    assert "is in the dataset, 1 time(s), among 2 records" in said
     of = ["--statement", statement, "--normal"]
-    assert "is in the data set" in run("verify", proof, "--value", " Grüße aus Köln", *of)
+    assert "is in the dataset" in run("verify", proof, "--value", " Grüße aus Köln", *of)
     assert run("verify", proof, "--value", "Grüße aus Bonn", *of).startswith("DATA-0")
     said = run("prove", index, "--value", "no", "--normal", "-o", proof)
-    assert "is not in the data set of 2 records, by its normal form" in said
+    assert "is not in the dataset of 2 records, by its normal form" in said
 
 
 def test_whole_rows_have_one_normal_form_in_every_container(rows: Path) -> None:
@@ -128,9 +128,9 @@ def test_absence_is_proved_only_of_what_could_be_there(tmp_path: Path, asked: li
     assert said.startswith("DATA-33 ")
     assert why in said
     assert not proof.exists()
-    assert "is not in the data set" in run("prove", index, *asked, "-o", proof, "--any-form")
+    assert "is not in the dataset" in run("prove", index, *asked, "-o", proof, "--any-form")
     said = run("prove", index, "--as", "json", "--value", '{"id":"2","text":"yes"}', "-o", proof)
-    assert "is not in the data set of 1 records, as exactly this record" in said
+    assert "is not in the dataset of 1 records, as exactly this record" in said
 
 
 @pytest.mark.parametrize("lines", ['{"a":1}\n{}\n1\n', '{"a":1}\n1\n{}\n', '{"a":1}\n{}\n1\n' * 40], ids=range(3))
@@ -139,7 +139,7 @@ def test_empty_object_and_what_is_no_object_are_two_shapes(tmp_path: Path, lines
     attest(tmp_path / "a.jsonl")
     for how in ([], ["--normal"]):
         said = run("prove", tmp_path / "index", "--as", "json", "--value", "2", *how, "-o", tmp_path / "proof")
-        assert "is not in the data set" in said
+        assert "is not in the dataset" in said
 
 
 def test_line_with_its_end_is_no_record_of_lines(tmp_path: Path) -> None:
@@ -181,9 +181,9 @@ def test_row_that_is_there_is_never_denied_by_its_normal_form(tmp_path: Path) ->
     attest(tmp_path / "a.csv")
     index, proof = tmp_path / "index", tmp_path / "proof"
     said = run("prove", index, "--as", "json", "--value", '{"id":1,"price":1.5}', "--normal", "-o", proof)
-    assert "is in the data set" in said, "an empty field may be left out"
+    assert "is in the dataset" in said, "an empty field may be left out"
     row = '{"id":"1","price":"1,5","note":""}'
-    assert "is in the data set" in run("prove", index, "--as", "json", "--value", row, "-o", proof)
+    assert "is in the dataset" in run("prove", index, "--as", "json", "--value", row, "-o", proof)
     said = run("prove", index, "--as", "json", "--value", row, "--normal", "-o", proof)
     assert said.startswith("DATA-33 "), said
 

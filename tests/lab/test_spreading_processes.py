@@ -145,11 +145,11 @@ def test_work_is_done_here_where_no_process_starts(folder: Path, monkeypatch: py
 _SCRIPT = """
 import os, signal, sys, time
 from glasslog_cli.__main__ import main
-from glasslog_lab.datasets import measure, resuming, spreading
+from glasslog_lab.datasets.execution import resume, scheduler
 from glasslog_host import process_pool
 
 signal.signal(signal.SIGINT, signal.default_int_handler)
-spreading.WORTH_BYTES, resuming.SAVE_SECONDS, take, read = 1 << 20, 0, resuming.Work.take, spreading.Pass.read
+scheduler.WORTH_BYTES, resume.SAVE_SECONDS, take, read = 1 << 20, 0, resume.WorkFolder.take, scheduler.Scheduler.read
 process_pool.can_fork = lambda how=sys.argv.pop(1): how == "fork"
 
 def read_beside_a_long_task(self, *given):
@@ -161,7 +161,7 @@ def take_and_stop(self, stretch):
     print(self.found.records, flush=True)
     time.sleep(600)
 
-resuming.Work.take, spreading.Pass.read = take_and_stop, read_beside_a_long_task
+resume.WorkFolder.take, scheduler.Scheduler.read = take_and_stop, read_beside_a_long_task
 main()
 """
 

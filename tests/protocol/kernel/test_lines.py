@@ -32,7 +32,7 @@ JSON = _JsonReader(None, (), strict=False)
 ABOVE = (("year", "2024"), ("\U00010000", None), ('a"', 'e\u0301 "'))
 WAYS: dict[str, tuple[LineReader, DigestOptions]] = {
     "whole": (JSON, replace(PLAIN, blinding=Blinding(bytes(32)))),
-    "first release": (replace(JSON, strict=True), EXACT),
+    "release 0.1.0": (replace(JSON, strict=True), EXACT),
     "field": (replace(JSON, field="text"), PLAIN),
     "field of folders": (replace(JSON, field="year", above=ABOVE), PLAIN),
     "folders": (replace(JSON, above=ABOVE), PLAIN),

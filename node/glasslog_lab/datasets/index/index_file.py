@@ -166,13 +166,13 @@ class RecordsIndex:
             raise OperatingError("DATA-26", f"{self._path} is damaged: {error.fact}") from error
         return found
 
-    def own_files(self, count: int) -> list[DatasetFile]:
+    def own_files(self, count: int) -> tuple[DatasetFile, ...]:
         """Return the ``count`` files quickly and without validation, for an index that is known to be unmodified."""
         import cbor2
 
         data = b"" if self._files is None else self._files.read(0, self._files.size)
         decode = cbor2.CBORDecoder(BytesIO(data)).decode
-        return [DatasetFile(*decode()) for _ in range(count)]
+        return tuple([DatasetFile(*decode()) for _ in range(count)])
 
 
 def _read_file(item: codec.Value) -> DatasetFile:
