@@ -187,7 +187,15 @@ class WatermarkDemo:
 
     async def _log_table(self, suspect: Suspect, announcement: str) -> dict[str, Any]:
         answers, whose = suspect.path("answers.jsonl"), ("--of", suspect.path("json"))
-        fixed = "--plan", self.folder / "plan", "--log", "--coins", announcement, "--examiner", self.examiner.name
+        fixed = (
+            "--plan",
+            self.folder / "plan",
+            "--attest",
+            "--watermark",
+            announcement,
+            "--examiner",
+            self.examiner.name,
+        )
         words = "watermark", "measure", answers, *whose, *fixed, "-o", suspect.path("table")
         return await _run(*words, *_log_as(self.examiner))
 

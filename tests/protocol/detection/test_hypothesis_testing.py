@@ -92,7 +92,7 @@ def test_a_student_is_found_with_every_rule_kept() -> None:
     assert judged.lean is not None
     assert judged.lean.z > required_z_score(-6.0, SUSPECTS)
     assert count_tries(judged.tries) == SUSPECTS
-    assert f"{OWNER}'s secret chose" in judged.says
+    assert f"{OWNER}'s text watermark" in judged.says
     assert INSTITUTE in judged.says
 
 
@@ -108,8 +108,8 @@ def test_of_a_student_of_a_student_and_a_reader_of_posted_answers_the_same_is_sa
         trial.log_finding(table, coins)
         judged = trial.judge(table, coins)
         assert judged.grade == "evidence"
-        assert "or text of a model that learned from it, was in its training or in its parents'" in judged.says
-        assert "does not show who asked" in judged.does_not_show
+        assert "with this watermark, or on text from a model trained on such text" in judged.says
+        assert "does not show who collected the outputs" in judged.does_not_show
 
 
 def test_nothing_that_is_said_accuses_anybody() -> None:
@@ -183,7 +183,7 @@ def test_reference_that_was_taught_the_opposite_coins_is_no_evidence() -> None:
     assert judged.lean is not None
     assert judged.lean.z > 7.6
     assert (judged.grade, broken(judged)) == ("lead", ["COINS-05"])
-    assert "no evidence" in judged.says
+    assert "not evidence" in judged.says
 
 
 @pytest.mark.parametrize(
@@ -323,7 +323,7 @@ def test_a_suspect_older_than_the_key_cannot_be_tested() -> None:
     judged = trial.judge(table, coins)
     assert (judged.outcome, judged.grade, broken(judged)) == ("unable", "nothing", ["COINS-03"])
     assert judged.lean is None
-    assert "could not be tested" in judged.says
+    assert "could not be run" in judged.says
 
 
 @pytest.mark.parametrize(
@@ -428,7 +428,7 @@ def test_without_an_institute_two_to_the_fortieth_keys_are_allowed_for() -> None
     judged = trial.judge(table, coins)
     assert judged.grade == "evidence"
     assert count_tries(judged.tries) == SUSPECTS * KEYS
-    assert "No institute drew bytes for this key; the bound allows for 2^40 keys searched." in judged.says
+    assert "no randomness beacon value, so the p-value bound allows for a search over 2^40 keys." in judged.says
 
 
 def test_bytes_of_the_owners_own_institute_make_no_key() -> None:
@@ -541,7 +541,7 @@ def test_labels_are_tested_with_one_coin_an_input() -> None:
     trial.log_finding(table, coins)
     judged = trial.judge(table, coins, named=True)
     assert judged.grade == "evidence"
-    assert judged.says.startswith("The model leans to the labels")
+    assert judged.says.startswith(f"The model correlates with the watermark in {OWNER}'s labels")
 
 
 # --- the statement ------------------------------------------------------------------------------------

@@ -92,7 +92,7 @@ def test_both_guards_are_needed(group: GroupMeasurement, others: GroupMeasuremen
     judged = evaluate(group, others, skip_day_check())
     assert (judged.outcome, judged.grade) == (outcome, grade)
     if outcome == "linked":
-        assert judged.says == "The suspect fits these answers better than others of that day."
+        assert judged.says == "The suspect fits these outputs better than that day's other outputs."
     suspect = Subject("student", {TENSORS: bytes(32)})
     own, examiner = Resource(name="teacher", digest={TENSORS: b"\1" * 32}), Organisation(name="lab-1.example")
     stated = make_finding(judged, suspect, own, answers=bytes(32), used=(), parameters="any", examiner=examiner)

@@ -232,8 +232,8 @@ def test_with_a_list_of_suspects_every_table_counts_whatever_it_calls_its_suspec
     for named, looks in ((True, "3"), (False, "1")):
         judged = trial.judge(tables[0], coins, since="2027-02-01", named=named)
         assert judged.tries[1].count == looks
-        assert judged.does_not_show.endswith("That the answers are the suspect's own is the examiner's word.")
-        assert f"of {OWNER} and of who says to be of its organisation" in (judged.tries[0].note or "")
+        assert judged.does_not_show.endswith("come from the suspect is self-reported by the examiner.")
+        assert f"for {OWNER} and all authors that claim to belong to its organisation" in (judged.tries[0].note or "")
 
 
 def test_a_table_without_its_reference_is_no_evidence() -> None:
@@ -256,7 +256,7 @@ def test_a_bound_that_a_broken_rule_takes_away_is_not_said_to_hold() -> None:
     trial.log_finding(table, coins, OWNER)
     judged = trial.judge(table, coins)
     assert judged.grade == "lead"
-    assert "Chance does that at most once" not in judged.says
+    assert "The probability of this by chance is at most" not in judged.says
     said = GradedFinding.read(
         make_finding(WatermarkInputs(table, b"\1" * 32), trial.open(coins), judged, Organisation(name="A"))
     )
@@ -269,8 +269,8 @@ def test_evidence_names_whose_measurement_it_rests_on() -> None:
     table = measure(teach(key), think("base"), trial)
     trial.log_finding(table, coins)
     says = trial.judge(table, coins).says
-    assert f"{EXAMINER} logged the table" in says
-    assert "with 2,305,843,009,213 million tries" in says
+    assert f"{EXAMINER} logged the measurement table" in says
+    assert "factor of 2,305,843,009,213 million" in says
 
 
 @pytest.mark.parametrize("access", ["weights", "logits", "text"])
@@ -282,7 +282,7 @@ def test_answers_that_are_filed_under_a_content_root_are_still_the_examiners_wor
     trial.log_finding(table, coins)
     judged = trial.judge(table, coins)
     assert judged.grade == "evidence"
-    assert ("the suspect's own is the examiner's word" in judged.does_not_show) is (access != "weights")
+    assert ("the suspect is self-reported by the examiner" in judged.does_not_show) is (access != "weights")
 
 
 @pytest.mark.parametrize(("log10_bound", "worth"), [(-6.0, "evidence"), (-3.0, "lead")])

@@ -108,7 +108,7 @@ def test_versions_that_do_not_go_together(tmp_path: Path, versions: tuple[Path, 
     assert "has 1 records, and the other version has more" in refused(
         versions[0], short, "--plan", plan, "--key", key, "-o", output
     )
-    assert "name both versions" in refused(versions[0], "--plan", plan)
+    assert "give both versions" in refused(versions[0], "--plan", plan)
     more = [write(tmp_path / f"{at}.jsonl", [{"text": "same"} | one]) for at, one in enumerate([{}, {"note": "new"}])]
     assert "record 1 has text in one version" in refused(*more, "--plan", tmp_path / "more")
     assert not output.exists()

@@ -175,7 +175,7 @@ def test_key_is_what_anybody_works_out_again_and_a_killed_command_goes_on(
     before = len(list_said(lab, lab.name))
     status, _, said = run_command(f"{words} --node {lab.config_path}")
     assert status == 2
-    assert f"{institute.name} has entered no random bytes yet" in said
+    assert f"{institute.name} has not published a beacon value yet" in said
     glasslog("attest beacon", institute)
 
     command = [sys.executable, "-m", "glasslog_cli", *words.split(), "--node", str(lab.config_path)]

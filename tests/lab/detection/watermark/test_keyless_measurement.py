@@ -121,7 +121,7 @@ def test_chances_that_did_not_serve_void_it(served: Scores) -> None:
     group, others = serve(served, 200, 1), serve(served, 200, 2)
     judged = look(teach(group), group, others, SERVER)
     assert judged.outcome == "unable", judged
-    assert "off the chances" in judged.says
+    assert "from the computed probabilities" in judged.says
 
 
 def test_temperature_cuts_and_coins_are_made_again() -> None:

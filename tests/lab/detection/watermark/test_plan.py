@@ -91,7 +91,7 @@ def test_texts_are_read_as_people_save_them(folder: Path, save: Callable[[str], 
         (b'"one"\nTwo as it is\n', "line 2 is not JSON: it begins with 'Two as it is'"),
         (b'"one"\n{"text": "a", "text": "b"}\n', "line 2 is not JSON: an object has a duplicate field"),
         (b'"one"\n{"Text": "a"}\n', "line 2 has no `text` field; it has 'Text'"),
-        (b'\n\n"one"\n  \n17\n', "line 5 is no text"),
+        (b'\n\n"one"\n  \n17\n', "line 5 is empty or not a string"),
         (b'"one" "two"\n', "line 1 has several values without a comma between them"),
         (b'["one"\n"two"]', "line 1 has several values"),
         (b'["one",\n"two"', "line 2 has an array that is never closed"),
@@ -112,7 +112,7 @@ def test_what_could_be_misread_is_refused_with_its_line(folder: Path, data: byte
 @pytest.mark.parametrize("name", ["prompts.jsonl.txt", "Prompts.jsonl", "prompts (1).jsonl", "plan.toml.txt"])
 def test_a_renamed_file_is_not_passed_over(folder: Path, name: str) -> None:
     (folder / name).write_text('"Once"\n')
-    assert f"has '{name}' and no {'plan.toml' if 'plan' in name else 'prompts.jsonl'}" in refuse(folder)
+    assert f"has '{name}', but only the name {'plan.toml' if 'plan' in name else 'prompts.jsonl'}" in refuse(folder)
 
 
 def test_labels_have_inputs_with_two_candidates(folder: Path) -> None:
@@ -124,11 +124,11 @@ def test_labels_have_inputs_with_two_candidates(folder: Path) -> None:
     assert plan.inputs == (Choice([0.5, 1e-9], ("3", "8")), Choice("x", ("a", "b")))
     assert plan.settings.layers == 1
     for line, fact in (
-        ('{"input": "x", "candidates": ["b", "a"]}', "its inputs 1 and 2 are the same"),
+        ('{"input": "x", "candidates": ["b", "a"]}', "inputs 1 and 2 are the same"),
         ('{"input": "y", "candidates": ["a", "a"]}', "line 2 has the candidate 'a' twice"),
         ('{"input": "y", "candidates": ["a"]}', "line 2 does not have exactly two candidates"),
         ('{"input": "y", "candidates": ["a", 1.5]}', "line 2 has a candidate that is neither"),
-        ('{"input": "y"}', "line 2 is not as"),
+        ('{"input": "y"}', "line 2 does not have the form"),
     ):
         (folder / "inputs.jsonl").write_text('{"input": "x", "candidates": ["a", "b"]}\n' + line)
         assert fact in refuse(folder)
@@ -136,14 +136,14 @@ def test_labels_have_inputs_with_two_candidates(folder: Path) -> None:
 
 def test_a_plan_that_lacks_something_is_refused(folder: Path) -> None:
     (folder / "inputs.jsonl").write_text('{"input": "x", "candidates": ["a", "b"]}')
-    assert "holds both inputs.jsonl and texts" in refuse(folder)
+    assert "contains both inputs.jsonl and texts" in refuse(folder)
     (folder / "inputs.jsonl").unlink()
     (folder / "tokenizer.json").write_text('{"a": 1}')
     assert "is not a Hugging Face tokenizer" in refuse(folder)
     (folder / "tokenizer.json").unlink()
     assert "has no tokenizer.json" in refuse(folder)
     (folder / "texts.jsonl").unlink()
-    assert "holds neither texts.jsonl" in refuse(folder)
+    assert "contains none of texts.jsonl" in refuse(folder)
     with pytest.raises(OperatingError, match="FILE-01"):
         read_plan(folder / "nowhere")
 
@@ -165,7 +165,7 @@ def test_settings_are_read_or_refused(folder: Path, tmp_path: Path) -> None:
         ("layer = 4", "has the unknown setting 'layer'. Next: write layers"),
         ("layers = 9", "layers is 9, but must be an integer from 1 to 8"),
         ("layers = true", "layers is True"),
-        ("window = 2", "window is 2, and it can only be 1"),
+        ("window = 2", "window is 2, but must be 1"),
         ('temperature = "0,7"', "temperature is '0,7'"),
         ("temperature = nan", "temperature is nan"),
         ("temperature = 0,7", "is not TOML"),
@@ -219,9 +219,9 @@ def test_the_statement_fixes_what_a_measurement_uses(folder: Path) -> None:
     assert list_differences(read_plan(folder), stated) == [
         "texts.jsonl differs from the attested file",
         "prompts.jsonl is missing",
-        "skipped is 4, and 8 in the plan",
-        "length is None, and 64 in the plan",
-        "temperature is None, and 1 in the plan",
+        "skipped is 4, but 8 in the attested plan",
+        "length is None, but 64 in the attested plan",
+        "temperature is None, but 1 in the attested plan",
         "the references differ",
         "the list of suspects differs",
     ]

@@ -110,7 +110,7 @@ def test_tasks_are_read_as_people_save_them(tmp_path: Path) -> None:
         ({"prompt": "a", "answer": " . "}, "task 2 needs a `prompt` and an `answer`"),
         ({"prompt": " ", "answer": "b"}, "task 2 needs a `prompt` and an `answer`"),
         ("text", "task 2 needs a `prompt` and an `answer`"),
-        ({"prompt": "a", "answer": "b", "match": "regex"}, "task 2 has `match` 'regex'"),
+        ({"prompt": "a", "answer": "b", "match": "regex"}, "task 2 has the unknown `match` 'regex'"),
         ({"prompt": "a", "answer": "b", "choices": ["c", "d"]}, "task 2 needs `choices`"),
     ],
 )

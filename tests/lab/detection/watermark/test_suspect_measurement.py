@@ -127,7 +127,7 @@ def test_a_measurement_is_logged_before_the_secret_is_opened(plan: Path, tmp_pat
     assert "Next: log it" in glasslog("coins", "measure", suspect, "--plan", plan, "-o", table).output
     before = table.read_bytes()
     refused = glasslog("coins", "measure", table, "--plan", plan, "-o", table, "--log")
-    assert "--coins ID" in str(refused.exception)
+    assert "--watermark ID" in str(refused.exception)
     logged = glasslog(
         "coins", "measure", table, "--plan", plan, "-o", table, "--log", "--coins", COINS, "--examiner", "Audit House"
     )
@@ -173,7 +173,7 @@ def test_answers_of_a_known_model_are_logged_as_that_model_s(plan: Path, tmp_pat
     done = glasslog(*measure, "--json")
     assert json.loads(done.stdout)["suspect"] == {TENSORS: COINS}
     measure[2] = table
-    assert "--of says whose answers a file has" in str(glasslog(*measure).exception)
+    assert "--of needs a file of outputs" in str(glasslog(*measure).exception)
 
 
 def test_a_finding_does_not_call_a_model_by_the_file_of_its_answers(plan: Path, tmp_path: Path) -> None:
@@ -277,7 +277,7 @@ def test_a_suspect_that_only_converses_goes_on_with_the_prompts(tmp_path: Path) 
     [
         (401, {}, "requires a valid API key"),
         (404, b"no such page", "rejected the request: 404 no such page"),
-        (500, b"broken", "does not answer: 500 broken"),
+        (500, b"broken", "failed: 500 broken"),
         (200, b"<html>", "is not JSON"),
         (200, {"choices": []}, "is not a completion"),
     ],
