@@ -19,7 +19,7 @@ from glasslog.errors import DecodeError
 from glasslog.identity import MLDSA44_SIGNATURE_BYTES
 from glasslog.limits import LEAF_BYTES_MAX, MESSAGE_BYTES_MAX, VALIDATORS_MAX
 
-CHANGE_DOMAIN = "glasslog/reconfiguration/v1"
+CHANGE_DOMAIN = "glasslog/change/v1"
 APPROVAL_DOMAIN = "glasslog/approval/v1"
 CANDIDATE_DOMAIN = "glasslog/candidate/v1"
 NO_NETWORK = b""  # the genesis hash in a candidacy for a network that does not exist yet

@@ -161,7 +161,7 @@ def test_change_of_something_else_is_found(alter: Callable[[Change], Change], fa
 
 
 def make_newer_format() -> bytes:
-    return encode_leaf(ChangeLeaf(encode(["glasslog/reconfiguration/v2", "whatever", 7])))
+    return encode_leaf(ChangeLeaf(encode(["glasslog/change/v2", "whatever", 7])))
 
 
 @pytest.mark.parametrize("newer", ["rules", "format"])
