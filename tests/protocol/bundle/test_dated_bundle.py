@@ -147,7 +147,7 @@ def test_only_validators_that_had_said_so_bound_a_date() -> None:
     assert "a second clock-rule declaration" in refuse(
         last, lambda date: replace(date, rules=(said[0], said[1], said[4]))
     )
-    assert "where 3 are enough" in refuse(last, lambda date: replace(date, rules=tuple(said[:4])))
+    assert "but 3 are enough" in refuse(last, lambda date: replace(date, rules=tuple(said[:4])))
     third = seals(world)[1] + 1  # of height 3, in which the fourth says so
     assert "not in a height before" in refuse(third, lambda date: replace(date, rules=(*said[:2], said[3])))
 

@@ -216,7 +216,7 @@ def test_key_of_two_names_and_threshold_of_none_are_refused() -> None:
     receipts, keys = make_quorum()
     with pytest.raises(ValueError, match="two validators share a key"):
         count_signers(receipts, ENTRY, ORIGIN, {**keys, "again": keys["institute-0"]}, needed=1)
-    with pytest.raises(ValueError, match="at least 1"):
+    with pytest.raises(ValueError, match="below 1"):
         count_signers(receipts, ENTRY, ORIGIN, keys, needed=0)
 
 
