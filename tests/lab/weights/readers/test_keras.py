@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from glasslog_lab.weights.measure import measure
-from lab.test_weights_hostile import refuse
-from lab.test_weights_readers import expect, read
+from lab.weights.readers.test_formats import expect, read
+from lab.weights.readers.test_hostile_files import refuse
 from support.weights_files import Given, make_given, make_hdf5, pack
 
 ONE = make_given("F32", (2, 3), 5)
