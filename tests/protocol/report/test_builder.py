@@ -122,8 +122,8 @@ def test_signatures_that_hold_are_not_said_to_be_unknown_where_the_contents_are_
     tileless.tiles[0, 0] = flip(tileless.tiles[0, 0], 0)
     for source, ledger, end in (
         (altered, "broken", "not what they signed."),
-        (cut, "unable", "not all that they signed is in this copy."),
-        (tileless, "broken", "of this copy."),
+        (cut, "unable", "lacks some of the entries that they signed."),
+        (tileless, "broken", "in this copy."),
     ):
         document = report_on(source, make_order(world.policy.format()))
         said = next(answer for answer in document.summary.answers if answer.of == "signer")

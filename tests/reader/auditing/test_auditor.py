@@ -95,7 +95,7 @@ def everything(shelf: ClaimStore) -> list[object]:
 
 
 @given(batches(), st.dictionaries(_bytes, st.booleans()))
-def test_shelf_on_disk_answers_as_the_one_in_memory(given_batches: list[Batch], foreign: dict[bytes, bool]) -> None:
+def test_claim_store_on_disk_answers_as_the_one_in_memory(given_batches: list[Batch], foreign: dict[bytes, bool]) -> None:
     with closing(sqlite3.connect("", isolation_level=None)) as database:
         shelves: list[ClaimStore] = [MemoryClaimStore(), SqliteClaimStore(database)]
         for batch in given_batches:
@@ -135,13 +135,13 @@ def test_killed_audit_goes_on_where_it_was(replica: Path, tmp_path: Path) -> Non
 import os, signal
 from pathlib import Path
 from glasslog.bundle.verifying import read_policy
-from glasslog_reader.auditing.auditor import Means, open_auditor
+from glasslog_reader.auditing.auditor import AuditOptions, open_auditor
 from glasslog_reader.sources import open_source
 target = {str(replica / "replica")!r}
 def kill_oneself(done):
     if done > 100_000:
         os.kill(os.getpid(), signal.SIGKILL)
-with open_source(target) as source, open_auditor(Means(1, None, Path({str(state)!r}))) as auditor:
+with open_source(target) as source, open_auditor(AuditOptions(1, None, Path({str(state)!r}))) as auditor:
     policy = read_policy(Path({str(replica / "policy")!r}).read_bytes())
     auditor.audit(source, target, policy, auditor.claims(), kill_oneself)
 """
@@ -313,7 +313,7 @@ def test_second_audit_reads_only_what_is_new_and_judges_all(tmp_path: Path) -> N
     assert again == first
 
 
-def test_state_of_another_log_is_begun_anew(tmp_path: Path) -> None:
+def test_state_of_another_log_is_discarded(tmp_path: Path) -> None:
     story, other = Story(), Story().drop("release")
     story.grow()
     other.grow()
@@ -340,7 +340,7 @@ def test_state_is_not_gone_on_from_where_a_copy_was_founded_otherwise(tmp_path: 
     assert resumed == fresh
 
 
-def test_state_of_another_version_is_begun_anew(tmp_path: Path) -> None:
+def test_state_of_another_version_is_discarded(tmp_path: Path) -> None:
     story, state = Story(), tmp_path / "state"
     story.grow()
     first = judge(story, tmp_path / "log", state)
@@ -369,8 +369,8 @@ def test_state_file_that_is_none_or_in_use_is_refused(tmp_path: Path) -> None:
 def test_processes_of_a_killed_audit_end_too(replica: Path) -> None:
     program = f"""
 import os, signal
-from glasslog_reader.auditing.auditor import Means, open_auditor
-with open_auditor(Means(2), log={str(replica / "replica")!r}) as auditor:
+from glasslog_reader.auditing.auditor import AuditOptions, open_auditor
+with open_auditor(AuditOptions(2), log={str(replica / "replica")!r}) as auditor:
     helpers = [auditor.processes.start(os.getpid)() for _ in range(20)]
     print(*set(helpers), flush=True)
     os.kill(os.getpid(), signal.SIGKILL)

@@ -195,7 +195,11 @@ def test_key_is_what_anybody_works_out_again_and_a_killed_command_goes_on(
     assert made["drawn"] == drawn["index"], "the first after the secret, not the newest"
 
     said_now = list_said(lab, lab.name)[before:]
-    assert Counter(type(one).__name__ for _, one in said_now) == {"CoinsPlan": 1, "NoneType": 1, "Coins": 1}
+    assert Counter(type(one).__name__ for _, one in said_now) == {
+        "WatermarkPlan": 1,
+        "NoneType": 1,
+        "WatermarkCommitment": 1,
+    }
     leaves = read_log(lab)
     ending = next(at for at in range(made["index"], len(leaves)) if isinstance(decode_leaf(leaves[at]), HeightEnd))
     root = merkle.root(merkle.hash_leaves(leaves[: ending + 1]))
