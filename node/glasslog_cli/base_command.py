@@ -61,8 +61,8 @@ class Command(TyperCommand):
         for parameter in self.params:
             if parameter.opts == ["--config"] and self.entry.name.startswith("log witness"):
                 parameter.opts.append("--node")  # the file need not be a node's, so help keeps --config
-            elif (name := renamed.get(parameter.opts[0])) and not getattr(parameter, "hidden", False):
-                parameter.opts = list(dict.fromkeys([name, *parameter.opts]))
+            elif (current := renamed.get(parameter.opts[0])) and not getattr(parameter, "hidden", False):
+                parameter.opts = list(dict.fromkeys([current, *parameter.opts]))
             if sum(name.startswith("--") for name in parameter.opts) > 1:  # usage errors name the current spelling only
                 vars(parameter)["get_error_hint"] = partial(repr, parameter.opts[0])
 

@@ -124,7 +124,7 @@ def _find_heading(parameter: Any, *, is_long: bool) -> str:  # noqa: ANN401 - as
 def _format_term(parameter: Any) -> str:  # noqa: ANN401 - as above
     if parameter.param_type_name == "argument":
         name: str = parameter.metavar or parameter.name.upper()
-        return name.removesuffix("...") + "..." * (parameter.nargs != 1)
+        return name.removesuffix("...") + ("" if parameter.nargs == 1 else "...")
     names = list_spellings(parameter)
     if parameter.is_flag:
         return ", ".join([*names, *parameter.secondary_opts[:1]])

@@ -65,7 +65,7 @@ def test_each_predicate_has_a_word() -> None:
         "imprint": "attest_imprint",
     }
     for predicate in PREDICATES:
-        wanted = by_hand.get(predicate.label(), "state_" + predicate.label().replace("-", "_"))
+        wanted = by_hand.get(predicate.label(), "attest_" + predicate.label().replace("-", "_"))
         assert wanted in places or predicate.label() in STATED_ELSEWHERE, predicate.label()
 
 
