@@ -62,7 +62,7 @@ _TEXT = {"json", "lines", "csv", "tsv"}
 class FilePosition(NamedTuple):
     """A position in a file: after ``chunks`` chunks, split from its first ``size`` bytes, which hash to ``sha256``.
 
-    ``size`` is 0 if a library seeks in the file. ``state`` is the file's ``Reading.state``.
+    ``size`` is 0 if a library seeks in the file. ``state`` is the file's ``HashingReader.state``.
     """
 
     chunks: int

@@ -122,7 +122,7 @@ class ArrowRowConverter:
         self.twice = find_duplicate(names)
         if self.twice is None:
             return names
-        found = [one if one not in names[:at] else f"{one} (column {at + 1})" for at, one in enumerate(names)]
+        found = [name if name not in names[:at] else f"{name} (column {at + 1})" for at, name in enumerate(names)]
         if find_duplicate(found) is not None or (self._field is not None and names.count(self._field) > 1):
             self._refuse_twice("two columns of one name", self.twice)
         return found

@@ -215,7 +215,7 @@ class _DialectDetector:
             if fuller and classify_header(rows[at], rows[at + 1 :]) is HeaderVerdict.SURE:
                 if at:
                     above = quote(" ".join(filter(None, rows[0])))
-                    fact = f"line {skip + fit.rows[at].line} names its columns, and what is above is left out: {above}"
+                    fact = f"line {skip + fit.rows[at].line} names its columns; the lines above are skipped: {above}"
                     self._notes.add(fact, self._name)
                 return at
         if fit.above:

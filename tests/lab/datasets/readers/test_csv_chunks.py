@@ -162,7 +162,7 @@ def test_a_fault_in_a_row_comes_before_one_of_the_stream_behind_it(row: bytes, c
 
 def test_a_row_whose_record_is_too_long_is_refused_by_its_line() -> None:
     stream = ByteStream(iter([b"id,text\n1,a\n2," + b"\x02" * 3_000_000 + b"\n"]))
-    with pytest.raises(OperatingError, match=r"DATA-16 .* line 3 is in a row whose record is of 18000020 bytes"):
+    with pytest.raises(OperatingError, match=r"DATA-16 .* line 3 is in a row whose record has 18000020 bytes"):
         list(csv_reader.read_table("t.csv", stream, ",", ReadOptions(), ReaderNotes()))
 
 
