@@ -8,7 +8,8 @@ from time import monotonic
 from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog_host.errors import OperatingError
-from glasslog_host.http_client import ConnectionPool, HttpResponse, NoResponseError, ask
+from glasslog_host.http_client import ConnectionPool, ask
+from glasslog_host.http_connection import HttpResponse, NoResponseError
 from glasslog_reader.sources.tlog import TlogSource, find_compression
 
 _NEXT = "check the address and try again, or use a local copy of the log"

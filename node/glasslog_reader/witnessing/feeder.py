@@ -22,7 +22,8 @@ from glasslog.errors import ProtocolError
 from glasslog.signed_note import NOTE_BYTES_MAX, Note, NoteLine
 from glasslog.witness_protocol import ANSWER_BYTES_MAX, add_cosignatures, format_request, read_cosignatures, read_size
 from glasslog_host.errors import ForkedError, OperatingError, refuse
-from glasslog_host.http_client import HttpResponse, NoResponseError, ask
+from glasslog_host.http_client import ask
+from glasslog_host.http_connection import HttpResponse, NoResponseError
 from glasslog_host.log_folder import LogFolder
 from glasslog_reader.witnessing.published_log import (
     ConsistencyProof,
@@ -58,7 +59,7 @@ class WitnessClient:
         """Submit a checkpoint, and return the response whatever its status.
 
         Raises:
-            UnansweredError: the witness did not respond.
+            NoResponseError: the witness did not respond.
         """
         return await self._ask(f"{self._url}/add-checkpoint", ANSWER_BYTES_MAX, body)
 

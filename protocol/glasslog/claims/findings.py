@@ -130,7 +130,8 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
         claim.index, claim.time, claim.author, finding.examiner.name, finding.test, finding.outcome,
         recomputed.grade if withdrawn is None else "nothing", finding.grade, suspect.node, reference.node, brief,
         (*describe_grade(finding, recomputed), *_describe_aliases(suspect), *_describe_aliases(reference)),
-        truncate(finding.says, _WORDS_MAX), truncate(finding.does_not_show, _WORDS_MAX), test is not None, suspect.called,
+        truncate(finding.says, _WORDS_MAX), truncate(finding.does_not_show, _WORDS_MAX), test is not None,
+        suspect.called,
         reference.called,
     )  # fmt: skip
 

@@ -10,7 +10,7 @@ from hashlib import sha256
 
 from glasslog.claims.attestations import Claims
 from glasslog.claims.claim import Claim, digest_of
-from glasslog.detection.watermark.case_file import LOGGED_MAX, Entry, OpenedCase
+from glasslog.detection.watermark.case_file import LOGGED_MAX, CaseEntry, VerifiedCase
 from glasslog.detection.watermark.multiple_testing import LogCounts
 from glasslog.errors import MissingError
 from glasslog.predicates.base import Predicate
@@ -76,13 +76,13 @@ def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] 
 
 
 def count_attempts(
-    claims: Claims, case: OpenedCase, suspect: Mapping[str, bytes], reference: Mapping[str, bytes]
+    claims: Claims, case: VerifiedCase, suspect: Mapping[str, bytes], reference: Mapping[str, bytes]
 ) -> LogCounts:
     """Return the counts and dates from a complete log that a watermark test depends on (specs/watermark.md, B17)."""
     owners = _list_owners(claims, case.owner)
     shown = min(_list_reveals(claims, case), default=None)
     until = claims.size if shown is None else shown
-    drawn = _list_beacons(claims, case.announced.coins.institute, case.announced.verified.index)
+    drawn = _list_beacons(claims, case.announced.predicate.institute, case.announced.verified.index)
     findings = [claim for name, digest in suspect.items() for claim in claims.of(GradedFinding, name, digest)]
     firsts = _find_first(claims, suspect), _find_first(claims, suspect, besides=owners)
     entries = {claim.index: _to_entry(claim) for claim in (*findings, *firsts) if claim is not None}
@@ -101,7 +101,7 @@ def count_attempts(
     )
 
 
-def _count_tables(claims: Claims, case: OpenedCase, until: int) -> int:
+def _count_tables(claims: Claims, case: VerifiedCase, until: int) -> int:
     """Count the distinct measurement tables that were committed for a watermark key or its plan."""
     found = (
         finding
@@ -130,7 +130,7 @@ def _list_beacons(claims: Claims, institute: str | None, commitment: int) -> lis
     return []
 
 
-def _list_reveals(claims: Claims, case: OpenedCase) -> Iterator[int]:
+def _list_reveals(claims: Claims, case: VerifiedCase) -> Iterator[int]:
     """Yield the log indices that prove the secret was revealed: tests that used it, and the plaintext secret.
 
     A test counts only if it names the key's digest. Otherwise anybody could fake one to protect later suspects.
@@ -181,5 +181,5 @@ def _digests(resource: Resource) -> Mapping[str, bytes]:
     return {name: digest for name, digest in (resource.digest or {}).items() if isinstance(digest, bytes)}
 
 
-def _to_entry(claim: Claim[Predicate]) -> Entry:
-    return Entry(claim.index, claim.author, claim.time, claim.id, claim.subjects, claim.predicate)
+def _to_entry(claim: Claim[Predicate]) -> CaseEntry:
+    return CaseEntry(claim.index, claim.author, claim.time, claim.id, claim.subjects, claim.predicate)

@@ -143,7 +143,8 @@ def _show_claimant(claimant: Claimant, date: DateOf) -> ShownClaim:
     first, unstated = claimant.first, say("model.claims.unstated")
     entered = date(first.index, first.time)
     return ShownClaim(
-        claimant.author, truncate(claimant.name), _join([truncate(licence) for licence in claimant.licences]) or unstated,
+        claimant.author, truncate(claimant.name),
+        _join([truncate(licence) for licence in claimant.licences]) or unstated,
         _join(origins) or unstated, _join(withdrawals) or say("model.claims.standing"), first.index, entered.moment,
         entered.basis,
     )  # fmt: skip

@@ -27,7 +27,8 @@ def evaluation() -> Statement:
     [
         (Model(name="m", format="files").statement(ONE), ReferenceTarget((Model,)), {TENSORS: b"\1" * 32}),
         (Model(name="m", format="files").statement(ONE), ReferenceTarget((Model,), by_id=True), None),
-        (Model(name="m", format="files").statement(Subject("m", {"sha256": b"\2" * 32})), ReferenceTarget((Model,)), None),
+        (Model(name="m", format="files").statement(Subject("m", {"sha256": b"\2" * 32})), ReferenceTarget((Model,)),
+        None),
         (
             Dataset(name="d", source_category=("other",)).statement(Subject("d", {RECORDS: b"\3" * 32})),
             ReferenceTarget(), {RECORDS: b"\3" * 32},

@@ -95,7 +95,7 @@ def everything(shelf: ClaimStore) -> list[object]:
 
 
 @given(batches(), st.dictionaries(_bytes, st.booleans()))
-def test_claim_store_on_disk_answers_as_the_one_in_memory(given_batches: list[Batch], foreign: dict[bytes, bool]) -> None:
+def test_sqlite_store_matches_memory_store(given_batches: list[Batch], foreign: dict[bytes, bool]) -> None:
     with closing(sqlite3.connect("", isolation_level=None)) as database:
         shelves: list[ClaimStore] = [MemoryClaimStore(), SqliteClaimStore(database)]
         for batch in given_batches:

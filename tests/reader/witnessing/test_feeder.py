@@ -196,7 +196,7 @@ def test_log_that_forks_after_it_was_cosigned_ends_the_feeding(mirror: Mirror, t
         fork = Mirror(tmp_path / "fork", "other")
         fork.publish(size)
         with pytest.RaisesGroup(
-            pytest.RaisesExc(StoreError, match=r"WITNESS-05 .*does not go on from what a cosigned")
+            pytest.RaisesExc(StoreError, match=r"WITNESS-05 .*does not extend the checkpoint that a cosigned")
         ):
             feed_once(fork, settings({"a": a}), out)
     assert served(out) == mirror.log.checkpoint
@@ -212,7 +212,7 @@ def test_history_that_others_showed_the_witness_is_found_and_kept(mirror: Mirror
         mirror.publish(300)
         cosigned, trouble = feed_once(mirror, settings({"a": a}), tmp_path / "out")
     assert not cosigned
-    assert "does not go on from what a cosigned" in str(trouble["a"])
+    assert "does not extend the checkpoint that a cosigned" in str(trouble["a"])
     seen, published = [
         (tmp_path / "out" / "conflicts" / f"a-300-{which}.note").read_bytes() for which in ("seen", "published")
     ]
