@@ -62,7 +62,7 @@ def test_each_predicate_has_a_word() -> None:
         "dataset": "attest_dataset",
         "training-run": "attest_run",
         "beacon": "attest_beacon",
-        "imprint": "attest_imprint",
+        "imprint": "attest_fingerprint",
     }
     for predicate in PREDICATES:
         wanted = by_hand.get(predicate.label(), "attest_" + predicate.label().replace("-", "_"))
