@@ -66,14 +66,14 @@ class BootstrapFiles:
 def print_card(card: Card, signature: bytes) -> str:
     """Return the text of a card."""
     member, data = card.member, card.encode()
-    made = datetime.fromtimestamp(card.made // 1000, UTC)
+    created = datetime.fromtimestamp(card.made // 1000, UTC)
     lines = [
         f"{_CARD}{_VERSION} {member.name} {sha256(data).hexdigest()}",
         f"{member.role.name.lower()} {member.name} {member.jurisdiction}",
         *([f"members reach it at {card.address}"] if card.address else []),
         *([f"anybody reads the log at {card.public}"] if card.public else []),
         f"appends at most {member.quota_entries} entries and {member.quota_bytes} bytes a height",
-        f"made {made:%Y-%m-%d %H:%M:%S} UTC",
+        f"made {created:%Y-%m-%d %H:%M:%S} UTC",
         f"card {base64.b64encode(data).decode()}",
         f"signature {base64.b64encode(signature).decode()}",
     ]

@@ -308,7 +308,7 @@ def test_key_beside_the_public_half_of_another_is_refused() -> None:
         tool(f"--delete-object --type {half} --id {number}")
     assert "public key of the same id" in refused(f"{new()} {at(uri())}", "PKCS11-07")
     tool("--type pubkey --id 02 --set-id 01")
-    assert "does not hold" in refused(f"{new()} {at(uri())}", "PKCS11-07")
+    assert "does not verify" in refused(f"{new()} {at(uri())}", "PKCS11-07")
     assert not Path("a").exists()
 
 

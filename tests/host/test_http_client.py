@@ -8,7 +8,8 @@ from email.utils import formatdate
 import pytest
 
 from glasslog_host import http_client
-from glasslog_host.http_client import TRIES, NoResponseError, ask, is_local_host
+from glasslog_host.http_client import TRIES, ask, is_local_host
+from glasslog_host.http_connection import NoResponseError
 from glasslog_host.text_files import plain_lines
 from support.web_server import PAGE, Reply, serve
 

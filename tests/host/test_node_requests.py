@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog_host.http_client import BrokenOffError, NoResponseError, ask_node
+from glasslog_host.http_connection import BrokenOffError, NoResponseError, ask_node
 
 WHOLE = b"HTTP/1.1 413 Large\r\nRetry-After: 3\r\ncontent-length: 2\r\n\r\n{}"
 

@@ -10,7 +10,7 @@ from functools import partial
 
 from glasslog_node.network import libp2p_imports
 
-for _name in libp2p_imports.STAND_INS:
+for _name in libp2p_imports.STUBS:
     if _name.startswith("fastecdsa"):  # the rest of the library is the real one
         libp2p_imports._register(libp2p_imports._AbsentModule(_name))
         sys.modules[_name].__path__ = []

@@ -16,7 +16,7 @@ from glasslog_host.node_address import ConfiguredNode
 from glasslog_host.shell_commands import format_command
 
 if TYPE_CHECKING:
-    from glasslog_host.http_client import HttpResponse
+    from glasslog_host.http_connection import HttpResponse
 
 STARTING_SECONDS = 60.0  # how long a node may take to answer after it starts, even on a slow disk
 
@@ -70,7 +70,7 @@ class NodeClient:
     def _ask(
         self, path: str, body: bytes | None, headers: Mapping[str, str], timeout: float, *, again: bool
     ) -> HttpResponse:
-        from glasslog_host.http_client import BrokenOffError, NoResponseError, ask_node  # lazy: help needs no HTTP
+        from glasslog_host.http_connection import BrokenOffError, NoResponseError, ask_node  # lazy: help needs no HTTP
 
         ask = partial(ask_node, self._address, path, body=body, headers={**self._headers, **headers}, timeout=timeout)
         try:

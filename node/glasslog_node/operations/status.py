@@ -49,7 +49,7 @@ class Accusation:
 
 @dataclass(frozen=True, slots=True)
 class PeerStatus:
-    """A peer's status as this node sees it. ``clock_ms`` is the peer's clock offset from the validators' common time."""
+    """A peer's status as this node sees it. ``clock_ms`` is its clock offset from the validators' common time."""
 
     name: str
     role: str

@@ -32,9 +32,9 @@ def nothing(*_: Any, **__: Any) -> None:
 
 def forget_what_waits(self: frames.FrameReader, chunk: bytes) -> Iterator[bytes]:
     yield from ORIGINAL_FEED(self, chunk)
-    if self._held_bytes == 5:
-        self._held.clear()
-        self._held_bytes = 0
+    if self._buffered_bytes == 5:
+        self._buffered.clear()
+        self._buffered_bytes = 0
 
 
 ORIGINAL_FEED = frames.FrameReader.feed
