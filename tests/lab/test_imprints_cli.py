@@ -75,7 +75,7 @@ def test_a_model_is_attested_and_its_copy_traced(ledger: Ledger, tmp_path: Path)
     stranger = save(tmp_path / "stranger.safetensors", make_model(2))
     status, said, told = ledger.run("trace", stranger, *log)
     assert (status, json.loads(said)["predicate"]["outcome"]) == (4, "not-linked")
-    assert "shows a common origin (imprints with matrices to compare: 1 of 1)." in told
+    assert "indicates a common origin (1 of 1 fingerprints had comparable matrices)." in told
 
 
 def test_two_fine_tunes_of_a_public_base_that_no_log_has(ledger: Ledger, tmp_path: Path) -> None:
@@ -92,10 +92,10 @@ def test_two_fine_tunes_of_a_public_base_that_no_log_has(ledger: Ledger, tmp_pat
     status, said, told = ledger.run("trace", other, *log, "--public", base)
     root, predicate = (measure(base).content_root or b"").hex(), json.loads(said)["predicate"]
     assert (status, predicate["outcome"]) == (4, "inconclusive")
-    assert f"8 struck: model.safetensors (content root {root[:16]}…), public and older by the examiner's word," in told
+    assert f"8 excluded: model.safetensors (content root {root[:16]}…), which the examiner reports as public" in told
     assert predicate["evidence"] == [{"name": "model.safetensors", "digest": {"glasslogTensorsV1": root}}]
     assert "a lead" not in told
-    assert "That matrices do not match is no sign that nothing was copied." in told
+    assert "Matrices that do not match do not rule out copying." in told
 
 
 @pytest.mark.parametrize("seed", [7_216_554_810_293_847_561, 42, 67280421310721])

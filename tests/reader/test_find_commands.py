@@ -308,7 +308,7 @@ def test_every_command_gives_an_entry_the_same_date(place: Path) -> None:
     assert dates.items() <= {one["index"]: (one["date"], one["date_basis"]) for one in assessed["dates"]}.items()
     assert f"log index {node['index']}  {words}  " in glasslog(place, "find", tuned).stdout
     assert f" on {words}" in glasslog(place, "lineage", tuned).stdout.splitlines()[0]
-    assert f" was entered by {LAB} on {words}." in glasslog(place, "lineage", tuned, "--format", "svg").stdout
+    assert f" was attested by {LAB} on {words}." in glasslog(place, "lineage", tuned, "--format", "svg").stdout
     prov = json.loads(glasslog(place, "lineage", tuned, "--format", "prov-json").stdout)
     entity = prov["entity"][f"glasslog:model:{tuned}"]
     assert (entity["glasslog:date"], entity["glasslog:date_basis"]) == dates[node["index"]]

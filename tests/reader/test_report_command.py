@@ -70,7 +70,9 @@ def test_two_signed_histories_are_said_first_of_all(folder: Path) -> None:
     write_tiles_folder(other.grow(), folder / "other")
     done = glasslog(folder, "log", *ASKED, "--against", "other", "--bundle", "two.zip", "-o", "two.json")
     assert done.returncode == 1, done.stderr
-    assert done.stdout.startswith("Two histories of this log were signed.\ninstitute-0.example (DE), institute-1")
+    assert done.stdout.startswith(
+        "This log has forked: two conflicting histories were signed.\ninstitute-0.example (DE), institute-1"
+    )
     assert "The log: broken." in done.stdout
     assert b"other copy" in (folder / "two.json").read_bytes()
     again = glasslog(folder, "--replay", "two.zip", "-o", "again.json")
