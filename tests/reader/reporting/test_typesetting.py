@@ -14,12 +14,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from cli.investigate.test_audit_report import ASKED, glasslog
 from glasslog.report import ReportDocument
 from glasslog_host.errors import OperatingError
 from glasslog_reader.reporting.safe_text import show
 from glasslog_reader.reporting.typesetting import find_direction, find_levels, isolate, order_runs
 from reader.reporting.test_html_and_pdf import Page
-from reader.test_report_command import ASKED, glasslog
 from support.claims_ledger import Story
 from support.reports import report_story
 
