@@ -348,7 +348,7 @@ def test_statement_that_only_later_rules_have_a_form_for_goes_where_they_hold(tm
     unnamed: Statement = {**make(1), "subject": [{"digest": {"sha256": b"\x01" * 32}}]}
     for node in (None, FakeNode(), FakeNode(1)):
         client = Client(spool=tmp_path / "kept") if node is None else node.client(None)
-        with client, pytest.raises(OperatingError, match=r"STMT-10 .*a network with version 2 of the rules takes it"):
+        with client, pytest.raises(OperatingError, match=r"STMT-10 .*a network with version 2 of the rules accepts it"):
             client.submit([unnamed])
     later = FakeNode(2)
     with later.client(None) as client:

@@ -222,7 +222,7 @@ def test_larger_note_alone_is_undecided_and_says_so(network: Network) -> None:
     result = glasslog_audit(network.first, "--policy", network.policy, "--against", path)
     assert result.returncode == 3
     assert result.stdout.startswith("UNABLE to say whether this is the only history")
-    assert "undecided: nobody here has the log" in result.stdout
+    assert "undecided: no given copy has the log" in result.stdout
 
 
 def test_comparison_without_a_policy_is_refused(network: Network) -> None:

@@ -100,7 +100,7 @@ def test_light_client_follows_from_what_it_remembers(folder: Path) -> None:
     said = client.verify(folder / "public.bundle", folder / "later")
     assert client.fetch(folder / "later", said.index).leaf == said.leaf
     new = LightClient.open(folder / "new", genesis=folder / "network" / "genesis")
-    assert "keys of the past" in new.update(folder / "later").caution, "it never saw who signed of late"
+    assert "retired keys" in new.update(folder / "later").caution, "it never saw who signed of late"
     assert not new.update(folder / "later").caution
 
 

@@ -262,9 +262,8 @@ class Segment:
         _need(all(_is_count(value) for value in numbers), "its counts")
         _need(isinstance(flop, bytes) and len(flop) <= FLOP_BYTES_MAX and flop[:1] != b"\x00", "its FLOP")
         _need(int(first) <= int(last), "the order of its records")  # type: ignore[arg-type]  # both are counts
-        named = dict(
-            zip([counter.name for counter in fields(Counts)], [*numbers, int.from_bytes(flop, "big")], strict=True)
-        )  # type: ignore[arg-type]  # checked above
+        names = [counter.name for counter in fields(Counts)]
+        named = dict(zip(names, [*numbers, int.from_bytes(flop, "big")], strict=True))  # type: ignore[arg-type]  # checked above
         return cls(
             run=run, index=index, first_record=first, last_record=last, first_step=first_step, last_step=last_step,  # type: ignore[arg-type]  # checked above
             previous=previous, head=head, steps_root=root, params=params, counts=Counts(**named), ended=ended,  # type: ignore[arg-type]  # checked above

@@ -127,8 +127,8 @@ class Recorder(Transcript):
         self._booted(index, config.boot_nonce, durable)
         start, step = replica.start, replica.step_all
 
-        def seen_start(now: Now, wishes: Sequence[OperatorRequest] = ()) -> list[Effect]:
-            effects = start(now, wishes)
+        def seen_start(now: Now, requests: Sequence[OperatorRequest] = ()) -> list[Effect]:
+            effects = start(now, requests)
             self._answered(index, replica, effects)
             return effects
 

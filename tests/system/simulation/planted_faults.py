@@ -130,7 +130,8 @@ class CosignsOnTimer(Replica):
 
     def __init__(self, config: ReplicaConfig, durable: DurableState) -> None:
         super().__init__(config, durable)
-        self.checkpoints = Timed(self)
+        self.checkpoints = Timed(self, self.handover)
+        self.transition._checkpoints = self.recovery_protocol._checkpoints = self.checkpoints
 
 
 class BelievesAnyPast(Replica):
