@@ -92,7 +92,8 @@ async def run_demo(fleet: Fleet, model: Location | None, folder: Path, screen: S
         response.raise_for_status()
         await trio.Path(bundle).write_bytes(response.content)
     verified = await glasslog("verify", str(bundle), "--policy", policy, "--json")
-    screen.tell(f"offline verification of the proof bundle: {verified.value.get('sentence') or verified.complaint}")
+    outcome = f"does not verify: {verified.complaint}" if verified.status else "verifies offline"
+    screen.tell(f"the proof bundle for log index {published.indices[-1]} {outcome}")
     audits = list[dict[str, str]]()
     for node in testnet.nodes:
         audited = await glasslog("audit", str(node.config.data), "--policy", policy, "--json")

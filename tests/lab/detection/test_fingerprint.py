@@ -141,7 +141,7 @@ def test_a_changed_copy_is_found(log: Log, change: str) -> None:
     (traced,) = log.trace({f"other.{name}": CHANGES[change](one) for name, one in model.items()})
     assert (traced.outcome, traced.hits, traced.left) == ("linked", LAYERS, LAYERS)
     assert log.tell(traced)[0].startswith(
-        "8 of 8 matrices are of common origin or common start with model-0.safetensors"
+        "8 of 8 matrices indicate a common origin or shared initialisation with model-0.safetensors"
     )
 
 
@@ -240,12 +240,12 @@ def test_the_same_default_seed_is_a_common_start_and_no_more(log: Log) -> None:
     stranger = make_model(2, first=first)
     log.add(OWNER, make_model(1, first=first))
     (traced,) = log.trace(stranger)
-    assert " common origin or common start " in log.tell(traced)[0]
+    assert " common origin or shared initialisation " in log.tell(traced)[0]
     log.entries.clear()
     log.add(OWNER, make_model(1, first=first), first=first)
     (traced,) = log.trace(stranger)
     assert (traced.outcome, traced.matching, traced.left) == ("inconclusive", LAYERS, 0)
-    assert "8 struck: they have the first weights in common" in log.tell(traced)[1]
+    assert "8 excluded: they share initial weights" in log.tell(traced)[1]
 
 
 def test_how_seldom_strangers_are_linked_is_told_with_which_they_were(log: Log) -> None:
@@ -256,8 +256,8 @@ def test_how_seldom_strangers_are_linked_is_told_with_which_they_were(log: Log) 
     (statement,) = make_findings(log.trace(make_model(2, first=first)), searched, suspect)
     said = GradedFinding.read(statement)
     (rate,) = [line for line in describe_grade(said, recompute_grade(said)) if "at most 1 %" in line]
-    assert "small readers of digits" in rate
-    assert "where the log showed any start or part that they had in common" in rate
+    assert "small digit classifiers" in rate
+    assert "any shared initialisation or shared part recorded in the log" in rate
 
 
 def test_first_weights_rebuilt_from_random_bits_strike_nothing(log: Log) -> None:
@@ -270,7 +270,7 @@ def test_first_weights_rebuilt_from_random_bits_strike_nothing(log: Log) -> None
     assert log.trace(quantised)[0].outcome == "inconclusive"
     again = log.folder / "first.safetensors"
     (traced,) = log.trace(quantised, rebuilt=again, committed={(OWNER, begun)})
-    assert log.tell(traced)[0].startswith("8 of 8 matrices are of common origin with model-0")
+    assert log.tell(traced)[0].startswith("8 of 8 matrices indicate a common origin with model-0")
     assert log.trace(quantised, rebuilt=again, committed={(OTHER, begun)})[0].outcome == "inconclusive"
 
 
@@ -279,7 +279,7 @@ def test_first_weights_that_a_model_does_not_resemble_are_not_believed(log: Log)
     first = make_model(42)
     log.add(OWNER, make_model(1, first=first), first=make_model(7))
     (traced,) = log.trace(make_model(2, first=first))
-    assert " common origin or common start " in log.tell(traced)[0]
+    assert " common origin or shared initialisation " in log.tell(traced)[0]
 
 
 def test_the_trained_weights_are_not_taken_for_the_first_ones(log: Log) -> None:
@@ -295,7 +295,7 @@ def test_first_weights_that_are_true_in_part_rule_out_no_common_start(log: Log) 
     log.add(OWNER, make_model(1, first=first), first=told)
     (traced,) = log.trace(make_model(2, first=first))
     assert (traced.outcome, traced.left) == ("linked", LAYERS - 3)
-    assert " common origin or common start " in log.tell(traced)[0]
+    assert " common origin or shared initialisation " in log.tell(traced)[0]
 
 
 def test_rebuilt_weights_have_to_be_those_that_the_model_began_from(log: Log) -> None:
@@ -319,7 +319,7 @@ def test_models_begun_at_the_identity_share_a_formula(log: Log) -> None:
     log.add_by_hand(OWNER, begin(1))
     (traced,) = log.trace(begin(2))
     assert (traced.outcome, traced.matching, traced.left) == ("inconclusive", LAYERS, 0)
-    assert log.tell(traced)[1] == "8 struck: strangers have the identity in common"
+    assert log.tell(traced)[1] == "8 excluded: unrelated models also share the identity"
 
 
 def test_convolutions_begun_at_the_identity_share_a_formula(log: Log) -> None:
@@ -335,7 +335,7 @@ def test_convolutions_begun_at_the_identity_share_a_formula(log: Log) -> None:
     log.add_by_hand(OWNER, {name: one.reshape(len(one), -1) for name, one in begin(1).items()})
     (traced,) = log.trace(begin(2))
     assert (traced.outcome, traced.left) == ("inconclusive", 0)
-    assert "4 struck: strangers have the identity in common" in log.tell(traced)
+    assert "4 excluded: unrelated models also share the identity" in log.tell(traced)
 
 
 def list_formulas() -> dict[str, Any]:
@@ -370,7 +370,7 @@ def test_a_formula_saved_in_every_head_is_struck(log: Log, formula: str) -> None
     assert traced.outcome == "not-linked"
     if formula != "a constant":  # which matches nothing to begin with
         name = formula.partition(" of ")[0]
-        assert f"6 struck: strangers have {name} in common" in log.tell(traced)
+        assert f"6 excluded: unrelated models also share {name}" in log.tell(traced)
 
 
 def test_spectrograms_saved_within_are_struck(log: Log) -> None:
@@ -395,7 +395,7 @@ def test_a_public_encoder_saved_within_is_struck(log: Log) -> None:
     traced = log.trace(suspect)[1]
     assert (traced.outcome, traced.matching, traced.left, traced.hits) == ("not-linked", 8, 4, 0)
     assert (
-        "8 struck: model-0.safetensors (log index 10), an older model of lab-2.example, has them too"
+        "8 excluded: model-0.safetensors (log index 10), an older model by lab-2.example, has them too"
         in log.tell(traced)[1]
     )
     del log.entries[0]
@@ -413,7 +413,7 @@ def test_who_shuffles_a_public_model_has_nothing_on_its_users(log: Log) -> None:
     log.add(OWNER, {name: one[order] for name, one in public.items()}, dimensions=SEALED)
     traced = log.trace({name: quantise(4)(one) for name, one in public.items()})
     assert [(one.outcome, one.matching) for one in traced] == [("linked", LAYERS), ("inconclusive", LAYERS)]
-    assert "8 struck: model-0.safetensors (log index 10), an older model" in log.tell(traced[1])[1]
+    assert "8 excluded: model-0.safetensors (log index 10), an older model" in log.tell(traced[1])[1]
 
 
 def test_what_an_older_imprint_has_no_room_for_is_struck_too(log: Log) -> None:
@@ -432,8 +432,8 @@ def test_two_fine_tunes_of_one_base_name_the_base(log: Log) -> None:
     log.add(OWNER, make_model(1, first=base))
     traced = log.trace(make_model(2, first=base))
     assert [one.outcome for one in traced] == ["linked", "inconclusive"]
-    assert "common origin or common start with model-0" in log.tell(traced[0])[0]
-    assert "both may come from it" in log.tell(traced[1])[1]
+    assert "common origin or shared initialisation with model-0" in log.tell(traced[0])[0]
+    assert "may derive from it" in log.tell(traced[1])[1]
 
 
 def test_a_younger_third_is_named_and_not_struck(log: Log) -> None:
@@ -443,7 +443,7 @@ def test_a_younger_third_is_named_and_not_struck(log: Log) -> None:
     log.add(OTHER, {name: quantise(4)(one) for name, one in model.items()})
     traced = log.trace({name: quantise(3)(one) for name, one in model.items()})[0]
     assert (traced.outcome, traced.hits) == ("linked", LAYERS)
-    assert "model-1.safetensors (log index 11) of lab-2.example matches the imprint as well" in log.tell(traced)[1]
+    assert "model-1.safetensors (log index 11) by lab-2.example also matches the fingerprint" in log.tell(traced)[1]
 
 
 def test_an_older_model_of_the_same_author_is_named(log: Log) -> None:
@@ -453,7 +453,7 @@ def test_an_older_model_of_the_same_author_is_named(log: Log) -> None:
     log.add(OWNER, make_model(1, first=base))
     traced = log.trace(make_model(2, first=base))[1]
     assert traced.outcome == "linked"
-    assert "model-0.safetensors (log index 10), an older model of the same author, matches" in log.tell(traced)[1]
+    assert "model-0.safetensors (log index 10), an older model by the same author, also matches" in log.tell(traced)[1]
 
 
 def test_a_matrix_counts_once(log: Log) -> None:

@@ -85,7 +85,7 @@ def test_a_share_is_found_with_its_bounds_and_is_evidence(asked: Asked) -> None:
     assert states(finding) == dict.fromkeys(RULES, "held")
     first, *_ = finding["says"].split(": ")
     assert first == (
-        f"Of 400 sequences of data set 10, drawn after both sets were fixed, {share['found']} are in data set 13"
+        f"Of 400 n-grams of dataset 10, sampled after both datasets were committed, {share['found']} are in dataset 13"
     )
     assert "only what the other side indexed" in finding["doesNotShow"]
 
@@ -133,7 +133,7 @@ def test_a_small_data_set_is_told_what_gives_more_questions(tmp_path: Path) -> N
         words = ("attest", "dataset", data, "--source", "other", "--overlap", "--one-in", 4, "--plain")
         run(*words, "--index", tmp_path / name, "-o", case / f"{name}.json")
     ask = ("overlap", "ask", tmp_path / "own.jsonl", "--case", case, "--examiner", EXAMINER, "-o", tmp_path / "q")
-    assert "one made with --one-in 1 keeps more" in run(*ask)  # but no 400: there are 106 sequences
+    assert "--one-in 1 keeps more" in run(*ask)  # but no 400: there are 106 sequences
 
 
 def test_public_texts_are_not_asked_for(asked: Asked, tmp_path: Path) -> None:
@@ -147,7 +147,7 @@ def test_public_texts_are_not_asked_for(asked: Asked, tmp_path: Path) -> None:
     finding = run("overlap", "verify", tmp_path / "questions", answers, *asked.where, "--pairs", 1)["predicate"]
     assert (finding["outcome"], finding["grade"], finding["share"]["found"]) == ("not-linked", "nothing", 0)
     assert "none is in data set 13: below 0.75 % of it" in finding["says"]
-    assert "sequences that are in the listed public texts were left out" in finding["says"]
+    assert "n-grams that occur in the listed public texts were excluded" in finding["says"]
     assert "public.jsonl" in finding["method"]["parameters"]
     assert "all" in asked.ask("--public", asked.folder / "own.jsonl", code="OVERLAP-07").fact
 
@@ -160,9 +160,9 @@ def test_a_sample_is_counted(index: Path, tmp_path: Path) -> None:
     (tmp_path / "disk").mkdir()
     (tmp_path / "disk" / "notes.txt").write_text("\n".join(STRANGE))
     (tmp_path / "disk" / "letter.doc").write_bytes(b"\xd0\xcf\x11\xe0\0" * 99)
-    assert "1 of its records hold no text" in run("overlap", "count", tmp_path / "disk", "--index", index)
+    assert "1 of its records have no text" in run("overlap", "count", tmp_path / "disk", "--index", index)
     sample = write_rows(tmp_path / "short.jsonl", ["not so long"])
-    assert "of 0 sequences" in run("overlap", "count", sample, "--index", index, code="OVERLAP-07").fact
+    assert "of 0 n-grams" in run("overlap", "count", sample, "--index", index, code="OVERLAP-07").fact
 
 
 # --- what is refused ------------------------------------------------------------------------------
@@ -258,8 +258,8 @@ def test_without_a_log_there_are_leads(tmp_path: Path) -> None:
     finding = run("overlap", "verify", *files, "--case", case, "--pairs", 1)["predicate"]
     assert (finding["outcome"], finding["grade"]) == ("linked", "lead")
     assert states(finding) == {**dict.fromkeys(RULES, "held"), "H6": "broken", "H7": "broken"}
-    assert "of the data set “own.jsonl”, 400 are in the data set “other.jsonl”" in finding["says"]
-    assert "either side could prepare" in finding["says"]
+    assert "of the dataset “own.jsonl”, 400 are in the dataset “other.jsonl”" in finding["says"]
+    assert "either side could have prepared" in finding["says"]
     assert "No log shows who stated the index" in finding["rules"][1]["note"]
 
 
@@ -381,7 +381,7 @@ def test_a_second_index_is_not_the_one_to_be_asked(tmp_path: Path) -> None:
     finding = run("overlap", "verify", *files, *where, "--pairs", 1)["predicate"]
     assert (finding["grade"], states(finding)["H7"]) == ("lead", "broken")
     assert "had logged another index" in finding["rules"][1]["note"]
-    assert "drawn after both sets were fixed" in finding["says"]  # which is true all the same
+    assert "sampled after both datasets were committed" in finding["says"]  # which is true all the same
 
 
 def test_nobody_logs_an_index_for_another(tmp_path: Path) -> None:
@@ -409,7 +409,7 @@ def test_nobody_logs_an_index_for_another(tmp_path: Path) -> None:
     verify = ("overlap", "verify", tmp_path / "questions", tmp_path / "answers", *where, "--pairs", 1)
     finding = run(*verify)["predicate"]
     assert (finding["outcome"], finding["grade"], states(finding)["H7"]) == ("linked", "lead", "broken")
-    assert f"{LAB} logged both data sets" in finding["rules"][1]["note"]
+    assert f"{LAB} logged both datasets" in finding["rules"][1]["note"]
 
 
 def test_a_case_without_the_bytes_that_questions_rest_on_says_so(asked: Asked, tmp_path: Path) -> None:
@@ -437,7 +437,7 @@ def test_a_data_set_without_text_says_so(tmp_path: Path) -> None:
     data = write_rows(tmp_path / "few.jsonl", OWN[:2])
     asked = ("attest", "dataset", data, "--source", "other", "--index", tmp_path / "i", "--overlap", "--one-in", 99_999)
     error = run(*asked, "--plain", code="OVERLAP-07")
-    assert "of 106 sequences" in error.fact
+    assert "106 n-grams" in error.fact
     assert "--one-in 1" in error.next_step
 
 

@@ -85,8 +85,8 @@ FOUND, USUAL = make_drawn(9, 12), make_drawn(0.5, -1, count=400)
         (FOUND._replace(checks=check(3)), USUAL._replace(checks=check(3)), "unable", "nothing"),
         (FOUND._replace(checks=()), USUAL._replace(checks=()), "unable", "nothing"),
     ],
-    ids=["found", "chance", "too seldom for chance alone", "no others", "few others", "fits all of that day",
-         "wrong chances", "others drawn otherwise", "a little in both", "nobody looked at the chances"],
+    ids=["found", "chance", "too seldom for chance alone", "no others", "few others", "computed probabilities may be wrong",
+         "wrong probabilities", "others drawn otherwise", "a little in both", "nobody looked at the chances"],
 )  # fmt: skip
 def test_both_guards_are_needed(group: GroupMeasurement, others: GroupMeasurement, outcome: str, grade: str) -> None:
     judged = evaluate(group, others, skip_day_check())

@@ -126,7 +126,9 @@ def _measure_light(setting: BenchSettings) -> list[Outcome]:
 
 def _measure_heights(setting: BenchSettings) -> list[Outcome]:
     (pairs,) = _load_both(setting, 13, 10)
-    note = f"{_format_medians(pairs, 'heights:', lambda run: run.heights)}; {_format_medians(pairs, 'p50 in ms:', lambda run: run.p50_ms)}"
+    heights = _format_medians(pairs, "heights:", lambda run: run.heights)
+    p50 = _format_medians(pairs, "p50 in ms:", lambda run: run.p50_ms)
+    note = f"{heights}; {p50}"
     return [_compare(pairs, lambda run: run.cpu_ms_per_height, note)]
 
 

@@ -185,7 +185,7 @@ def test_key_is_what_anybody_works_out_again_and_a_killed_command_goes_on(
         assert "warning: " in process.stderr.readline()  # and no references
         _, is_announced, index = process.stderr.readline().partition("announced at log index ")
         assert is_announced
-        assert f"waiting for the next random bytes of {institute.name}. They are due at" in process.stderr.readline()
+        assert f"waiting for the next beacon value of {institute.name}. It is due at" in process.stderr.readline()
         process.send_signal(signal.SIGKILL)
     assert not (folder / "key").exists()
     await_published(institute, int(index))
@@ -259,7 +259,7 @@ def test_no_crash_enters_anything_twice(
 
     status, printed, _ = run_command(f"{words} --node {lab.config_path}")
     assert status == 0
-    assert "the bound allows for 2^40 keys searched" in printed
+    assert "assumes that you tried 2^40 keys" in printed
     status, _, said = run_command(f"{words} --anew --node {lab.config_path}")
     assert (status, "FILE-10" in said) == (2, True)
     other = words.replace(str(folder / "key"), str(folder / "other"))
