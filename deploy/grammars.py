@@ -27,6 +27,12 @@ from glasslog.predicates.schema import (
 from glasslog.statement import STATEMENT_TYPE
 
 JsonSchema: TypeAlias = dict[str, Any]
+_RELEASED_NAMES = {
+    "WatermarkCommitment": "Coins",
+    "WatermarkPlan": "CoinsPlan",
+    "WatermarkSecret": "CoinsSecret",
+    "WeightFingerprint": "Imprint",
+}
 _DIALECT = "https://json-schema.org/draft/2020-12/schema"
 
 
@@ -52,7 +58,7 @@ def to_cddl(predicate: type[Predicate]) -> str:
 
 def to_json_schema(predicate: type[Predicate]) -> JsonSchema:
     """Return the JSON Schema (2020-12) of a statement of this predicate, as in-toto JSON has it."""
-    definitions = {record.__name__: _record_schema(record) for record in list_records(predicate)}
+    definitions = {definition_name(record): _record_schema(record) for record in list_records(predicate)}
     subject = {
         "type": "object",
         "required": ["name", "digest"],
@@ -69,7 +75,7 @@ def to_json_schema(predicate: type[Predicate]) -> JsonSchema:
             "_type": {"const": STATEMENT_TYPE},
             "subject": {"type": "array", "minItems": 1, "maxItems": 64, "items": subject},
             "predicateType": {"const": predicate.type_uri()},
-            "predicate": {"$ref": f"#/$defs/{predicate.__name__}"},
+            "predicate": {"$ref": f"#/$defs/{definition_name(predicate)}"},
         },
         "additionalProperties": False,
         "$defs": definitions,
@@ -157,9 +163,14 @@ def _describe(kind: ValueKind) -> _Description:  # noqa: PLR0911 - one for each 
             return _Description(f"[0*{kind.most} {item.cddl}]", schema, f"list of: {item.words}")
         case RecordKind():
             name = rule_name(kind.record)
-            return _Description(name, {"$ref": f"#/$defs/{kind.record.__name__}"}, f"*{name}*")
+            return _Description(name, {"$ref": f"#/$defs/{definition_name(kind.record)}"}, f"*{name}*")
+
+
+def definition_name(record: type[Any]) -> str:
+    """Return a class's name in the published grammars, which keep the names of the first release that had them."""
+    return _RELEASED_NAMES.get(record.__name__, record.__name__)
 
 
 def rule_name(record: type[Any]) -> str:
     """Return a class's name as CDDL writes names: ``SizeBand`` is ``size-band``."""
-    return re.sub(r"(?<!^)(?=[A-Z])", "-", record.__name__).lower()
+    return re.sub(r"(?<!^)(?=[A-Z])", "-", definition_name(record)).lower()

@@ -63,7 +63,7 @@ def test_protocol_imports_nothing_impure() -> None:
         if (impurities := find_impurities(path.read_text()))
     }
     table = {name.removeprefix("import ").partition(".")[0] for name in found.pop(API_TABLE)}
-    assert table == {"importlib", "glasslog_api", "glasslog_host"}
+    assert table == {"importlib", "glasslog_api", "glasslog_host", "glasslog_lab"}
     assert found == OWN_FILES
 
 
@@ -93,6 +93,7 @@ def test_impurity_is_found(planted: str) -> None:
         ("glasslog_lab", "glasslog_node"),
         ("glasslog_store", "glasslog_lab"),
         ("glasslog_store", "glasslog_node.api"),
+        ("glasslog_reader", "glasslog_node"),
     ],
 )
 def test_planted_import_breaks_a_contract(tmp_path: Path, importer: str, imported: str) -> None:
