@@ -116,16 +116,14 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
             ``crawled``, ``user-data``, ``synthetic`` or ``other``.
         name, version, license: Its title (default: the file's or folder's name), version and SPDX expression.
         size, consent: Sizes such as ``text=1200000``, published as ranges; the legal basis for personal data.
-        origin, language: The countries that the data comes from, such as ``DE``; its languages, such as ``en``.
-        derived_from, rights: The attestations of its source datasets; the rights attestations that cover it.
+        origin, language, derived_from, rights: Country codes; language tags; source datasets; rights attestations.
         facts, croissant: A TOML file with more fields, which arguments override; a Croissant file to check against.
         options, exclude: A ``glasslog.ReadOptions`` for splitting files into records; files to leave out.
         index, from_index: Where to write the index (default: ``NAME.records``); an index to attest instead of data.
         plain, secret: Use no secret, so that anyone can compute the root; the secret (default: ``INDEX.secret``).
         overlap, one_in, case: Also write an n-gram index; keep one n-gram in this many; the bundles that select them.
         jobs, scheduler, cache: Worker processes (default: all processors); a Dask cluster; reuse an unchanged index.
-        log, policy, node, token_file, spool: Where to look up references and to submit, as in ``attest_model``.
-        wait, as_is, waive, dry_run: How to submit, as in ``attest_model``.
+        log, policy, node, token_file, spool, wait, as_is, waive, dry_run: Lookup and submission; see ``attest_model``.
         on_progress, on_note: Called with a stage, the units done and the total; with each of the result's ``notes``.
 
     Returns:
@@ -146,8 +144,7 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
     )
     facts, croissant, index, secret, case = map(optional_path, (facts, croissant, index, secret, case))
     with translate_errors(), collecting_seldom():
-        submitter.check()
-        _check_secret(secret, plain=plain)
+        _check_outputs(submitter, secret, plain=plain)
         ngrams = _plan_overlap(case, places, one_in, from_index, overlap=overlap)
         declared = _declare(
             facts, places, name=name, version=version, license=license, sourceCategory=list_values(source),
@@ -230,7 +227,8 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
     return IndexedDataset(measured, index, secret, blinding, None if maker is None else maker.made)
 
 
-def _check_secret(secret: Path | None, *, plain: bool) -> None:
+def _check_outputs(submitter: Submitter, secret: Path | None, *, plain: bool) -> None:
+    submitter.check()
     if plain and secret is not None:
         refuse("DATA-34", "--plain and --secret exclude one another", "leave one of them out")
 

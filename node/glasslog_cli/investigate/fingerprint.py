@@ -110,36 +110,41 @@ def _seal(statements: Sequence[Statement], vault: Path, to: Destination) -> None
         print_json({"sealed": written})
 
 
+_PublicOption = Annotated[
+    list[str] | None,
+    location_option(
+        "A public model older than the fingerprints, to exclude matches that it explains.",
+        metavar="WEIGHTS",
+    ),
+]
+_RebuiltOption = Annotated[
+    str | None,
+    location_option("With --run: initial weights that you rebuilt from that run's seed.", metavar="FIRST"),
+]
+_OpenedOption = Annotated[
+    list[Path] | None,
+    typer.Option(
+        "--revealed",
+        "--opened",
+        metavar="BUNDLE",
+        help="A proof bundle that reveals a sealed fingerprint.",
+    ),
+]
+
+
 @with_destination
 def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     *,
     suspect: Annotated[str, location_argument("The weights to examine.")],
     log: LogOption,
     policy: PolicyOption = None,
-    public: Annotated[
-        list[str] | None,
-        location_option(
-            "A public model older than the fingerprints, to exclude matches that it explains.",
-            metavar="WEIGHTS",
-        ),
-    ] = None,
-    rebuilt: Annotated[
-        str | None,
-        location_option("With --run: initial weights that you rebuilt from that run's seed.", metavar="FIRST"),
-    ] = None,
+    public: _PublicOption = None,
+    rebuilt: _RebuiltOption = None,
     run: Annotated[
         Path | None,
         typer.Option(metavar="JOURNAL", help="With --rebuilt: the journal of that run, which has its seed."),
     ] = None,
-    opened: Annotated[
-        list[Path] | None,
-        typer.Option(
-            "--revealed",
-            "--opened",
-            metavar="BUNDLE",
-            help="A proof bundle that reveals a sealed fingerprint.",
-        ),
-    ] = None,
+    opened: _OpenedOption = None,
     examiner: Annotated[
         str, typer.Option(help="The organisation that runs the comparison.")
     ] = "the author of this statement",

@@ -32,6 +32,44 @@ if TYPE_CHECKING:
 _SOURCES = "public-dataset, licensed-private, other-private, crawled, user-data, synthetic or other"
 
 
+_NameOption = Annotated[
+    str | None,
+    typer.Option(metavar="NAME@VERSION", help="The release's name and version. Default: from glasslog.toml."),
+]
+_EvaluationOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--eval",
+        metavar="METRIC=VALUE@DATASET",
+        help="An evaluation result, such as loss=2.5@test.jsonl.",
+    ),
+]
+_HarnessOption = Annotated[
+    str | None, typer.Option(help="The name or file of the program that produced the --eval results.")
+]
+_RunOption = Annotated[
+    Path | None,
+    typer.Option(help="The training run's journal or records folder. Default: search for glasslog-records."),
+]
+_BaseOption = Annotated[
+    str | None, location_option("The base model. Default: the one that the run or the adapter names.")
+]
+_AdapterOption = Annotated[
+    list[str] | None,
+    location_option("The adapter or checkpoint that the model was made from. Default: found from the run."),
+]
+_DataOption = Annotated[
+    list[str] | None,
+    location_option("A training dataset that was not given to `glasslog record`.", dataset=True),
+]
+_FingerprintOption = Annotated[
+    bool, typer.Option(help="Publish a weight fingerprint (SimHash), by which modified copies are recognised.")
+]
+_NodeOption = Annotated[
+    str | None, typer.Option(help="Your node: its configuration file or address. Default: from the context.")
+]
+
+
 @with_headings(
     {
         "Release": "name license description evaluation harness fingerprint main proof",
@@ -42,51 +80,24 @@ _SOURCES = "public-dataset, licensed-private, other-private, crawled, user-data,
 def command(  # noqa: PLR0913  one parameter for each option
     model: Annotated[str, location_argument("The model's folder.", metavar="MODEL")],
     *,
-    name: Annotated[
-        str | None,
-        typer.Option(metavar="NAME@VERSION", help="The release's name and version. Default: from glasslog.toml."),
-    ] = None,
+    name: _NameOption = None,
     license: Annotated[  # noqa: A002  the option's name
         str | None, typer.Option(metavar="SPDX", help="The model's licence. Default: from glasslog.toml.")
     ] = None,
     description: Annotated[str | None, typer.Option(help="One paragraph about the model.")] = None,
-    evaluation: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--eval",
-            metavar="METRIC=VALUE@DATASET",
-            help="An evaluation result, such as loss=2.5@test.jsonl.",
-        ),
-    ] = None,
-    harness: Annotated[
-        str | None, typer.Option(help="The name or file of the program that produced the --eval results.")
-    ] = None,
-    run: Annotated[
-        Path | None,
-        typer.Option(help="The training run's journal or records folder. Default: search for glasslog-records."),
-    ] = None,
+    evaluation: _EvaluationOption = None,
+    harness: _HarnessOption = None,
+    run: _RunOption = None,
     no_run: Annotated[bool, typer.Option("--no-run", help="Publish without a training run.")] = False,
-    base: Annotated[
-        str | None, location_option("The base model. Default: the one that the run or the adapter names.")
-    ] = None,
-    adapter: Annotated[
-        list[str] | None,
-        location_option("The adapter or checkpoint that the model was made from. Default: found from the run."),
-    ] = None,
-    data: Annotated[
-        list[str] | None,
-        location_option("A training dataset that was not given to `glasslog record`.", dataset=True),
-    ] = None,
+    base: _BaseOption = None,
+    adapter: _AdapterOption = None,
+    data: _DataOption = None,
     data_source: Annotated[str | None, typer.Option(help=f"Where the datasets come from: {_SOURCES}.")] = None,
     data_license: Annotated[str | None, typer.Option(metavar="SPDX", help="The datasets' licence, or unknown.")] = None,
-    fingerprint: Annotated[
-        bool, typer.Option(help="Publish a weight fingerprint (SimHash), by which modified copies are recognised.")
-    ] = True,
+    fingerprint: _FingerprintOption = True,
     main: Annotated[str | None, typer.Option(help="The weights file to use, if the folder has several models.")] = None,
     proof: Annotated[Path | None, typer.Option(help="Where to write the proof. Default: MODEL/glasslog.proof.")] = None,
-    node: Annotated[
-        str | None, typer.Option(help="Your node: its configuration file or address. Default: from the context.")
-    ] = None,
+    node: _NodeOption = None,
     token_file: Annotated[
         Path | None, typer.Option(help="The file with the node's token, if --node is an address.")
     ] = None,

@@ -68,6 +68,15 @@ FOLLOW_SECONDS = 2.0
 REASONS_MAX = 5
 
 
+_DatasetOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        envvar="GLASSLOG_RUN_DATASETS",
+        help="A training dataset, by attestation or records root.",
+    ),
+]
+
+
 @with_headings(
     {
         "Recording": "folder name level every seconds gradients optimizer_state gather",
@@ -89,13 +98,7 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
         typer.Option("--gather", help="Gather sharded weights (FSDP 2) at every step, to record the complete model."),
     ] = False,
     name: Annotated[str, typer.Option(envvar="GLASSLOG_RUN_NAME", help="The name of the run and its journal.")] = "run",
-    dataset: Annotated[
-        list[str] | None,
-        typer.Option(
-            envvar="GLASSLOG_RUN_DATASETS",
-            help="A training dataset, by attestation or records root.",
-        ),
-    ] = None,
+    dataset: _DatasetOption = None,
     data_order: Annotated[
         str | None,
         typer.Option(envvar="GLASSLOG_RUN_DATA_ORDER", help="A digest of the order in which the data is read."),

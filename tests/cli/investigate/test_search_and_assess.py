@@ -150,7 +150,7 @@ def test_assess_proves_all_that_it_rests_on(place: Path, tmp_path: Path) -> None
     granted = {one["index"] for about in value["terms"].values() for one in about["terms"]}
     assert {edge["index"] for edge in value["lineage"]["edges"]} | granted <= written.keys()
     text = glasslog(place, "assess", sought, *proofs).stdout
-    assert text.splitlines()[-1].startswith(f"{len(written)} of {len(written)} leaves have a bundle.")
+    assert text.splitlines()[-1].startswith(f"{len(written)} of {len(written)} entries have a proof bundle.")
 
 
 def test_printed_commands_work_as_they_stand(place: Path, tmp_path: Path) -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from glasslog.custody import Level
 from glasslog_cli.__main__ import run
 from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder.journal import MAGIC
@@ -36,7 +37,7 @@ def dataset(glasslog: Run) -> None:
 
 @pytest.fixture
 def journal(glasslog: Run) -> Path:
-    with Recorder(Path("records"), level=0, strict=True).begin({}):
+    with Recorder(Path("records"), level=Level(0), strict=True).begin({}):
         return Path("records/run.journal")
 
 

@@ -49,6 +49,25 @@ class Format(StrEnum):
 _SUFFIXES = {".html": Format.HTML, ".htm": Format.HTML, ".pdf": Format.PDF, ".json": Format.JSON}
 
 
+_TargetArgument = Annotated[
+    str | None,
+    typer.Argument(metavar="PATH|URL", help="The log: a URL, a mirror's folder or a node's data folder."),
+]
+_PolicySourceOption = Annotated[str | None, typer.Option(metavar="TEXT", help="How you obtained the trust policy.")]
+_FormOption = Annotated[
+    Format | None,
+    typer.Option("--format", help="The output format. Default: from the file's suffix, otherwise html."),
+]
+_FontOption = Annotated[
+    list[Path] | None,
+    typer.Option(metavar="FILE", help="For a PDF: a font for scripts that the built-in one lacks, such as Japanese."),
+]
+_KeyOption = Annotated[
+    list[str] | None,
+    typer.Option(metavar="SHA256", help="With --verify: the fingerprint of a key that must have signed."),
+]
+
+
 @with_headings(
     {
         "Contents": "policy_source against question scope model examiner reply publisher",
@@ -57,14 +76,9 @@ _SUFFIXES = {".html": Format.HTML, ".htm": Format.HTML, ".pdf": Format.PDF, ".js
     }
 )
 def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states where every part of it came from
-    target: Annotated[
-        str | None,
-        typer.Argument(metavar="PATH|URL", help="The log: a URL, a mirror's folder or a node's data folder."),
-    ] = None,
+    target: _TargetArgument = None,
     policy: PolicyOption = None,
-    policy_source: Annotated[
-        str | None, typer.Option(metavar="TEXT", help="How you obtained the trust policy.")
-    ] = None,
+    policy_source: _PolicySourceOption = None,
     against: Against = None,
     question: Annotated[str | None, typer.Option(metavar="TEXT", help="The question that the report answers.")] = None,
     scope: Annotated[str, typer.Option(metavar="TEXT", help="What was and was not examined.")] = "",
@@ -75,19 +89,11 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
     reply: Annotated[
         Path | None, typer.Option(help="A text file with the audited party's reply, which is included in full.")
     ] = None,
-    form: Annotated[
-        Format | None,
-        typer.Option("--format", help="The output format. Default: from the file's suffix, otherwise html."),
-    ] = None,
+    form: _FormOption = None,
     output: Annotated[
         Path | None, typer.Option("-o", "--output", metavar="FILE", help="Where to write the report.")
     ] = None,
-    font: Annotated[
-        list[Path] | None,
-        typer.Option(
-            metavar="FILE", help="For a PDF: a font for scripts that the built-in one lacks, such as Japanese."
-        ),
-    ] = None,
+    font: _FontOption = None,
     bundle: Annotated[
         Path | None, typer.Option(help="Also write a report bundle, from which anyone can reproduce the report.")
     ] = None,
@@ -106,10 +112,7 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
     verify: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Verify a JSON report against its signature, FILE.sig.")
     ] = None,
-    key: Annotated[
-        list[str] | None,
-        typer.Option(metavar="SHA256", help="With --verify: the fingerprint of a key that must have signed."),
-    ] = None,
+    key: _KeyOption = None,
     json: JsonFlag = False,
     publisher: Publisher = None,
 ) -> None:

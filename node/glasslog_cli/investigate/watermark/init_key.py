@@ -39,6 +39,19 @@ from glasslog_lab.sealing.vault import Vault
 from glasslog_reader.files import load_policy
 from glasslog_reader.listing import CheckedLog
 
+_PlanOption = Annotated[
+    Path,
+    typer.Option(metavar="FOLDER", help="The test plan: a folder with the texts and settings for measuring suspects."),
+]
+_NewSecretOption = Annotated[
+    bool,
+    typer.Option(
+        "--new-secret",
+        "--anew",
+        help="Make a new secret even if these options made one before. It counts as an attempt in later tests.",
+    ),
+]
+
 
 def init(  # noqa: PLR0913 - a command's options
     *,
@@ -46,12 +59,7 @@ def init(  # noqa: PLR0913 - a command's options
         str,
         location_option("The model that you serve. A content root or an attestation file also works.", metavar="MODEL"),
     ],
-    plan: Annotated[
-        Path,
-        typer.Option(
-            metavar="FOLDER", help="The test plan: a folder with the texts and settings for measuring suspects."
-        ),
-    ],
+    plan: _PlanOption,
     vault: Annotated[Path, typer.Option(help="The vault that keeps the secret. Create one with `glasslog vault new`.")],
     institute: Annotated[
         str | None, typer.Option(metavar="NAME", help="Another member, whose randomness beacon is mixed into the key.")
@@ -72,14 +80,7 @@ def init(  # noqa: PLR0913 - a command's options
     output: Annotated[
         Path, typer.Option("--output", "-o", metavar="KEYFILE", help="Where to write the watermark key.")
     ] = Path("coins.key"),
-    new_secret: Annotated[
-        bool,
-        typer.Option(
-            "--new-secret",
-            "--anew",
-            help="Make a new secret even if these options made one before. It counts as an attempt in later tests.",
-        ),
-    ] = False,
+    new_secret: _NewSecretOption = False,
     node: NodeAddress = None,
     token_file: TokenFile = None,
     policy: Annotated[

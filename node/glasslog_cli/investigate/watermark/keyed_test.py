@@ -175,20 +175,31 @@ def _read_claims(log: str, policy: Path, at: int | None = None) -> Generator[Cla
 # --- testing ------------------------------------------------------------------------------------------
 
 
+_OpenedOption = Annotated[
+    Path,
+    typer.Option(
+        "--case",
+        "--opened",
+        metavar="CASE",
+        help="The case file with the revealed secret, from the owner's `glasslog watermark reveal`.",
+    ),
+]
+_ReferenceSinceOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="DATE",
+        help="When the reference model first existed, if the plan does not list it. You also declare that it "
+        "is not the owner's.",
+    ),
+]
+
+
 @with_headings({"Suspect and reference": "pending suspect_since reference_since suspects"})
 @with_destination
 def run_test(  # noqa: PLR0913 - a command's options
     *,
     table: Annotated[Path, typer.Argument(help="The suspect's measurement, from `glasslog watermark measure`.")],
-    opened: Annotated[
-        Path,
-        typer.Option(
-            "--case",
-            "--opened",
-            metavar="CASE",
-            help="The case file with the revealed secret, from the owner's `glasslog watermark reveal`.",
-        ),
-    ],
+    opened: _OpenedOption,
     policy: PolicyPath,
     log: Annotated[
         str | None,
@@ -205,14 +216,7 @@ def run_test(  # noqa: PLR0913 - a command's options
             metavar="DATE", help="When the suspect first existed, if the log does not say. Reported as unverified."
         ),
     ] = None,
-    reference_since: Annotated[
-        str | None,
-        typer.Option(
-            metavar="DATE",
-            help="When the reference model first existed, if the plan does not list it. You also declare that it "
-            "is not the owner's.",
-        ),
-    ] = None,
+    reference_since: _ReferenceSinceOption = None,
     suspects: Annotated[
         Path | None,
         typer.Option(metavar="FILE", help="The list of suspects that the plan committed to, if this suspect is on it."),

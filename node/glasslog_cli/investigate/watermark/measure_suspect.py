@@ -30,6 +30,41 @@ if TYPE_CHECKING:
 _ID = re.compile("[0-9a-f]{64}")
 
 
+_InterfaceTokenOption = Annotated[
+    Path | None,
+    typer.Option(
+        "--api-token-file",
+        "--interface-token",
+        metavar="FILE",
+        help="For an HTTP address: a file with the API token.",
+    ),
+]
+_OfOption = Annotated[
+    str | None,
+    location_option(
+        "For a file of outputs: the model that produced them. A content root or attestation file also works.",
+        metavar="MODEL",
+    ),
+]
+_LogOption = Annotated[
+    bool,
+    typer.Option(
+        "--attest",
+        "--log",
+        help="Attest the measurement. Only a measurement logged before the secret is revealed counts.",
+    ),
+]
+_WatermarkIdOption = Annotated[
+    str | None,
+    typer.Option(
+        "--watermark",
+        "--coins",
+        metavar="ID",
+        help="With --attest: the id of the attestation that announced the watermark.",
+    ),
+]
+
+
 @with_destination
 def measure(  # noqa: PLR0913 - a command's options
     *,
@@ -55,39 +90,10 @@ def measure(  # noqa: PLR0913 - a command's options
     model: Annotated[
         str | None, typer.Option(metavar="NAME", help="For an HTTP address: the model's name on that server.")
     ] = None,
-    interface_token: Annotated[
-        Path | None,
-        typer.Option(
-            "--api-token-file",
-            "--interface-token",
-            metavar="FILE",
-            help="For an HTTP address: a file with the API token.",
-        ),
-    ] = None,
-    of: Annotated[
-        str | None,
-        location_option(
-            "For a file of outputs: the model that produced them. A content root or attestation file also works.",
-            metavar="MODEL",
-        ),
-    ] = None,
-    log: Annotated[
-        bool,
-        typer.Option(
-            "--attest",
-            "--log",
-            help="Attest the measurement. Only a measurement logged before the secret is revealed counts.",
-        ),
-    ] = False,
-    watermark_id: Annotated[
-        str | None,
-        typer.Option(
-            "--watermark",
-            "--coins",
-            metavar="ID",
-            help="With --attest: the id of the attestation that announced the watermark.",
-        ),
-    ] = None,
+    interface_token: _InterfaceTokenOption = None,
+    of: _OfOption = None,
+    log: _LogOption = False,
+    watermark_id: _WatermarkIdOption = None,
     examiner: Annotated[
         str | None, typer.Option(metavar="NAME", help="With --attest: the organisation that measured.")
     ] = None,
