@@ -72,7 +72,7 @@ def _describe_entry(entry: ListedEntry, models: Mapping[str, str], drawn: int) -
 
 
 def describe(case: WatermarkDemo, entered: list[TimelineEntry], seconds: float) -> dict[str, Any]:
-    """Return the results as the JSON object that ``demo --taken --json`` prints."""
+    """Return the results as the JSON object that ``demo --distillation --json`` prints."""
     models = list[dict[str, Any]]()
     for suspect in case.suspects:
         images, as_picked = _count_images(suspect)

@@ -218,7 +218,7 @@ class WatermarkDemo:
 
     def _test_arguments(self, suspect: Suspect, copy: Path) -> Sequence[object]:
         beside = "--policy", self.folder / "policy", "--suspects", self.folder / "suspects"
-        return "watermark", "test", suspect.path("table"), "--opened", self.folder / "case", "--log", copy, *beside
+        return "watermark", "test", suspect.path("table"), "--case", self.folder / "case", "--log", copy, *beside
 
     async def _wait_for_all_nodes(self, sent: Sequence[dict[str, Any]]) -> None:
         """Wait until every node has published the submitted entries."""

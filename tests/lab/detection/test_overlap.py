@@ -85,9 +85,10 @@ def test_a_share_is_found_with_its_bounds_and_is_evidence(asked: Asked) -> None:
     assert states(finding) == dict.fromkeys(RULES, "held")
     first, *_ = finding["says"].split(": ")
     assert first == (
-        f"Of 400 n-grams of dataset 10, sampled after both datasets were committed, {share['found']} are in dataset 13"
+        f"Of 400 n-grams from dataset 10, sampled after both datasets were committed, "
+        f"{share['found']} are in dataset 13"
     )
-    assert "only what the other side indexed" in finding["doesNotShow"]
+    assert "only what the other party indexed" in finding["doesNotShow"]
 
 
 def test_blinded_data_sets_are_asked_as_others_are(tmp_path: Path) -> None:
@@ -140,13 +141,13 @@ def test_public_texts_are_not_asked_for(asked: Asked, tmp_path: Path) -> None:
     public = write_rows(tmp_path / "public.jsonl", OWN[:60])
     twice = write_rows(tmp_path / "again.jsonl", OWN[:70])
     said = asked.ask("--public", public, "--public", twice, "-o", tmp_path / "questions")
-    left, struck = (int(said.split(mark)[0].split()[-1]) for mark in (" sequences", " are in the public"))
+    left, struck = (int(said.split(mark)[0].split()[-1]) for mark in (" n-grams", " are in the public"))
     assert left == pytest.approx(8 * struck / 7, rel=0.2)
     answers = tmp_path / "answers"
     run("overlap", "answer", tmp_path / "questions", "--index", find_index(asked.folder), *asked.where, "-o", answers)
     finding = run("overlap", "verify", tmp_path / "questions", answers, *asked.where, "--pairs", 1)["predicate"]
     assert (finding["outcome"], finding["grade"], finding["share"]["found"]) == ("not-linked", "nothing", 0)
-    assert "none is in data set 13: below 0.75 % of it" in finding["says"]
+    assert "none is in dataset 13: an overlap below 0.75 %" in finding["says"]
     assert "n-grams that occur in the listed public texts were excluded" in finding["says"]
     assert "public.jsonl" in finding["method"]["parameters"]
     assert "all" in asked.ask("--public", asked.folder / "own.jsonl", code="OVERLAP-07").fact
@@ -184,7 +185,7 @@ def test_another_index_than_the_logged_one_answers_nothing(asked: Asked, tmp_pat
     index, other = tmp_path / "x.records", asked.folder / "other.jsonl"
     run("attest", "dataset", other, "--source", "other", "--overlap", "--plain", "--index", index, "--json")
     words = ("overlap", "answer", asked.questions, "--index", f"{index}.overlap", *asked.where)
-    assert "the challenge queries" in run(*words, code="OVERLAP-03").fact
+    assert "but the challenge is for" in run(*words, code="OVERLAP-03").fact
 
 
 def test_an_examiner_without_a_name_is_refused_before_anybody_answers(asked: Asked, tmp_path: Path) -> None:
@@ -226,7 +227,7 @@ def test_a_case_needs_the_first_random_bytes_of_somebody_else(tmp_path: Path) ->
     words = ("attest", "dataset", other, "--source", "other", "--index", tmp_path / "i", "--json", "--plain")
     case.draw("beacon-0")
     case.attest("own", LAB, own, "--plain")
-    assert "1 data set" in run(*words, *where, code="OVERLAP-04").fact
+    assert "1 dataset" in run(*words, *where, code="OVERLAP-04").fact
     case.attest("same", OTHER_LAB, own, "--plain")
     assert "their datasets are identical" in run(*words, *where, code="OVERLAP-04").fact
     (case.path / "same").unlink()
@@ -235,7 +236,7 @@ def test_a_case_needs_the_first_random_bytes_of_somebody_else(tmp_path: Path) ->
     case.draw("held-back", after=size)  # whoever leads a height could read them before it fixes its data
     case.draw("party", OTHER_LAB)  # of the other side: nobody has to believe that they are random
     case.draw("party-2", OTHER_LAB)
-    assert "no random bytes that an institute drew after both" in run(*words, *where, code="OVERLAP-04").fact
+    assert "beacon value that was published after both" in run(*words, *where, code="OVERLAP-04").fact
     case.draw("beacon-1")
     first = run(*words, *where)["statements"][0]["statement"]["predicate"]["overlap"]["epoch"]
     case.draw("beacon-2")
@@ -258,9 +259,9 @@ def test_without_a_log_there_are_leads(tmp_path: Path) -> None:
     finding = run("overlap", "verify", *files, "--case", case, "--pairs", 1)["predicate"]
     assert (finding["outcome"], finding["grade"]) == ("linked", "lead")
     assert states(finding) == {**dict.fromkeys(RULES, "held"), "H6": "broken", "H7": "broken"}
-    assert "of the dataset “own.jsonl”, 400 are in the dataset “other.jsonl”" in finding["says"]
+    assert "from the dataset “own.jsonl”, 400 are in the dataset “other.jsonl”" in finding["says"]
     assert "either side could have prepared" in finding["says"]
-    assert "No log shows who stated the index" in finding["rules"][1]["note"]
+    assert "No log shows who attested the challenged index" in finding["rules"][1]["note"]
 
 
 # --- attesting ------------------------------------------------------------------------------------
@@ -401,7 +402,7 @@ def test_nobody_logs_an_index_for_another(tmp_path: Path) -> None:
     case.log("forged", LAB, from_json(json.dumps(stated)))
     case.draw("beacon-2")
     ask = ("overlap", "ask", own, *where, "--examiner", EXAMINER, "-o", tmp_path / "questions")
-    assert "an index" in run(*ask, code="OVERLAP-04").fact
+    assert "an n-gram index" in run(*ask, code="OVERLAP-04").fact
     (case.path / "other").unlink()  # now only the owner stated the other's root
     run(*ask)
     [index] = tmp_path.glob("forged.overlap-*")

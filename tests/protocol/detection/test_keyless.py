@@ -85,7 +85,7 @@ FOUND, USUAL = make_drawn(9, 12), make_drawn(0.5, -1, count=400)
         (FOUND._replace(checks=check(3)), USUAL._replace(checks=check(3)), "unable", "nothing"),
         (FOUND._replace(checks=()), USUAL._replace(checks=()), "unable", "nothing"),
     ],
-    ids=["found", "chance", "too seldom for chance alone", "no others", "few others", "computed probabilities may be wrong",
+    ids=["found", "chance", "too seldom for chance alone", "no others", "few others", "may be wrong",
          "wrong probabilities", "others drawn otherwise", "a little in both", "nobody looked at the chances"],
 )  # fmt: skip
 def test_both_guards_are_needed(group: GroupMeasurement, others: GroupMeasurement, outcome: str, grade: str) -> None:

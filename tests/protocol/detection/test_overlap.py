@@ -243,9 +243,12 @@ def test_no_answer_can_be_changed() -> None:
     without = encode_proof(replace(nearest, neighbour=None))
     for changed, why in (
         (replace(answers, proofs=proofs[:-1]), "46 answers to 47 questions"),
-        (replace(answers, proofs=(proofs[30], *proofs[1:])), "does not lead"),  # there, and denied
-        (replace(answers, proofs=(*proofs[:-1], proofs[0])), "does not lead"),  # not there, and claimed
-        (replace(answers, proofs=(*proofs[:30], without, *proofs[31:])), "does not lead"),
+        (replace(answers, proofs=(proofs[30], *proofs[1:])), "does not match the logged index"),  # there, and denied
+        (
+            replace(answers, proofs=(*proofs[:-1], proofs[0])),
+            "does not match the logged index",
+        ),  # not there, and claimed
+        (replace(answers, proofs=(*proofs[:30], without, *proofs[31:])), "does not match the logged index"),
         (replace(answers, questions=bytes(32)), "a different challenge"),
     ):
         with pytest.raises(ProofError, match=why) as caught:

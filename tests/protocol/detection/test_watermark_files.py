@@ -101,7 +101,7 @@ def test_a_small_table_keeps_nobody_busy_for_hours() -> None:
     assert len(Table.decode(Table({}, 6, b"".join(entries)).encode())) == rows
     more = b"".join([*entries, ENTRY.pack(rows, 0, 1)])
     for table in (Table({}, 6, more), Table({}, 6, b"", more)):
-        with pytest.raises(DecodeError, match=r"COINS-09 .* takes 68,719,476,737 coins"):
+        with pytest.raises(DecodeError, match=r"COINS-09 .* needs 68,719,476,737 g-values"):
             Table.decode(table.encode())
 
 

@@ -260,7 +260,9 @@ def test_a_bound_that_a_broken_rule_takes_away_is_not_said_to_hold() -> None:
     said = GradedFinding.read(
         make_finding(WatermarkInputs(table, b"\1" * 32), trial.open(coins), judged, Organisation(name="A"))
     )
-    assert "Chance does the same at most once in 1,000 million." not in [*describe_grade(said, recompute_grade(said))]
+    assert "The probability of such a result by chance is at most 1 in 1,000 million." not in [
+        *describe_grade(said, recompute_grade(said))
+    ]
 
 
 def test_evidence_names_whose_measurement_it_rests_on() -> None:
