@@ -144,11 +144,7 @@ def _make_result(assessment: assessing.Assessment, proofs: Mapping[int, Proof], 
     value["proofs"] = [{"index": index, **proof.to_value()} for index, proof in sorted(proofs.items())]
     value["trust_policy"] = policy.to_value()
     failures = tuple(
-        {
-            "rule": result.rule.name,
-            "severity": result.rule.severity.value,
-            **found.to_value(),
-        }
+        {"rule": result.rule.name, "severity": result.rule.severity.value, **found.to_value()}
         for result in assessment.judgement.results
         for found in result.kept
         if found.outcome is Outcome.FAIL

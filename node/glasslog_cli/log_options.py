@@ -27,8 +27,7 @@ CaseBeside = Annotated[
 CasePolicy = Annotated[
     Path | None,
     typer.Option(
-        "--policy",
-        help="The trust policy. Without it the case is not verified, and the result is at most a lead.",
+        "--policy", help="The trust policy. Without it the case is not verified, and the result is at most a lead."
     ),
 ]
 POLICY_HELP = "The trust policy: the validators whose signatures you accept."

@@ -7,11 +7,7 @@ from collections.abc import Iterable
 from itertools import zip_longest
 from typing import TYPE_CHECKING
 
-from glasslog_cli.output import (
-    print_line,
-    print_lines,
-    printable,
-)
+from glasslog_cli.output import print_line, print_lines, printable
 
 if TYPE_CHECKING:
     from glasslog.report.document import ShownClaims

@@ -26,11 +26,7 @@ from glasslog.records import Blinding, Inclusion, encode_proof
 from glasslog_api.attest.overlap_case import list_files, read_case
 from glasslog_cli.log_options import CaseFolder, CasePolicy
 from glasslog_cli.options import JsonFlag, location_argument, location_option
-from glasslog_cli.output import (
-    print_error,
-    print_json,
-    print_line,
-)
+from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.dataset_options import DataOptions, Secret, with_data_options
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
 from glasslog_host.contexts import describe_policy

@@ -12,11 +12,7 @@ import typer
 from glasslog_api.model_digests import read_model
 from glasslog_cli.log_options import LogOption, PolicyOption
 from glasslog_cli.options import location_argument, location_option
-from glasslog_cli.output import (
-    print_error,
-    print_json,
-    print_line,
-)
+from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
 from glasslog_cli.publish.model_weights import FollowLinks, Main
 from glasslog_host.contexts import describe_policy
@@ -113,22 +109,15 @@ def _seal(statements: Sequence[Statement], vault: Path, to: Destination) -> None
 _PublicOption = Annotated[
     list[str] | None,
     location_option(
-        "A public model older than the fingerprints, to exclude matches that it explains.",
-        metavar="WEIGHTS",
+        "A public model older than the fingerprints, to exclude matches that it explains.", metavar="WEIGHTS"
     ),
 ]
 _RebuiltOption = Annotated[
-    str | None,
-    location_option("With --run: initial weights that you rebuilt from that run's seed.", metavar="FIRST"),
+    str | None, location_option("With --run: initial weights that you rebuilt from that run's seed.", metavar="FIRST")
 ]
 _OpenedOption = Annotated[
     list[Path] | None,
-    typer.Option(
-        "--revealed",
-        "--opened",
-        metavar="BUNDLE",
-        help="A proof bundle that reveals a sealed fingerprint.",
-    ),
+    typer.Option("--revealed", "--opened", metavar="BUNDLE", help="A proof bundle that reveals a sealed fingerprint."),
 ]
 
 

@@ -19,12 +19,7 @@ from glasslog_api.model_digests import read_roots
 from glasslog_cli.investigate.assess_model import describe_lineage
 from glasslog_cli.log_options import LogOption, PolicyOption, Publisher
 from glasslog_cli.options import location_argument
-from glasslog_cli.output import (
-    print_document,
-    print_error,
-    print_text,
-    printable,
-)
+from glasslog_cli.output import print_document, print_error, print_text, printable
 from glasslog_cli.verdicts import describe_claims
 from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy

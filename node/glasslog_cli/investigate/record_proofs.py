@@ -29,11 +29,7 @@ from glasslog.records import (
 from glasslog.records.text_lookup import FILE_BYTES_MAX, TextAnswer, encode_answer, parse_answer, parse_question
 from glasslog.statement import JSON_BYTES_MAX, from_json
 from glasslog_cli.options import JsonFlag, location_argument
-from glasslog_cli.output import (
-    EXIT_UNCONFIRMED,
-    print_json,
-    print_line,
-)
+from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line
 from glasslog_cli.publish.dataset_options import Secret
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.errors import OperatingError, refuse
@@ -325,8 +321,7 @@ def verify_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an ar
     digest: Digest = None,
     normal: Normal = False,
     normal_field: Annotated[
-        list[str] | None,
-        typer.Option(help="With --root and --normal: a field that the normal forms were built from."),
+        list[str] | None, typer.Option(help="With --root and --normal: a field that the normal forms were built from.")
     ] = None,
     json: JsonFlag = False,
 ) -> None:

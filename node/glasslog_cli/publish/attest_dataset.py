@@ -9,16 +9,10 @@ from typing import Annotated
 import typer
 
 from glasslog_api.attest import dataset
-from glasslog_cli.log_options import (
-    CaseBeside,
-    LookedUpIn,
-    TrustedIn,
-)
+from glasslog_cli.log_options import CaseBeside, LookedUpIn, TrustedIn
 from glasslog_cli.option_groups import with_headings
 from glasslog_cli.options import location_argument
-from glasslog_cli.output import (
-    print_error,
-)
+from glasslog_cli.output import print_error
 from glasslog_cli.publish.dataset_options import DataOptions, Secret, with_data_options
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
 from glasslog_lab.detection.overlap.ngram_index import ONE_IN
@@ -30,8 +24,7 @@ IndexFile = Annotated[
 ]
 FromIndex = Annotated[Path | None, typer.Option(help="Attest an existing index instead of reading the dataset.")]
 NormalFields = Annotated[
-    list[str] | None,
-    typer.Option(help="Build each record's normal form from this field only. Default: all fields."),
+    list[str] | None, typer.Option(help="Build each record's normal form from this field only. Default: all fields.")
 ]
 NormalForms = Annotated[
     bool,
@@ -50,8 +43,7 @@ RightsStated = Annotated[
     list[str] | None, typer.Option(help="A rights attestation that covers the dataset, by file or id.")
 ]
 Overlap = Annotated[
-    bool,
-    typer.Option("--overlap", help="Also write an n-gram index, for overlap tests against other texts."),
+    bool, typer.Option("--overlap", help="Also write an n-gram index, for overlap tests against other texts.")
 ]
 Jobs = Annotated[
     int | None, typer.Option(min=1, max=1_024, help="The number of worker processes. Default: one per processor.")

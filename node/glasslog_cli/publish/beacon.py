@@ -16,11 +16,7 @@ from glasslog.predicates.watermark import Beacon
 from glasslog.statement import decode_statement
 from glasslog.timestamps import format_timestamp
 from glasslog_cli.options import JsonFlag
-from glasslog_cli.output import (
-    print_error,
-    print_json,
-    print_line,
-)
+from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, NodeAddress, ShowPublic, TokenFile, emit
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.node_address import UNIX_PREFIX

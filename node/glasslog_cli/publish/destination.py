@@ -18,14 +18,7 @@ import typer
 
 from glasslog_cli.option_groups import with_options
 from glasslog_cli.options import JsonFlag
-from glasslog_cli.output import (
-    print_document,
-    print_error,
-    print_json,
-    print_line,
-    print_lines,
-    print_text,
-)
+from glasslog_cli.output import print_document, print_error, print_json, print_line, print_lines, print_text
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.contexts import PolicyUsed, resolve_node
 from glasslog_host.errors import OperatingError, as_operating
@@ -84,8 +77,7 @@ AsIs = Annotated[
     bool, typer.Option("--as-is", help="Skip the pre-submission check for secrets and typos. The log is permanent.")
 ]
 Waivers = Annotated[
-    list[str] | None,
-    typer.Option("--waive", metavar="ID", help="Ignore one finding of the pre-submission check."),
+    list[str] | None, typer.Option("--waive", metavar="ID", help="Ignore one finding of the pre-submission check.")
 ]
 AuthorName = Annotated[
     str | None, typer.Option("--author", envvar="GLASSLOG_AUTHOR", help="With --dry-run: your member name.")

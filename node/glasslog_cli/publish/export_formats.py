@@ -13,10 +13,7 @@ from glasslog.statement import Statement, to_json
 from glasslog_api.attest.attestation_lookup import FILE_BYTES_MAX, parse_statements, read_file
 from glasslog_cli.option_groups import with_headings
 from glasslog_cli.options import location_argument
-from glasslog_cli.output import (
-    print_document,
-    print_error,
-)
+from glasslog_cli.output import print_document, print_error
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small, write_atomically
 from glasslog_host.text_files import on_one_line
@@ -47,12 +44,10 @@ def export(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
         Path | None, typer.Option(help="Create a P-256 key in this file and sign with it (oms, dsse).")
     ] = None,
     keyid: Annotated[
-        list[str] | None,
-        typer.Option(help="The key ID to put in the envelope, once per key (dsse). Default: empty."),
+        list[str] | None, typer.Option(help="The key ID to put in the envelope, once per key (dsse). Default: empty.")
     ] = None,
     certificate: Annotated[
-        list[Path] | None,
-        typer.Option(help="The key's certificate chain in PEM, leaf first. Roots are omitted (oms)."),
+        list[Path] | None, typer.Option(help="The key's certificate chain in PEM, leaf first. Roots are omitted (oms).")
     ] = None,
     name: Annotated[str | None, typer.Option(help="The model's name (oms).")] = None,
     shards: Annotated[

@@ -30,15 +30,9 @@ from glasslog.predicates.schema import (
 from glasslog.predicates.values import Commitment, Organisation, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.attest.references import References, can_be_inherited
-from glasslog_cli.log_options import (
-    LookedUpIn,
-    TrustedIn,
-)
+from glasslog_cli.log_options import LookedUpIn, TrustedIn
 from glasslog_cli.options import location_option
-from glasslog_cli.output import (
-    print_document,
-    print_error,
-)
+from glasslog_cli.output import print_document, print_error
 from glasslog_cli.publish.destination import Destination, emit, with_destination
 from glasslog_cli.publish.facts_file import build_statement, explain_kind, format_template, read_facts, read_subjects
 from glasslog_host.errors import OperatingError
@@ -50,8 +44,7 @@ Subjects = Annotated[
 About = Annotated[
     list[Path] | None,
     typer.Option(
-        metavar="STATEMENT",
-        help="An attestation, by file or log entry, whose subjects and matching fields are copied.",
+        metavar="STATEMENT", help="An attestation, by file or log entry, whose subjects and matching fields are copied."
     ),
 ]
 Facts = Annotated[Path | None, typer.Option(help="Read fields from this TOML or JSON file.")]

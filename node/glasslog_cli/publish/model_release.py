@@ -15,12 +15,7 @@ import typer
 
 from glasslog_cli.option_groups import with_headings
 from glasslog_cli.options import JsonFlag, location_argument, location_option
-from glasslog_cli.output import (
-    print_error,
-    print_json,
-    print_lines,
-    wrap,
-)
+from glasslog_cli.output import print_error, print_json, print_lines, wrap
 from glasslog_host.contexts import resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
@@ -38,11 +33,7 @@ _NameOption = Annotated[
 ]
 _EvaluationOption = Annotated[
     list[str] | None,
-    typer.Option(
-        "--eval",
-        metavar="METRIC=VALUE@DATASET",
-        help="An evaluation result, such as loss=2.5@test.jsonl.",
-    ),
+    typer.Option("--eval", metavar="METRIC=VALUE@DATASET", help="An evaluation result, such as loss=2.5@test.jsonl."),
 ]
 _HarnessOption = Annotated[
     str | None, typer.Option(help="The name or file of the program that produced the --eval results.")
@@ -59,8 +50,7 @@ _AdapterOption = Annotated[
     location_option("The adapter or checkpoint that the model was made from. Default: found from the run."),
 ]
 _DataOption = Annotated[
-    list[str] | None,
-    location_option("A training dataset that was not given to `glasslog record`.", dataset=True),
+    list[str] | None, location_option("A training dataset that was not given to `glasslog record`.", dataset=True)
 ]
 _FingerprintOption = Annotated[
     bool, typer.Option(help="Publish a weight fingerprint (SimHash), by which modified copies are recognised.")

@@ -10,19 +10,10 @@ from typing import TYPE_CHECKING, Annotated, Any, cast
 
 import typer
 
-from glasslog_cli.log_options import (
-    LookedUpIn,
-    TrustedIn,
-)
+from glasslog_cli.log_options import LookedUpIn, TrustedIn
 from glasslog_cli.option_groups import with_headings
 from glasslog_cli.options import JsonFlag, location_argument, location_option
-from glasslog_cli.output import (
-    print_error,
-    print_json,
-    print_line,
-    print_lines,
-    print_result,
-)
+from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small, write_atomically
@@ -49,8 +40,7 @@ UseCache = Annotated[
 ]
 
 BaseModel = Annotated[
-    list[str] | None,
-    location_option("A base model: its attestation, content root, name or location."),
+    list[str] | None, location_option("A base model: its attestation, content root, name or location.")
 ]
 BaseModelRelation = Annotated[
     str | None, typer.Option(help="The relation to the base model: finetune, adapter, merge, quantized or distilled.")
@@ -63,8 +53,7 @@ FromRun = Annotated[
     ),
 ]
 MadeFrom = Annotated[
-    list[str] | None,
-    location_option("Weights that the model was derived from. The derivation is recomputed."),
+    list[str] | None, location_option("Weights that the model was derived from. The derivation is recomputed.")
 ]
 OperationName = Annotated[
     str | None, typer.Option(help="The derivation: cast, merged-adapter, average or moving-average.")

@@ -16,19 +16,10 @@ from glasslog.predicates.values import RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.statement import Statement
 from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_api.attest.references import References
-from glasslog_cli.log_options import (
-    LookedUpIn,
-    TrustedIn,
-)
+from glasslog_cli.log_options import LookedUpIn, TrustedIn
 from glasslog_cli.option_groups import with_headings
 from glasslog_cli.options import JsonFlag, location_option
-from glasslog_cli.output import (
-    print_error,
-    print_json,
-    print_line,
-    print_lines,
-    print_result,
-)
+from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
 from glasslog_cli.publish.destination import Destination, emit, publish_option, with_destination
 from glasslog_host.errors import OperatingError
 from glasslog_lab.progress import show_stages
@@ -70,10 +61,7 @@ REASONS_MAX = 5
 
 _DatasetOption = Annotated[
     list[str] | None,
-    typer.Option(
-        envvar="GLASSLOG_RUN_DATASETS",
-        help="A training dataset, by attestation or records root.",
-    ),
+    typer.Option(envvar="GLASSLOG_RUN_DATASETS", help="A training dataset, by attestation or records root."),
 ]
 
 
@@ -107,16 +95,14 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     hyperparameter: Annotated[
         list[str] | None,
         typer.Option(
-            envvar="GLASSLOG_RUN_HYPERPARAMETERS",
-            help="An extra hyperparameter to commit to, as NAME=VALUE.",
+            envvar="GLASSLOG_RUN_HYPERPARAMETERS", help="An extra hyperparameter to commit to, as NAME=VALUE."
         ),
     ] = None,
     base: Annotated[
         str | None, location_option("The base model. Default: the one that a transformers model reports.")
     ] = None,
     data: Annotated[
-        list[str] | None,
-        location_option("A training dataset, which is hashed before the run starts.", dataset=True),
+        list[str] | None, location_option("A training dataset, which is hashed before the run starts.", dataset=True)
     ] = None,
 ) -> None:
     """Record every optimizer step of a PyTorch training run, without changing its code.
@@ -180,8 +166,7 @@ def _check_start(folder: Path, name: str, options: dict[str, Any]) -> None:
 
 
 def show_journal(
-    path: Annotated[Path, typer.Argument(help="A run's journal, or a folder of journals.")],
-    json: JsonFlag = False,
+    path: Annotated[Path, typer.Argument(help="A run's journal, or a folder of journals.")], json: JsonFlag = False
 ) -> None:
     """Verify the hash chains of run journals offline, and print which weights they cover."""
     if not path.is_dir():
@@ -227,8 +212,7 @@ def attest_run(
     *,
     path: Annotated[Path, typer.Argument(help="The run's journal, or a folder of journals.")],
     dataset: Annotated[
-        list[str] | None,
-        typer.Option(help="A training dataset, by attestation or records root."),
+        list[str] | None, typer.Option(help="A training dataset, by attestation or records root.")
     ] = None,
     parent: Annotated[
         str | None,

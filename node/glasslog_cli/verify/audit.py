@@ -17,11 +17,7 @@ import typer
 from glasslog.sentences import format_log_indices, say
 from glasslog_cli.log_options import Against, EvidenceOut, PolicyOption
 from glasslog_cli.options import JsonFlag
-from glasslog_cli.output import (
-    EXIT_UNABLE,
-    print_error,
-    print_json,
-)
+from glasslog_cli.output import EXIT_UNABLE, print_error, print_json
 from glasslog_cli.verdicts import name_state, print_with_verdict
 from glasslog_host.errors import OperatingError, refuse
 
@@ -64,8 +60,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         ),
     ] = True,
     state: Annotated[
-        Path | None,
-        typer.Option(metavar="FILE", help="Save progress in this file, and resume from it next time."),
+        Path | None, typer.Option(metavar="FILE", help="Save progress in this file, and resume from it next time.")
     ] = None,
     processes: Annotated[
         int | None, typer.Option(min=1, help="The number of worker processes. Default: one per processor.")

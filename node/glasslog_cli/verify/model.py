@@ -10,13 +10,7 @@ import typer
 
 from glasslog_api.verify.model import verify
 from glasslog_api.verify.result import REFUSED, ReleaseFacts, VerificationError, VerifiedModel
-from glasslog_cli.output import (
-    colour,
-    print_error,
-    print_json,
-    printable,
-    wrap,
-)
+from glasslog_cli.output import colour, print_error, print_json, printable, wrap
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.text_files import quote

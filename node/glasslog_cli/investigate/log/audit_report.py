@@ -18,12 +18,7 @@ from glasslog_api.audit_report import OriginalReport, create_report, find_logged
 from glasslog_cli.log_options import Against, PolicyOption, Publisher
 from glasslog_cli.option_groups import with_headings
 from glasslog_cli.options import JsonFlag, location_option
-from glasslog_cli.output import (
-    print_error,
-    print_json,
-    print_line,
-    print_lines,
-)
+from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_cli.verdicts import describe_claims
 from glasslog_cli.verify.any_proof import print_outcome, verify_report
 from glasslog_cli.verify.audit import describe_answers
@@ -50,13 +45,11 @@ _SUFFIXES = {".html": Format.HTML, ".htm": Format.HTML, ".pdf": Format.PDF, ".js
 
 
 _TargetArgument = Annotated[
-    str | None,
-    typer.Argument(metavar="PATH|URL", help="The log: a URL, a mirror's folder or a node's data folder."),
+    str | None, typer.Argument(metavar="PATH|URL", help="The log: a URL, a mirror's folder or a node's data folder.")
 ]
 _PolicySourceOption = Annotated[str | None, typer.Option(metavar="TEXT", help="How you obtained the trust policy.")]
 _FormOption = Annotated[
-    Format | None,
-    typer.Option("--format", help="The output format. Default: from the file's suffix, otherwise html."),
+    Format | None, typer.Option("--format", help="The output format. Default: from the file's suffix, otherwise html.")
 ]
 _FontOption = Annotated[
     list[Path] | None,

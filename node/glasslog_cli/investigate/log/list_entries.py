@@ -27,13 +27,7 @@ from glasslog.predicates.registry import BY_TYPE
 from glasslog.timestamps import day_of
 from glasslog_cli.log_options import LOG_HELP, PolicyOption
 from glasslog_cli.options import JsonFlag
-from glasslog_cli.output import (
-    EXIT_UNCONFIRMED,
-    print_document,
-    print_error,
-    print_json,
-    print_line,
-)
+from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_error, print_json, print_line
 from glasslog_host.contexts import PolicyUsed, Setting, describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
@@ -80,9 +74,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     kind: Annotated[
         list[str] | None,
         typer.Option(
-            "--type",
-            metavar="TYPE",
-            help="List only this type: model, dataset and so on, or a predicate URI.",
+            "--type", metavar="TYPE", help="List only this type: model, dataset and so on, or a predicate URI."
         ),
     ] = None,
     first: Annotated[

@@ -22,10 +22,7 @@ from glasslog_api.proof_bundles import Proof, describe_proofs, require_policy, w
 from glasslog_cli.investigate.log.list_entries import name_type
 from glasslog_cli.log_options import LogOption, PolicyOption
 from glasslog_cli.options import JsonFlag, location_argument
-from glasslog_cli.output import (
-    print_json,
-    print_lines,
-)
+from glasslog_cli.output import print_json, print_lines
 from glasslog_cli.verdicts import describe_claims, name_state
 from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy

@@ -14,11 +14,7 @@ from glasslog.light.epoch_transitions import warn_of_retired_keys
 from glasslog.policy import BFT_GROUP, Policy, keep_log_line, replace_validators, select_validators, write_addresses
 from glasslog_api.policy_update import compare_epochs, follow_epochs
 from glasslog_cli.options import JsonFlag
-from glasslog_cli.output import (
-    print_document,
-    print_json,
-    print_line,
-)
+from glasslog_cli.output import print_document, print_json, print_line
 from glasslog_host.errors import refuse
 from glasslog_host.files import write_atomically
 from glasslog_host.shell_commands import format_command
@@ -78,10 +74,7 @@ def _describe_transition(step: dict[str, object]) -> str:
     return f"{counts}; {'; '.join(changes) or 'the same validators'}"
 
 
-def show(
-    policy: Annotated[Path, typer.Argument(help="The trust policy's file.")],
-    json: JsonFlag = False,
-) -> None:
+def show(policy: Annotated[Path, typer.Argument(help="The trust policy's file.")], json: JsonFlag = False) -> None:
     """Show a trust policy's validators, jurisdictions, key fingerprints, witnesses and quorum."""
     trusted = Policy.parse(read_policy_file(policy))
     bft = select_validators(trusted).bft()
@@ -139,8 +132,7 @@ def export_policy(
         ),
     ] = None,
     address: Annotated[
-        list[str] | None,
-        typer.Option(metavar="MEMBER=URL", help="The URL at which a validator serves the log."),
+        list[str] | None, typer.Option(metavar="MEMBER=URL", help="The URL at which a validator serves the log.")
     ] = None,
 ) -> None:
     """Print a trust policy for other transparency-log tools.

@@ -16,12 +16,7 @@ from glasslog.policy import Evaluation, Policy, select_validators
 from glasslog.signed_note import NOTE_BYTES_MAX
 from glasslog.witness_protocol import demand_witnesses
 from glasslog_cli.options import JsonFlag
-from glasslog_cli.output import (
-    EXIT_UNCONFIRMED,
-    print_document,
-    print_json,
-    print_line,
-)
+from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_json, print_line
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.files import read_small

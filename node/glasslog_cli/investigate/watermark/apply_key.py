@@ -9,10 +9,7 @@ from typing import Annotated
 import typer
 
 from glasslog_cli.options import JsonFlag, location_argument, location_option
-from glasslog_cli.output import (
-    print_error,
-    print_result,
-)
+from glasslog_cli.output import print_error, print_result
 from glasslog_host.errors import refuse
 from glasslog_host.files import write_atomically
 from glasslog_host.shell_commands import format_command

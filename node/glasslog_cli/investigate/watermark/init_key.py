@@ -19,10 +19,7 @@ from glasslog.timestamps import format_timestamp
 from glasslog_cli.log_options import POLICY_HELP
 from glasslog_cli.node.client import find_policy
 from glasslog_cli.options import JsonFlag, location_option
-from glasslog_cli.output import (
-    print_error,
-    print_result,
-)
+from glasslog_cli.output import print_error, print_result
 from glasslog_cli.publish.beacon import list_beacons, open_own_log
 from glasslog_cli.publish.destination import Destination, NodeAddress, TokenFile, Waivers, check_destination
 from glasslog_host.errors import refuse

@@ -35,10 +35,7 @@ from glasslog_api.model_digests import Digests
 from glasslog_cli.log_options import LOG_HELP, POLICY_HELP, LogOption
 from glasslog_cli.option_groups import with_headings
 from glasslog_cli.options import JsonFlag
-from glasslog_cli.output import (
-    print_json,
-    print_line,
-)
+from glasslog_cli.output import print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, emit_test_result, with_destination
 from glasslog_cli.verify.audit import run_audit
 from glasslog_host.contexts import describe_policy

@@ -12,17 +12,8 @@ import typer
 
 from glasslog_cli.option_groups import with_options
 from glasslog_cli.options import JsonFlag, location_option
-from glasslog_cli.output import (
-    print_error,
-    print_json,
-    print_line,
-)
-from glasslog_cli.publish.destination import (
-    Destination,
-    check_destination,
-    emit_test_result,
-    with_destination,
-)
+from glasslog_cli.output import print_error, print_json, print_line
+from glasslog_cli.publish.destination import Destination, check_destination, emit_test_result, with_destination
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files import read_small, write_atomically

@@ -11,11 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from glasslog_cli.options import location_argument, location_option
-from glasslog_cli.output import (
-    print_error,
-    print_json,
-    print_line,
-)
+from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files import read_small, write_atomically
@@ -33,10 +29,7 @@ _ID = re.compile("[0-9a-f]{64}")
 _InterfaceTokenOption = Annotated[
     Path | None,
     typer.Option(
-        "--api-token-file",
-        "--interface-token",
-        metavar="FILE",
-        help="For an HTTP address: a file with the API token.",
+        "--api-token-file", "--interface-token", metavar="FILE", help="For an HTTP address: a file with the API token."
     ),
 ]
 _OfOption = Annotated[
@@ -69,8 +62,7 @@ _WatermarkIdOption = Annotated[
 def measure(  # noqa: PLR0913 - a command's options
     *,
     suspect: Annotated[
-        str,
-        location_argument("A model, its Hub name, its API's HTTP address, or a local file of its outputs."),
+        str, location_argument("A model, its Hub name, its API's HTTP address, or a local file of its outputs.")
     ],
     plan: Annotated[
         Path, typer.Option(metavar="FOLDER", help="The owner's test plan, which fixes what is measured and how.")
