@@ -161,7 +161,7 @@ def test_a_sample_is_counted(index: Path, tmp_path: Path) -> None:
     (tmp_path / "disk").mkdir()
     (tmp_path / "disk" / "notes.txt").write_text("\n".join(STRANGE))
     (tmp_path / "disk" / "letter.doc").write_bytes(b"\xd0\xcf\x11\xe0\0" * 99)
-    assert "1 of its records have no text" in run("overlap", "count", tmp_path / "disk", "--index", index)
+    assert "1 of the sample's records have no text" in run("overlap", "count", tmp_path / "disk", "--index", index)
     sample = write_rows(tmp_path / "short.jsonl", ["not so long"])
     assert "of 0 n-grams" in run("overlap", "count", sample, "--index", index, code="OVERLAP-07").fact
 

@@ -204,13 +204,13 @@ def test_only_sequences_of_the_owners_records_can_be_asked_for() -> None:
     guess = DisclosedRecord("bytes", b"what does the other side say of this guess", (), questions.records[0].proof)
     refuse_questions(replace(questions, records=(guess, *questions.records[1:])), "not proven to be in the owner's")
     absent = replace(guess, proof=owner.prove(record_digest("bytes", guess.content or b"")))
-    refuse_questions(replace(questions, records=(absent, *questions.records[1:])), "another kind")
+    refuse_questions(replace(questions, records=(absent, *questions.records[1:])), "not an inclusion proof")
     first = questions.asked[0]
     strange = (first._replace(record=99), *questions.asked[1:])
-    refuse_questions(replace(questions, asked=strange), "record that is not shown")
+    refuse_questions(replace(questions, asked=strange), "record that is not disclosed")
     for wrong in (first._replace(text=7), first._replace(word=5)):
-        refuse_questions(replace(questions, asked=(wrong, *questions.asked[1:])), "names no 8 words")
-    refuse_questions(replace(questions, asked=(first, first)), "stands twice")
+        refuse_questions(replace(questions, asked=(wrong, *questions.asked[1:])), "does not point to 8 words")
+    refuse_questions(replace(questions, asked=(first, first)), "is repeated")
     refuse_questions(replace(questions, asked=questions.asked[::-1]), "not in the sampling order")
     refuse_questions(replace(questions, one_in=1 << 60), "the index does not sample")
     refuse_questions(replace(questions, owner=bytes(32)), "not proven to be in the owner's")
@@ -243,12 +243,12 @@ def test_no_answer_can_be_changed() -> None:
     without = encode_proof(replace(nearest, neighbour=None))
     for changed, why in (
         (replace(answers, proofs=proofs[:-1]), "46 answers to 47 questions"),
-        (replace(answers, proofs=(proofs[30], *proofs[1:])), "does not match the logged index"),  # there, and denied
+        (replace(answers, proofs=(proofs[30], *proofs[1:])), "does not match"),  # there, and denied
         (
             replace(answers, proofs=(*proofs[:-1], proofs[0])),
-            "does not match the logged index",
+            "does not match",
         ),  # not there, and claimed
-        (replace(answers, proofs=(*proofs[:30], without, *proofs[31:])), "does not match the logged index"),
+        (replace(answers, proofs=(*proofs[:30], without, *proofs[31:])), "does not match"),
         (replace(answers, questions=bytes(32)), "a different challenge"),
     ):
         with pytest.raises(ProofError, match=why) as caught:
