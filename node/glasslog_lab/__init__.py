@@ -1,1 +1,1 @@
-"""What a lab runs beside its node: digests of models and, later, recorders and importers."""
+"""Publisher-side tools: hash models and datasets, record training runs, detect reuse, submit attestations."""

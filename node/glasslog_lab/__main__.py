@@ -1,4 +1,4 @@
-"""``python -m glasslog_lab WORD``: the ``glasslog`` command, as it was called before it had a package of its own."""
+"""Run the ``glasslog`` command as ``python -m glasslog_lab``, its original entry point."""
 
 from glasslog_cli.__main__ import main
 

@@ -1,9 +1,9 @@
-"""What earlier runs found in files that have not changed since: a cache that says nothing rather than something false.
+"""On-disk cache of digests for unchanged files. Any doubt is a cache miss.
 
-A record is used only for files whose device, inode, size, modification and change times are those it was made for
-(K9). That is evidence only if every later write changes the change time: see ``is_reusable`` and ``flush_writes``.
-A record carries the digest of its own bytes; one that is torn, altered, another user's or of another version is
-ignored. specs/weights.md lists what the cache cannot detect.
+A record is used only if the file's device, inode, size, mtime and ctime still match (K9). That proves the file
+unchanged only if every write updates the ctime: see ``is_reusable`` and ``flush_writes``. Records are checksummed; one
+that is corrupt, owned by another user or of another version is ignored. specs/weights.md lists the changes that the
+cache cannot detect.
 """
 
 from __future__ import annotations
@@ -23,34 +23,34 @@ from blake3 import blake3
 from glasslog_host.files import HAS_MODES, NOFOLLOW, PLAIN
 from glasslog_lab.walking import READ_ONLY, PlainKey
 
-MAGIC = b"glasslog weights cache 3\n"  # another number whenever a reader would find something else in a file
-SETTLED_NS = 2_000_000_000  # the coarsest times that a file system in use keeps (FAT)
+MAGIC = b"glasslog weights cache 3\n"  # increment whenever a reader's results change
+SETTLED_NS = 2_000_000_000  # the coarsest timestamp resolution in use (FAT)
 RECORDS_MAX = 4_096
 RECORD_BYTES_MAX = 256 << 20
-BYTES_MAX = 1 << 30  # of all records
+BYTES_MAX = 1 << 30  # total for all records
 _SUFFIX = ".digests"
 _WRITE_AND_WAIT = 7  # SYNC_FILE_RANGE_WAIT_BEFORE | _WRITE | _WAIT_AFTER
 
 
 def find_cache_folder() -> Path:
-    """Return the user's folder for it: below ``XDG_CACHE_HOME``, or ``~/Library/Caches``, or ``~/.cache``."""
-    stated = os.environ.get("XDG_CACHE_HOME", "")
-    if stated.startswith("/"):
-        return Path(stated) / "glasslog" / "weights"
+    """Return the user's cache folder, under ``XDG_CACHE_HOME``, ``~/Library/Caches`` or ``~/.cache``."""
+    configured = os.environ.get("XDG_CACHE_HOME", "")
+    if configured.startswith("/"):
+        return Path(configured) / "glasslog" / "weights"
     home = Path.home()
     return (home / "Library" / "Caches" if sys.platform == "darwin" else home / ".cache") / "glasslog" / "weights"
 
 
 def is_settled(key: PlainKey, started_ns: int) -> bool:
-    """Whether every write to a file after ``started_ns``, by the clock of its times, gives it another key."""
+    """Return whether a file's timestamps are old enough that any write after ``started_ns`` changes them."""
     _, _, _, mtime_ns, ctime_ns = key
     return started_ns - mtime_ns >= SETTLED_NS and started_ns - ctime_ns >= SETTLED_NS
 
 
 def is_reusable(key: PlainKey, started_ns: int, trusted: Container[int]) -> bool:
-    """Whether an equal key later proves that the file is unchanged, provided ``flush_writes`` preceded the reading.
+    """Return whether an equal key will later prove the file unchanged, if ``flush_writes`` ran before the read.
 
-    ``trusted`` is ``list_trusted_devices()``. A change time of whole seconds comes from an image builder.
+    ``trusted`` is ``list_trusted_devices()``. A ctime without a fraction was set by an image builder.
     """
     return key[0] in trusted and key[4] % 1_000_000_000 != 0 and is_settled(key, started_ns)
 
@@ -84,15 +84,15 @@ def _load_sync_file_range() -> Callable[[int, int, int, int], int]:
 
 
 class Cache:
-    """Records in a folder of the user's own. Nothing that goes wrong with it is an error: it is then as if empty."""
+    """Cache records in a private folder. Any I/O failure counts as a cache miss."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self._lock = Lock()
-        self._room = (0, 0)  # for how many more records and bytes, but for what other processes have stored since
+        self._room = (0, 0)  # records and bytes that still fit, ignoring other processes' writes
 
     def load(self, name: str) -> Any:  # noqa: ANN401  whatever was stored
-        """Return the record of this name; None where there is none that is whole, and this user's alone."""
+        """Return the named record, or None if it is missing, corrupt or writable by another user."""
         data = self._read(self.folder / f"{name}{_SUFFIX}")
         if data is None or not data.startswith(MAGIC):
             return None
@@ -103,11 +103,11 @@ class Cache:
 
         try:
             return cbor2.loads(body)
-        except (ValueError, TypeError, cbor2.CBORError):  # a record of our digest, but not of our making
+        except (ValueError, TypeError, cbor2.CBORError):  # the checksum matches, but glasslog did not write it
             return None
 
     def store(self, name: str, record: object) -> None:
-        """Keep a record of plain values, which only this user can read."""
+        """Store a record of plain values, readable only by this user."""
         import cbor2
 
         body = cbor2.dumps(record)
@@ -127,7 +127,7 @@ class Cache:
                 partial.unlink()
 
     def _read(self, place: Path) -> bytes | None:
-        """Return a record's bytes, if nobody else can have written them."""
+        """Return a record's bytes, unless another user could have written them."""
         if not HAS_MODES:
             return None
         try:
@@ -142,15 +142,15 @@ class Cache:
             return None
 
     def _make_room(self, stored: int) -> None:
-        """Keep the limits once a record is stored. All records are looked at only when the room may be used up."""
+        """Enforce the size limits after a store, scanning the folder only when they may be exceeded."""
         with self._lock:
             self._room = self._room[0] - 1, self._room[1] - stored
             if min(self._room) < 0:
                 self._room = self._prune()
 
     def _prune(self) -> tuple[int, int]:
-        """Take the oldest records away if there is no room, until a quarter is free; return what room there is."""
-        records = [entry for entry in os.scandir(self.folder) if _SUFFIX in entry.name]  # also what a crash left
+        """If over a limit, evict the oldest records until a quarter is free; return the remaining capacity."""
+        records = [entry for entry in os.scandir(self.folder) if _SUFFIX in entry.name]  # includes partial files
         count, size = len(records), sum(entry.stat().st_size for entry in records)
         if count > RECORDS_MAX or size > BYTES_MAX:
             for entry in sorted(records, key=lambda entry: entry.stat().st_mtime_ns):

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 
 @contextmanager
 def collecting_seldom() -> Generator[None]:
-    """Look for cycles less often meanwhile: the lists of files have none, and to look takes a tenth of the time."""
+    """Run the cyclic garbage collector less often: file lists have no cycles, and it costs a tenth of the time."""
     before = gc.get_threshold()
     gc.set_threshold(100_000)
     try:

@@ -1,4 +1,4 @@
-"""What a lab's errors were first called: programs import the name from here."""
+"""``ArtifactError``, the former name of ``OperatingError``, kept for programs that import it from here."""
 
 from glasslog_host.errors import OperatingError as ArtifactError
 

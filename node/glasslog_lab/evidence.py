@@ -1,9 +1,8 @@
-"""A folder of originals that statements name by digest (specs/statements.md, V7): kept, verified, erased.
+"""Content-addressed store for the original documents that attestations cite (specs/statements.md, V7).
 
-An original is the file ``<first two digits>/<SHA-256 in hexadecimal>`` of the folder, mode 0600. What it was called is
-told by the statement's resource, never by the folder: no name from outside becomes a path. Erasing an original touches
-no proof, since the ledger has its digest and never its bytes; then the digest proves nothing to anybody any more.
-Overwriting is no promise on flash, on copy-on-write and on journalling file systems (specs/secrecy.md, X7).
+Each original is stored as ``<first two digits>/<SHA-256 in hex>`` with mode 0600. Its file name appears only in the
+attestation, so untrusted names never become paths. Erasing an original invalidates no proof, because the log holds only
+its digest. Overwriting is not reliable on flash, copy-on-write or journalling file systems (specs/secrecy.md, X7).
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ _CHUNK_BYTES = 1 << 20
 
 @dataclass(frozen=True, slots=True)
 class Originals:
-    """What is in a folder: digests of originals that are whole, that are damaged, and other files."""
+    """The result of checking a store: digests of intact and damaged originals, and names of unrelated files."""
 
     whole: tuple[str, ...]
     damaged: tuple[str, ...]
@@ -39,13 +38,11 @@ class Originals:
 
 
 def keep_original(folder: Path, path: Path, media_type: str | None = None) -> Resource:
-    """Keep a copy of a file durably; return the resource descriptor for a statement's ``evidence``.
-
-    Safe for several processes at once: an original appears whole or not at all.
+    """Copy a file into the store atomically; return the resource descriptor for an attestation's ``evidence``.
 
     Raises:
-        OperatingError: FILE-01 the file cannot be read, or is none; FILE-09 it has over ``ORIGINAL_BYTES_MAX`` bytes;
-            FILE-08 the folder cannot be written; EVID-05 the file's name is not UTF-8, or over 255 characters.
+        OperatingError: FILE-01 unreadable; FILE-09 too large; FILE-08 the store is not writable; EVID-05 the file's
+            name is not UTF-8 or exceeds 255 characters.
     """
     if not is_name(path.name) or len(path.name) > 255:
         raise OperatingError("EVID-05", f"the name {path.name[:80]!r} is not 1 to 255 characters of UTF-8")
@@ -55,16 +52,12 @@ def keep_original(folder: Path, path: Path, media_type: str | None = None) -> Re
 
 
 def verify_originals(folder: Path) -> Originals:
-    """Digest every original and compare.
-
-    Raises:
-        OperatingError: FILE-01, something cannot be read.
-    """
+    """Rehash every stored original and compare it with its name; raise FILE-01 if a file is unreadable."""
     whole, damaged, foreign = list[str](), list[str](), list[str]()
     for path in _list_files(folder):
         if path.name.startswith("."):
             continue  # being written, or left by a crash
-        if path.is_symlink() or not _DIGEST.fullmatch(path.name) or path != _place(folder, path.name):
+        if path.is_symlink() or not _DIGEST.fullmatch(path.name) or path != _stored_path(folder, path.name):
             foreign.append(path.relative_to(folder).as_posix())
             continue
         (whole if digest_file(path) == path.name else damaged).append(path.name)
@@ -72,16 +65,16 @@ def verify_originals(folder: Path) -> Originals:
 
 
 def erase_original(folder: Path, digest: str) -> bool:
-    """Overwrite an original, unlink it, and say whether it was here. A damaged one is erased too.
+    """Overwrite and delete an original, even a damaged one; return whether it existed.
 
     Raises:
-        OperatingError: FILE-08 it cannot be written, EVID-03 no digest.
+        OperatingError: FILE-08 not writable; EVID-03 malformed digest.
     """
-    return destroy(_place(folder, digest))
+    return destroy(_stored_path(folder, digest))
 
 
 def _copy(source: BufferedReader, folder: Path, origin: Path) -> bytes:
-    """Copy and digest in one pass, so that what is named is what was kept, whatever happens to the source."""
+    """Copy and hash in one pass, so that the digest matches the copy even if the source changes."""
     partial = folder / f".{secrets.token_hex(8)}"
     digest, size = sha256(), 0
     try:
@@ -95,7 +88,7 @@ def _copy(source: BufferedReader, folder: Path, origin: Path) -> bytes:
                 file.write(data)
             file.flush()
             os.fsync(file.fileno())
-        path = _place(folder, digest.hexdigest())
+        path = _stored_path(folder, digest.hexdigest())
         path.parent.mkdir(mode=0o700, exist_ok=True)
         partial.replace(path)
         sync_folder(path.parent)
@@ -107,10 +100,10 @@ def _copy(source: BufferedReader, folder: Path, origin: Path) -> bytes:
     return digest.digest()
 
 
-def _place(folder: Path, digest: str) -> Path:
+def _stored_path(folder: Path, digest: str) -> Path:
     if not _DIGEST.fullmatch(digest):
-        fact = f"{digest[:80]!r} is no SHA-256 in hexadecimal"
-        raise OperatingError("EVID-03", fact, "give 64 digits, as `evidence add` prints them")
+        fact = f"{digest[:80]!r} is not a hexadecimal SHA-256 digest"
+        raise OperatingError("EVID-03", fact, "give the 64 digits printed by `vault originals add`")
     return folder / digest[:2] / digest
 
 
@@ -122,11 +115,7 @@ def _list_files(folder: Path) -> Iterator[Path]:
 
 
 def digest_file(path: Path) -> str:
-    """Return a file's SHA-256 in hexadecimal.
-
-    Raises:
-        OperatingError: FILE-01, it cannot be read or is no file.
-    """
+    """Return a file's SHA-256 in hexadecimal; raise FILE-01 if it is unreadable or not a regular file."""
     with _open(path) as file:
         return file_digest(file, "sha256").hexdigest()
 

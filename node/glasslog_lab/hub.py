@@ -1,4 +1,4 @@
-"""``hf://`` locations: a Hub repository, pinned to one commit and downloaded into the Hugging Face cache."""
+"""Download ``hf://`` locations into the Hugging Face cache, pinned to one commit."""
 
 from __future__ import annotations
 
@@ -16,24 +16,24 @@ from glasslog_host.files import cannot_write
 from glasslog_lab.locations import STANDARD_WEIGHTS, HubPin, Kind, is_configuration
 from glasslog_lab.names import leads_out
 
-_URL = re.compile(
+_HUB_URL = re.compile(
     r"hf://(?:(?P<kind>model|dataset)s/)?(?P<repository>[\w.-]+(?:/[\w.-]+)?)"
     r"(?:@(?P<revision>refs/(?:pr|convert)/[^/]+|[^/]+))?(?:/(?P<below>[^?]*))?",
     re.ASCII | re.IGNORECASE,
 )
-# With the further layers of a sentence transformer, such as 2_Dense/, which are part of its content root.
+# Includes a sentence transformer's extra layers, such as 2_Dense/, which are part of its content root.
 _WEIGHTS = re.compile(r"(?:\d+_\w+/)?model[^/]*\.safetensors(?:\.index\.json)?|\d+_\w+/pytorch_model\.bin")
 _LOG_IN = "run `hf auth login` or set HF_TOKEN"
 
 
-def download(url: str, kind: Kind, *, weights_only: bool) -> tuple[HubPin, Path, str]:
+def download_from_hub(url: str, kind: Kind, *, weights_only: bool) -> tuple[HubPin, Path, str]:
     """Return the commit that a URL resolves to, its snapshot folder, and the path that the URL names inside it.
 
     Raises:
         OperatingError: LOCATION-01 malformed, LOCATION-02 not found, LOCATION-03 gated, LOCATION-04 offline or
             unreachable; FILE-08 the cache cannot be written; EXTRA-01.
     """
-    found = _URL.fullmatch(url)
+    found = _HUB_URL.fullmatch(url)
     if found is None or leads_out(f"{found['repository']}/{unquote(found['revision'] or '')}/{found['below']}"):
         step = f"write hf://{'datasets/' if kind == 'dataset' else ''}ORG/NAME[@REVISION][/PATH], with no token in it"
         refuse("LOCATION-01", f"{url} does not name a Hub repository", step)
@@ -55,7 +55,7 @@ def download(url: str, kind: Kind, *, weights_only: bool) -> tuple[HubPin, Path,
     except OperatingError:
         raise
     except Exception as error:
-        raise _explain(hub, error, url, is_other_kind=kind == "dataset" and repo_type == "model") from error
+        raise _explain_hub_error(hub, error, url, is_other_kind=kind == "dataset" and repo_type == "model") from error
     return pin, Path(snapshot), below
 
 
@@ -90,8 +90,8 @@ def _choose_files(hub: Any, pin: HubPin, below: str, *, weights_only: bool) -> l
     return None
 
 
-def _explain(hub: Any, error: Exception, url: str, *, is_other_kind: bool) -> OperatingError:  # noqa: ANN401  the lazily imported module
-    """Return the client's exception as an error that names the cause."""
+def _explain_hub_error(hub: Any, error: Exception, url: str, *, is_other_kind: bool) -> OperatingError:  # noqa: ANN401  the lazily imported module
+    """Convert a huggingface_hub exception into an error that names the cause."""
     errors: Any = import_module("huggingface_hub.errors")
     cause: BaseException = error
     while isinstance(cause, errors.LocalEntryNotFoundError | errors.RevisionResolutionError) and cause.__cause__:

@@ -1,4 +1,4 @@
-"""Where a model or dataset is stored: a path, a Hugging Face cache snapshot, ``hf://`` or an object-store URL.
+"""Resolve model and dataset locations: local paths, Hugging Face snapshots, ``hf://`` and object-store URLs.
 
 See specs/locations.md. ``huggingface_hub`` and ``fsspec`` are imported only for a location that needs them.
 """
@@ -24,7 +24,7 @@ PROOF_NAME = "glasslog.proof"
 STANDARD_WEIGHTS = ("model.safetensors", "model.safetensors.index.json")  # what from_pretrained loads, in its order
 Kind: TypeAlias = Literal["model", "dataset"]
 Skip: TypeAlias = Callable[[str], bool]
-"""Is given a POSIX name relative to a folder, and returns whether to leave that file out."""
+"""A predicate that returns whether to ignore a file, given its relative POSIX path."""
 Where: TypeAlias = "str | os.PathLike[str] | Location"
 
 _URL = re.compile(r"(?:\w+::)*(?P<scheme>[A-Za-z][A-Za-z0-9+.-]+)://")
@@ -70,7 +70,7 @@ class HubPin(NamedTuple):
 
 @dataclass(frozen=True)
 class Location:
-    """A model or dataset that was resolved. ``text`` is what was typed, with credentials masked.
+    """A resolved model or dataset location. ``text`` is the user's input, with credentials masked.
 
     ``path`` is the local folder or file (the cache snapshot for ``hf://``), and None in an object store, which has
     ``objects`` instead. ``pin`` is set for a whole Hub repository, not for a file or subfolder of one.
@@ -88,7 +88,7 @@ class Location:
 
     @property
     def storage(self) -> Path | ObjectTree:
-        """Whichever of ``path`` and ``objects`` is set."""
+        """The local path or the object tree, whichever is set."""
         found = self.path if self.objects is None else self.objects
         if found is None:
             raise ValueError("a location has either a path or objects")
@@ -169,7 +169,7 @@ def resolve(where: Where, kind: Kind = "model", *, weights_only: bool = False) -
 
 
 def as_location(where: Where, kind: Kind = "model", *, weights_only: bool = False) -> Location:
-    """Do what ``resolve`` does, but leave it to the reader to report a local path that does not exist."""
+    """Resolve a location as ``resolve`` does, without checking that a local path exists."""
     if isinstance(where, Location):
         return where
     if not isinstance(where, str) or (url := _URL.match(where)) is None:
@@ -182,9 +182,9 @@ def as_location(where: Where, kind: Kind = "model", *, weights_only: bool = Fals
 
         return _resolve_path(Path(url2pathname(where[url.end() :].removeprefix("localhost"))))
     if scheme == "hf":
-        from glasslog_lab.hub import download
+        from glasslog_lab.hub import download_from_hub
 
-        pin, snapshot, below = download(text, kind, weights_only=weights_only)
+        pin, snapshot, below = download_from_hub(text, kind, weights_only=weights_only)
         path, name = snapshot / below, (below or pin.repository).rpartition("/")[2]
         return Location(text, name, path, path.is_dir(), None if below else pin)
     from glasslog_lab.object_stores import open_tree
@@ -194,7 +194,7 @@ def as_location(where: Where, kind: Kind = "model", *, weights_only: bool = Fals
 
 
 def is_url(word: str) -> bool:
-    """Whether a command-line word is a URL, as opposed to a path or a name."""
+    """Return whether a command-line argument is a URL rather than a path or a name."""
     return _URL.match(word) is not None
 
 
@@ -210,12 +210,12 @@ def mask_credentials(url: str) -> str:
 
 
 def is_download_metadata(name: str) -> bool:
-    """Whether a relative name is bookkeeping of ``hf download`` or the top-level proof: never part of a model."""
+    """Return whether a relative path is ``hf download`` metadata or the top-level proof, never part of a model."""
     return name == PROOF_NAME or (name.startswith(".") and _DOWNLOAD_METADATA.fullmatch(name) is not None)
 
 
 def is_metadata(name: str) -> bool:
-    """Whether ``publish`` and ``verify`` ignore a relative name: version-control or download metadata at the top.
+    """Return whether ``publish`` and ``verify`` ignore a path: top-level version-control or download metadata.
 
     An ignored file is unauthenticated, so nothing that a model loader reads or imports may be added here.
     """
@@ -223,12 +223,12 @@ def is_metadata(name: str) -> bool:
 
 
 def is_configuration(name: str) -> bool:
-    """Whether a relative name may be part of a transformers model's configuration or tokenizer."""
+    """Return whether a relative path may be part of a transformers model's configuration or tokenizer."""
     return "/" not in name and name.endswith((".json", ".txt", ".model", ".jinja", ".tiktoken", ".spm"))
 
 
 def list_link_targets(folder: Path) -> list[Path]:
-    """Return the folders that a link below a real folder may point into: itself, and a cache snapshot's blobs."""
+    """Return the folders that symlinks under ``folder`` may point into: itself, and a cache snapshot's blobs."""
     if (snapshot := _find_snapshot(folder)) is None:
         return [folder]
     repository = snapshot.parent.parent

@@ -1,4 +1,4 @@
-"""Names that others give to files: any Unicode can be one, and two systems may spell one name in two ways."""
+"""Validate untrusted file names, and match them across Unicode normalisation forms."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from unicodedata import normalize
 
 
 def is_name(text: str) -> bool:
-    """Whether text can name a file: every text without NUL that has a UTF-8 form."""
+    """Return whether text is a possible file name: non-empty, valid UTF-8 and without NUL."""
     return bool(text) and "\0" not in text and is_utf8(text)
 
 
 def is_utf8(text: str) -> bool:
-    """Whether text has a UTF-8 form: a lone surrogate, which stands for a byte that is not UTF-8, has none."""
+    """Return whether text encodes to UTF-8; undecodable bytes in file names become surrogates, which do not."""
     try:
         text.encode()
     except UnicodeEncodeError:
@@ -31,18 +31,18 @@ def split_suffix(name: str) -> tuple[str, str]:
 
 
 def leads_out(name: str) -> bool:
-    """Whether a relative path could mean a file outside its folder, here or on Windows."""
+    """Return whether a relative path could escape its folder, on POSIX or Windows."""
     return name.startswith("/") or ".." in re.split(r"[/\\]", name)
 
 
 class Spellings:
-    """Names that are there, found also under another spelling: macOS writes ``é`` as two characters, others as one."""
+    """A set of file names with lookup across normalisation forms, since macOS decomposes ``é``."""
 
     def __init__(self, names: Iterable[str]) -> None:
         self._names = frozenset(names)
 
     def find(self, name: str) -> str:
-        """Return which of the names is meant; the name itself where none is, or more than one."""
+        """Return the one stored name equivalent to ``name``, or ``name`` itself if there are none or several."""
         if name in self._names:
             return name
         alike = self._composed.get(normalize("NFC", name), [])
@@ -57,11 +57,11 @@ class Spellings:
 
 
 def locate(folder: Path, name: str) -> Path:
-    """Return the path of a named file below a folder, in the spelling that it has there."""
+    """Return the path of a file under a folder, in the Unicode normalisation form used on disk."""
     place = folder
     for part in PurePosixPath(name).parts:
-        there = place / part
-        if not part.isascii() and not there.exists() and place.is_dir():
-            there = place / Spellings(one.name for one in place.iterdir()).find(part)
-        place = there
+        candidate = place / part
+        if not part.isascii() and not candidate.exists() and place.is_dir():
+            candidate = place / Spellings(child.name for child in place.iterdir()).find(part)
+        place = candidate
     return place

@@ -55,12 +55,12 @@ class Store:
 
     @property
     def connections(self) -> int:
-        """How many requests may be under way. Synchronous file systems (FTP, SFTP) have a single connection."""
+        """The maximum number of concurrent requests. Synchronous file systems (FTP, SFTP) have one connection."""
         return CONNECTIONS if self.system.async_impl else 1
 
     @contextmanager
     def explaining(self, action: str, name: str | None = None) -> Generator[None]:
-        """Turn the client's exceptions into errors. Their text is left out where it could quote credentials."""
+        """Convert fsspec exceptions to OperatingError, omitting their text if it could contain credentials."""
         try:
             yield
         except OperatingError:
@@ -86,10 +86,7 @@ class Store:
 
 
 class StoredObject(NamedTuple):
-    """An object as it was listed. ``etag`` is set on S3 only; ``is_regular`` is False for a link or device.
-
-    ``content`` is set by ``preload``.
-    """
+    """A listed object: ``etag`` is set on S3 only, ``content`` by ``preload``; links are not ``is_regular``."""
 
     store: Store
     path: str
@@ -138,7 +135,7 @@ class StoredObject(NamedTuple):
         return self
 
     def has_changed(self) -> bool:
-        """Whether the object differs from when it was first read. On S3, each request checks that instead."""
+        """Return whether the object changed since it was first read. On S3, each request checks that instead."""
         if self.etag is not None or self.content is not None:
             return False
         with self.store.explaining("read", self.name):
@@ -207,12 +204,12 @@ class ObjectReader(io.RawIOBase):
                 self._pool = ThreadPoolExecutor(BLOCKS_AHEAD)
 
     def read_into(self, target: memoryview, offset: int) -> int:
-        """Fill ``target`` from ``offset`` on; return how many bytes there were."""
-        done, wanted = 0, min(len(target), self.stored.size - offset)
-        while done < wanted:
+        """Fill ``target`` from ``offset``; return the number of bytes read."""
+        done, total = 0, min(len(target), self.stored.size - offset)
+        while done < total:
             if not 0 <= offset + done - self._block_at < len(self._block):
-                self._load(offset + done, wanted - done)
-            part = self._block[offset + done - self._block_at :][: wanted - done]
+                self._load(offset + done, total - done)
+            part = self._block[offset + done - self._block_at :][: total - done]
             target[done : done + len(part)] = part
             done += len(part)
         return done
@@ -272,9 +269,9 @@ class ObjectReader(io.RawIOBase):
 
 @dataclass(eq=False)
 class ObjectTree:
-    """What a URL names: the objects below a prefix, or the ``single`` object.
+    """The objects under a URL's prefix, or the ``single`` object that it names.
 
-    It is listed once, so that every pass over it sees the same objects and refuses those that changed since.
+    The prefix is listed once, so every pass sees the same objects and rejects those that changed since.
     """
 
     store: Store
@@ -290,7 +287,7 @@ class ObjectTree:
 
     @property
     def is_web(self) -> bool:
-        """Whether it is a web address, which can be neither listed nor written."""
+        """Whether the URL is HTTP(S), which can be neither listed nor written."""
         return self.store.scheme in _WEB
 
     def list_objects(self) -> Mapping[str, StoredObject]:
@@ -336,7 +333,7 @@ class ObjectTree:
         return ObjectTree(self.store, stored.path, last, stored._replace(name=last))
 
     def read_file(self, name: str, size_max: int) -> bytes | None:
-        """Do what ``Location.read_file`` does."""
+        """Return a small object's bytes, or None if it does not exist; raises as ``Location.read_file``."""
         if (stored := self.find(name)) is None:
             return None
         if not stored.is_regular:
@@ -359,10 +356,10 @@ class ObjectTree:
 
 
 def open_tree(url: str, text: str) -> ObjectTree:
-    """Return what a URL names; ``text`` is the URL with credentials masked.
+    """Connect to an object store and return the objects at a URL; ``text`` is the URL with credentials masked.
 
     Raises:
-        OperatingError: FILE-01 nothing is there; LOCATION-nn; EXTRA-01 the package for its scheme is missing.
+        OperatingError: FILE-01 not found; LOCATION-nn; EXTRA-01 the package for its scheme is missing.
     """
     scheme, _, rest = url.partition("://")
     has_credentials = text.partition("://")[2] != rest

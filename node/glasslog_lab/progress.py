@@ -1,4 +1,4 @@
-"""A bar on standard error while many bytes are read; none where nobody would see it."""
+"""Progress bars on standard error for long reads and computations."""
 
 from __future__ import annotations
 
@@ -12,53 +12,53 @@ from typing import TYPE_CHECKING, TypeAlias
 if TYPE_CHECKING:
     from glasslog_lab.locations import Where
 
-PROGRESS_BYTES_MIN = 256 << 20  # below, the work is done before a bar is read
-BAR_SECONDS, LINE_SECONDS = 1.0, 60.0  # before the first is shown
+PROGRESS_BYTES_MIN = 256 << 20  # smaller reads finish before a bar is useful
+BAR_SECONDS, LINE_SECONDS = 1.0, 60.0  # delay before the first output
 READING_BYTES = "reading"  # the stage whose steps are bytes
 Steps: TypeAlias = Callable[[str, int, int], None]
-"""What is told of what there are steps, how many are done, and how many there are."""
+"""A progress callback, called with the stage's name, the steps done and the total."""
 
 
-def tell_nobody(_what: str, _done: int, _total: int) -> None:
-    """Pass over steps."""
+def tell_nobody(_stage_name: str, _done: int, _total: int) -> None:
+    """Ignore progress."""
 
 
-def count_steps(on_steps: Steps, what: str, total: int) -> Callable[[int], None]:
-    """Return what is to be told of each number of steps more."""
+def count_steps(on_steps: Steps, stage_name: str, total: int) -> Callable[[int], None]:
+    """Return a callback that adds up step increments and reports the running total to ``on_steps``."""
     done = 0
 
     def advance(count: int) -> None:
         nonlocal done
         done += count
-        on_steps(what, min(done, total), total)
+        on_steps(stage_name, min(done, total), total)
 
     return advance
 
 
 @contextmanager
 def show_stages() -> Generator[Steps]:
-    """Yield what is to be told of the steps of long work: a terminal gets a bar, and a log a line every minute."""
+    """Yield a progress callback that draws a bar on a terminal, and otherwise prints a line every minute."""
     is_terminal = sys.stderr.isatty()
     due = time.monotonic() + (BAR_SECONDS if is_terminal else LINE_SECONDS)
     with ExitStack() as stack:
         show: Steps | None = None
 
-        def tell(what: str, done: int, total: int) -> None:
+        def report(stage_name: str, done: int, total: int) -> None:
             nonlocal due, show
             if time.monotonic() < due:
                 return
             if is_terminal:
                 show = show or stack.enter_context(_show_bar())
-                show(what, done, total)
+                show(stage_name, done, total)
             else:
                 due = time.monotonic() + LINE_SECONDS
-                sys.stderr.write(f"{_describe_stage(what, total)}: {100 * done // max(1, total)} %\n")
+                sys.stderr.write(f"{_describe_stage(stage_name, total)}: {100 * done // max(1, total)} %\n")
 
-        yield tell
+        yield report
 
 
-def _describe_stage(what: str, total: int) -> str:
-    return f"{what} {total / 1e9:.2f} GB" if what == READING_BYTES else what
+def _describe_stage(stage_name: str, total: int) -> str:
+    return f"{stage_name} {total / 1e9:.2f} GB" if stage_name == READING_BYTES else stage_name
 
 
 @contextmanager
@@ -72,11 +72,13 @@ def _show_bar() -> Generator[Steps]:
     ) as bar:
         task, stage = bar.add_task("", visible=False), ""
 
-        def show(what: str, done: int, total: int) -> None:
+        def show(stage_name: str, done: int, total: int) -> None:
             nonlocal stage
-            if what != stage:
-                stage = what
-                bar.reset(task, description=_describe_stage(what, total), total=total, completed=done, visible=True)
+            if stage_name != stage:
+                stage = stage_name
+                bar.reset(
+                    task, description=_describe_stage(stage_name, total), total=total, completed=done, visible=True
+                )
             bar.update(task, completed=done)
 
         yield show
@@ -84,7 +86,7 @@ def _show_bar() -> Generator[Steps]:
 
 @contextmanager
 def show_progress(measure: Callable[[], int]) -> Generator[Callable[[int], None]]:
-    """Yield what is to be told of each number of bytes read; ``measure`` says how many there are in all."""
+    """Yield a callback for byte increments, with a bar if ``measure()`` returns a large total."""
     total = measure() if sys.stderr.isatty() else 0
     if total < PROGRESS_BYTES_MIN:
         yield lambda _count: None
@@ -132,7 +134,7 @@ def show_transfer(total: int) -> Generator[Callable[[int], None]]:
 
 @contextmanager
 def show_steps() -> Generator[Steps]:
-    """Yield what is to be told of each step."""
+    """Yield a progress callback that draws a step counter on a terminal."""
     if not sys.stderr.isatty():
         yield tell_nobody
         return
@@ -144,4 +146,4 @@ def show_steps() -> Generator[Steps]:
         *columns, progress.TimeRemainingColumn(), console=Console(stderr=True), transient=True
     ) as bar:
         task = bar.add_task("loading", total=None)
-        yield lambda what, done, total: bar.update(task, description=what, completed=done, total=total)
+        yield lambda stage_name, done, total: bar.update(task, description=stage_name, completed=done, total=total)

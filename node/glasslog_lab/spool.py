@@ -1,19 +1,18 @@
-"""A folder of what waits to be sent to a node, on this machine or, carried there, on another.
+"""An on-disk queue of submissions, which can be sent later or from another machine.
 
 ::
 
-    SPOOL/<digest>.cbor                     statements, canonical CBOR one after another (RFC 8742): one submission
-    SPOOL/<digest>.sealed, <digest>.cose    sealed items; a third party's signed statement
-    SPOOL/<digest>.as-is.cbor               one that is meant as it stands, whatever the gate says to it
-    SPOOL/waivers/<digest>                  the waivers that a submission was spooled with, one on each line
-    SPOOL/done/                             what a node has taken, beside <digest>.taken.json or <digest>.published.json
-    SPOOL/refused/                          what a node refused for good, beside <digest>.json, which says why
+    SPOOL/<digest>.cbor                     one submission: a sequence of canonical CBOR statements (RFC 8742)
+    SPOOL/<digest>.sealed, <digest>.cose    commitments; a third party's signed statement
+    SPOOL/<digest>.as-is.cbor               a submission that skips the pre-submission check
+    SPOOL/waivers/<digest>                  a submission's waivers, one per line
+    SPOOL/done/                             accepted submissions, with <digest>.taken.json or <digest>.published.json
+    SPOOL/refused/                          permanently rejected submissions, with the reason in <digest>.json
 
-``<digest>`` is SHA-256 of the file, in hexadecimal: of one statement its id (specs/statements.md, V6). It is also the
-idempotency key under which the file is submitted, and the node keeps that for good (specs/storage.md, S10). So a file
-may be sent any number of times, from any copy of the folder, by several processes at once and across any crash, and
-enters the ledger once. A file appears under its name whole and durable, or not at all. Files of other names that hold
-statements are taken in: put under their digests, and kept in ``done``.
+``<digest>`` is the file's SHA-256 in hexadecimal, which for a single attestation is its ID (specs/statements.md, V6).
+It is also the idempotency key, which the node stores permanently (specs/storage.md, S10). A file is therefore logged
+once, however often it is sent, from any copy of the folder, concurrently or after a crash. Files are written atomically
+and durably. Attestation files with other names are imported under their digests and moved to ``done``.
 """
 
 from __future__ import annotations
@@ -40,7 +39,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.files import describe_os_error, open_plain, sync_folder, write_durably
 from glasslog_host.text_files import in_utf8
 
-ArtifactError = OperatingError  # its first name, by which programs import it from here
+ArtifactError = OperatingError  # the name in 0.1.0, which programs import from here
 
 FILE_BYTES_MAX = 256 << 20
 BATCH_BYTES_MAX = 1 << 20
@@ -57,10 +56,15 @@ _DIGEST = re.compile("[0-9a-f]{64}")
 
 @dataclass(frozen=True, slots=True)
 class Waiting:
-    """One submission: its idempotency ``key``, its ``body``, and the ids of its statements, none where it is sealed.
+    """One submission, ready to send.
 
-    ``as_is``: it is meant as it stands (specs/statements.md, V14); its file's name says so to whoever sends it.
-    ``waivers`` are the findings that the check lets pass; they travel beside the body, never in it.
+    Attributes:
+        key: The idempotency key.
+        body: The request body.
+        media_type: The body's type, a value of ``MEDIA_TYPES``.
+        ids: The attestation IDs; empty for commitments and third-party signed statements.
+        as_is: Skip the pre-submission check (specs/statements.md, V14); recorded in the file's name.
+        waivers: IDs of findings to accept. They are sent beside the body, never in it.
     """
 
     key: str
@@ -71,7 +75,7 @@ class Waiting:
     waivers: frozenset[str] = frozenset()
 
     def judge(self, first: int = 0) -> list[Fault]:
-        """Return the check's findings, with items counted from ``first``. A malformed body is the node's to refuse."""
+        """Return the pre-submission findings, numbering items from ``first``. The node rejects malformed bodies."""
         try:
             return (
                 [] if self.as_is else GATE.find_faults(list(cut_items(self.body, self.media_type)), first, self.waivers)
@@ -81,23 +85,22 @@ class Waiting:
 
 
 class Spool:
-    """Keeps submissions until a node has taken them."""
+    """A queue in ``folder`` that stores submissions until a node accepts them.
+
+    Methods raise OperatingError SPOOL-01 if the folder cannot be written, and SPOOL-02 if it cannot be read.
+    """
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
 
     def put(self, item: Waiting) -> None:
-        """Keep one submission durably. What is there already is left alone.
-
-        Raises:
-            OperatingError: SPOOL-01, it cannot be written.
-        """
+        """Queue ``item`` durably, unless it is already queued."""
         path = self._path(item)
-        if item.waivers:  # first, so that the submission never waits without them
+        if item.waivers:  # written first, so that the submission is never queued without them
             with _writing(self.folder), _writing(self.folder / "waivers"):
                 write_whole(self.folder / "waivers" / item.key, "\n".join([*sorted(item.waivers), ""]).encode())
         with _writing(self.folder):
-            if item.as_is:  # said of what waits already
+            if item.as_is:  # also applies to a copy that is already queued
                 with suppress(FileNotFoundError):
                     self._path(replace(item, as_is=False)).replace(path)
                     sync_folder(self.folder)
@@ -107,11 +110,7 @@ class Spool:
                 write_whole(path, item.body)
 
     def names(self) -> list[str]:
-        """Return the names of files that wait, in the order they were written; names with a leading dot are not ours.
-
-        Raises:
-            OperatingError: SPOOL-02, the folder cannot be read.
-        """
+        """Return the names of queued files, oldest first, ignoring hidden files and folders."""
         try:
             with os.scandir(self.folder) as entries:
                 found = [
@@ -125,12 +124,13 @@ class Spool:
         return [name for _, name in sorted(found)]
 
     def take_in(self, rules: Rules = FIRST) -> list[OperatingError]:
-        """Put statements in files of other names under their digests; return what is wrong with those that are left.
+        """Import attestation files that are not named by their digest.
 
-        They are for a log that has these ``rules``.
+        Args:
+            rules: The protocol rules of the target log.
 
-        Raises:
-            OperatingError: SPOOL-01, SPOOL-02.
+        Returns:
+            An error for each file that could not be imported.
         """
         problems = list[OperatingError]()
         for name in self.names():
@@ -147,10 +147,10 @@ class Spool:
         return problems
 
     def read(self, name: str) -> Waiting | None:
-        """Return the submission in a file named by its digest; None where another process has moved it meanwhile.
+        """Return the submission in the queued file ``name``, or None if another process has just moved it.
 
         Raises:
-            OperatingError: SPOOL-02 not readable, SPOOL-03 its bytes are not those of its name, or no submission.
+            OperatingError: SPOOL-02 unreadable; SPOOL-03 the digest does not match the name; SPOOL-04 malformed.
         """
         path = self.folder / name
         try:
@@ -159,23 +159,19 @@ class Spool:
             return None
         key = path.stem.removesuffix(AS_IS_ENDING)
         if sha256(body).hexdigest() != key:
-            raise OperatingError("SPOOL-03", f"{path} is damaged: its bytes are not those of its name")
+            raise OperatingError("SPOOL-03", f"{path} is damaged: its digest does not match its name")
         ids = _list_ids(path, body)
         return Waiting(key, body, MEDIA_TYPES[path.suffix], ids, _is_as_is(path), self.read_waivers(key))
 
     def read_waivers(self, key: str) -> frozenset[str]:
-        """Return the waivers that a submission was spooled with. A damaged file waives nothing."""
+        """Return the waivers stored for the submission ``key``. A damaged file waives nothing."""
         try:
             return read_waivers(_read(self.folder / "waivers" / key).decode().split())
         except (OSError, ValueError, ProtocolError, OperatingError):
             return frozenset()
 
     def restore_waived(self, waivers: frozenset[str]) -> None:
-        """Queue again each refused submission whose refusal names one of these waivers. It is checked again.
-
-        Raises:
-            OperatingError: SPOOL-01, SPOOL-02.
-        """
+        """Requeue each rejected submission whose rejection names one of ``waivers``. It is checked again."""
         refused = self.folder / "refused"
         for path in sorted(filter(is_ours, refused.glob("*"))) if waivers else ():
             reason = refused / f"{path.name.partition('.')[0]}.json"
@@ -185,11 +181,7 @@ class Spool:
                     reason.unlink()
 
     def settle(self, item: Waiting, receipt: Mapping[str, object]) -> None:
-        """Record durably that a node has taken a submission, then move it to ``done``.
-
-        Raises:
-            OperatingError: SPOOL-01.
-        """
+        """Store the JSON ``receipt`` of a submission that a node accepted, then move ``item`` to ``done``."""
         done = self.folder / "done"
         with _writing(done):
             if not (done / f"{item.key}.published.json").exists():
@@ -197,22 +189,14 @@ class Spool:
         self._move(self._path(item), done)
 
     def publish(self, key: str, receipt: Mapping[str, object]) -> None:
-        """Record durably that a submission, taken before, is published.
-
-        Raises:
-            OperatingError: SPOOL-01.
-        """
+        """Store the JSON ``receipt`` showing that the accepted submission ``key`` is published."""
         done = self.folder / "done"
         with _writing(done):
             write_whole(done / f"{key}.published.json", _receipt(receipt))
             (done / f"{key}.taken.json").unlink(missing_ok=True)
 
     def refuse(self, item: Waiting, why: OperatingError) -> None:
-        """Move what the gate or a node refuses for good out of the way of the rest.
-
-        Raises:
-            OperatingError: SPOOL-01.
-        """
+        """Move a permanently rejected ``item`` to ``refused``, and store the error ``why`` beside it."""
         folder = self.folder / "refused"
         with _writing(folder):
             reason = {"code": why.code, "fact": why.fact, "next": why.next_step, "statements": list(item.ids)}
@@ -220,7 +204,7 @@ class Spool:
         self._move(self._path(item), folder)
 
     def unpublished(self) -> list[tuple[str, tuple[str, ...]]]:
-        """Return key and statements' ids of each submission that was taken and not yet seen published, by key."""
+        """Return the key and attestation IDs of each accepted submission not yet seen published, sorted by key."""
         found = list[tuple[str, tuple[str, ...]]]()
         for path in sorted((self.folder / "done").glob("*.taken.json")):
             key = path.name.partition(".")[0]
@@ -236,7 +220,7 @@ class Spool:
         return self.folder / (item.key + (AS_IS_ENDING if item.as_is else "") + suffix)
 
     def refused_path(self, item: Waiting) -> Path:
-        """Return where a submission lies once it was refused."""
+        """Return the path that ``item`` has after it is rejected."""
         return self.folder / "refused" / self._path(item).name
 
     def _move(self, path: Path, folder: Path) -> None:
@@ -247,7 +231,7 @@ class Spool:
 
 
 def pack(items: Sequence[bytes]) -> Iterator[Waiting]:
-    """Yield submissions of encoded statements, in order: the same statements always make the same submissions."""
+    """Yield the encoded statements ``items`` in batches, in order. The same input gives the same batches."""
     start = size = 0
     for end, item in enumerate(items):
         if end > start and (end - start == BATCH_STATEMENTS_MAX or size + len(item) > BATCH_BYTES_MAX):
@@ -259,19 +243,28 @@ def pack(items: Sequence[bytes]) -> Iterator[Waiting]:
 
 
 def read_submissions(path: Path, rules: Rules = FIRST) -> list[Waiting]:
-    """Return what a file of statements, sealed items or a signed statement holds, by its suffix, for such a log.
+    """Read a file of attestations, commitments or a signed statement.
+
+    Args:
+        path: The file. Its suffix selects the format: JSON, JSON Lines or a key of ``MEDIA_TYPES``.
+        rules: The protocol rules of the target log.
+
+    Returns:
+        The submissions, in file order.
 
     Raises:
-        OperatingError: SPOOL-02 not readable or of no known suffix; SPOOL-04 it holds something else.
+        OperatingError: SPOOL-02 unreadable or an unknown suffix; SPOOL-04 malformed content.
     """
     suffix = path.suffix.lower()
     if suffix not in _JSON and suffix not in MEDIA_TYPES:
         known = ", ".join([*sorted(_JSON), *MEDIA_TYPES])
-        raise OperatingError("SPOOL-02", f"{path} is of no known kind", f"take it out, or name it by one of {known}")
+        raise OperatingError(
+            "SPOOL-02", f"{path} has an unknown file type", f"remove it, or rename it to one of {known}"
+        )
     try:
         data = _read(path)
     except FileNotFoundError as error:
-        raise OperatingError("SPOOL-02", f"{path} is not there", "check the path") from error
+        raise OperatingError("SPOOL-02", f"{path} does not exist", "check the path") from error
     if suffix in _JSON:
         return list(pack(_cut_json(path, data, rules)))
     if suffix == ".cbor":
@@ -280,24 +273,29 @@ def read_submissions(path: Path, rules: Rules = FIRST) -> list[Waiting]:
 
 
 def write_whole(path: Path, data: bytes) -> None:
-    """Write a file durably: under its name it is whole or not there. A device or pipe is written into, never replaced.
+    """Write ``data`` to ``path`` atomically and durably. A device or pipe is written to, never replaced.
 
     Raises:
-        OSError: it cannot be written; nothing is left behind.
+        OSError: The write failed; no partial file remains.
     """
     write_durably(path, data)
 
 
 def is_ours(path: Path) -> bool:
-    """Whether a file is named as a submission that waits is."""
+    """Return whether ``path`` is named like a queued submission: a digest and a known suffix."""
     return path.suffix in MEDIA_TYPES and _DIGEST.fullmatch(path.stem.removesuffix(AS_IS_ENDING)) is not None
 
 
 def cut_items(body: bytes, media_type: str, rules: Rules = NEWEST) -> Iterator[bytes]:
-    """Yield the statements, sealed items or the signed statement of a submission; for which log its node judges.
+    """Split a submission into its encoded statements, commitments or signed statement.
+
+    Args:
+        body: The request body.
+        media_type: A value of ``MEDIA_TYPES``.
+        rules: The rules to decode with. The default accepts the most, and leaves the decision to the node.
 
     Raises:
-        DecodeError: CBOR-nn, STMT-nn or COSE-nn, one is none of these.
+        DecodeError: CBOR-nn, STMT-nn or COSE-nn if an item is malformed.
     """
     if media_type == MEDIA_TYPES[".cose"]:
         parse_signed_statement(body)
@@ -323,22 +321,22 @@ def _packed(items: Sequence[bytes]) -> Waiting:
 
 
 def _cut_json(path: Path, data: bytes, rules: Rules) -> list[bytes]:
-    """Return the statements of a JSON file: one, an array of them, or one a line."""
+    """Return the encoded statements of a JSON object, JSON array or JSON Lines file."""
     data = in_utf8(data)
     if path.suffix.lower() != ".json":
-        lines = [(f"line {number}", one) for number, one in enumerate(data.split(b"\n"), 1) if one.strip()]
-        return [_convert(path, where, one, rules) for where, one in lines]
+        lines = [(f"line {number}", text) for number, text in enumerate(data.split(b"\n"), 1) if text.strip()]
+        return [_convert(path, where, text, rules) for where, text in lines]
     try:
         text = data.decode().strip(_SPACE)
         if not text.startswith("["):
             return [_convert(path, "", text, rules)]
-        return [_convert(path, f"statement {number}", one, rules) for number, one in enumerate(_cut_array(text))]
+        return [_convert(path, f"statement {number}", text, rules) for number, text in enumerate(_cut_array(text))]
     except (ValueError, RecursionError) as error:
         raise _broken(path, f"not JSON: {error}") from None
 
 
 def _cut_array(text: str) -> Iterator[str]:
-    """Yield the text of each element of a JSON array, for ``from_json`` to judge as it was written."""
+    """Yield the source text of each element of a JSON array, so that ``from_json`` validates it as written."""
     decoder = json.JSONDecoder()
     at = _skip(text, 1)
     while not text.startswith("]", at):
@@ -386,16 +384,11 @@ def _list_ids(path: Path, body: bytes) -> tuple[str, ...]:
 
 
 def _broken(path: Path, fact: str) -> OperatingError:
-    return OperatingError("SPOOL-04", f"{path} holds no statements: {fact}"[:400])
+    return OperatingError("SPOOL-04", f"{path} is not a valid attestation file: {fact}"[:400])
 
 
 def _read(path: Path) -> bytes:
-    """Return a file's bytes; a link, a pipe or a giant put there is refused.
-
-    Raises:
-        FileNotFoundError: it is not there.
-        OperatingError: SPOOL-02.
-    """
+    """Return a file's bytes; raise FileNotFoundError, or SPOOL-02 for a link, pipe or oversized file."""
     try:
         with open_plain(path, follow=False) as file:
             if os.fstat(file.fileno()).st_size > FILE_BYTES_MAX:
@@ -410,7 +403,7 @@ def _read(path: Path) -> bytes:
 
 @contextmanager
 def _writing(folder: Path) -> Generator[None]:
-    """Make a folder that is to be written into, where there is none."""
+    """Create a folder if needed, and convert write failures to SPOOL-01."""
     try:
         folder.mkdir(parents=True, exist_ok=True)
         yield

@@ -1,7 +1,7 @@
-"""What stands under a file's name where its content never came: a pointer, a web page, an error message.
+"""Detect placeholders left by failed downloads: Git LFS pointers, web pages and server error messages.
 
-A clone without Git LFS, a sign-in page and an address that has expired leave a file that looks like the right one.
-Its digests are true and say nothing, so it is recognised by how it begins, whatever it is called.
+A clone without Git LFS, a sign-in page or an expired URL leaves a file with the right name and the wrong content. Its
+digest would be meaningless, so such files are recognised by their first bytes.
 """
 
 from __future__ import annotations
@@ -12,17 +12,17 @@ from pathlib import PurePosixPath
 from typing import NamedTuple, Protocol, cast
 
 POINTER_BYTES_MAX = 1_024
-HEAD_BYTES = 4_096  # so much is looked at; a longer file is no message
-_FETCH_AGAIN = "fetch it again, signed in where its source asks for that, and look at what came"
+HEAD_BYTES = 4_096  # bytes inspected; a longer file is not an error message
+_FETCH_AGAIN = "download it again, signing in if required, and check the result"
 
-# Names under which a page is what is meant.
+# Suffixes of files that legitimately contain HTML.
 _DOCUMENTS = frozenset(
     {".aspx", ".ejs", ".erb", ".hbs", ".htm", ".html", ".j2", ".jinja", ".jinja2", ".markdown", ".md", ".mdx", ".mhtml",
      ".php", ".rst", ".shtml", ".svelte", ".svg", ".tmpl", ".vue", ".xhtml"}
 )  # fmt: skip
 _LFS = re.compile(rb"version https?://(?:git-lfs\.github\.com|hawser\.github\.com|git-media\.io)/")
 _ANNEX = re.compile(rb"(?:\.\./)*(?:\.git)?/?annex/objects/\S+\s*")
-_BEFORE = r"\s*+(?:<\?xml[^>]*+>\s*+|(?><!--.*?-->)\s*+)*+"  # possessive: a file of comments must not take for ever
+_BEFORE = r"\s*+(?:<\?xml[^>]*+>\s*+|(?><!--.*?-->)\s*+)*+"  # possessive, to avoid catastrophic backtracking
 _PAGE = re.compile(_BEFORE + r"<(?:!doctype\s+html|html|head|body|title)\b", re.IGNORECASE | re.DOTALL)
 _STORE = re.compile(_BEFORE + r"<(?:Error|ErrorResponse|EnumerationResults|ListBucketResult)\b", re.DOTALL)
 _SENTENCE = re.compile(
@@ -30,19 +30,19 @@ _SENTENCE = re.compile(
     r"|invalid (?:username|credentials|token))\b[^\n]*\s*",
     re.IGNORECASE,
 )
-_SAYS = {"error", "errors", "message", "detail"}
-_BESIDE = {
+_ERROR_FIELDS = {"error", "errors", "message", "detail"}
+_CONTEXT_FIELDS = {
     "code", "details", "documentation_url", "error_description", "errorcode", "instance", "path", "reason",
     "request_id", "requestid", "status", "statuscode", "success", "timestamp", "title", "traceid", "type",
 }  # fmt: skip
 
 
 class Readable(Protocol):
-    """Bytes that can be read anywhere."""
+    """A random-access source of bytes."""
 
     @property
     def size(self) -> int:
-        """How many bytes there are."""
+        """The size in bytes."""
         ...
 
     def read_at(self, offset: int, count: int) -> bytes:
@@ -51,53 +51,53 @@ class Readable(Protocol):
 
 
 class Unfetched(NamedTuple):
-    """``what`` a file is instead of its content, to stand behind "is", and what to do about it."""
+    """A detected placeholder: a description that completes "the file is ...", and the remedy."""
 
     what: str
     next_step: str
 
 
 def recognise_pointer(data: bytes) -> Unfetched | None:
-    """Return what a whole file is that only says where its content lies; None where it is none."""
+    """Return a description if a file's complete content is a Git LFS or git-annex pointer, otherwise None."""
     if len(data) > POINTER_BYTES_MAX:
         return None
     data = data.removeprefix(b"\xef\xbb\xbf")
     if _LFS.match(data):
-        step = "run `git lfs pull` in its repository, or name just a file that was fetched"
-        return Unfetched("a pointer of Git LFS, not the file it stands for", step)
+        step = "run `git lfs pull` in its repository, or pass only a file that was downloaded"
+        return Unfetched("a Git LFS pointer, not the real file", step)
     if _ANNEX.fullmatch(data):
-        step = "run `git annex get .` in its repository, or name just a file that was fetched"
-        return Unfetched("a pointer of git-annex, not the file it stands for", step)
+        step = "run `git annex get .` in its repository, or pass only a file that was downloaded"
+        return Unfetched("a git-annex pointer, not the real file", step)
     return None
 
 
 def recognise(name: str, file: Readable) -> Unfetched | None:
-    """Return what stands in the place of a file's content; None where nothing says that it is not the file itself."""
+    """Return a description if a file looks like a placeholder for its real content, otherwise None."""
     head = file.read_at(0, HEAD_BYTES)
     if (pointer := recognise_pointer(head)) is not None:
         return pointer
     text = _read_text(head)
     if _STORE.match(text):
-        return Unfetched("the answer of an object store (XML), not the file it was asked for", _FETCH_AGAIN)
+        return Unfetched("an object store's XML response, not the requested file", _FETCH_AGAIN)
     if _PAGE.match(text):
         what = "a web page (HTML)"
     elif file.size <= HEAD_BYTES and _is_message(text, name):
-        what = "the error message of a server"
+        what = "a server's error message"
     else:
         return None
     is_meant = PurePosixPath(name).suffix.lower() in _DOCUMENTS
-    return None if is_meant else Unfetched(f"{what}, not the file it was asked for", _FETCH_AGAIN)
+    return None if is_meant else Unfetched(f"{what}, not the requested file", _FETCH_AGAIN)
 
 
 def _read_text(head: bytes) -> str:
-    """Return the beginning as text, whose ASCII is right: what is looked for begins with nothing else."""
-    if head[:2] in (b"\xff\xfe", b"\xfe\xff"):  # as PowerShell writes what a command prints
+    """Decode a file's first bytes. Only ASCII must come out right, since the patterns use nothing else."""
+    if head[:2] in (b"\xff\xfe", b"\xfe\xff"):  # PowerShell redirects output as UTF-16
         return head.decode("utf-16", "replace")
     return head.removeprefix(b"\xef\xbb\xbf").decode("latin-1")
 
 
 def _is_message(text: str, name: str) -> bool:
-    """Whether text is a server's: a sentence, or a map that says an error, and in what is JSON by its name no more."""
+    """Return whether text is an error sentence or JSON error object; a .json file may have only error fields."""
     if not text.lstrip().startswith("{"):
         return _SENTENCE.fullmatch(text) is not None
     try:
@@ -106,6 +106,8 @@ def _is_message(text: str, name: str) -> bool:
         return False
     if not isinstance(value, dict):
         return False
-    said = {key.lower(): one for key, one in cast("dict[str, object]", value).items()}
+    fields = {key.lower(): item for key, item in cast("dict[str, object]", value).items()}
     is_json = name.lower().endswith(".json")
-    return any(said.get(key) for key in _SAYS) and (not is_json or said.keys() <= _SAYS | _BESIDE)
+    return any(fields.get(key) for key in _ERROR_FIELDS) and (
+        not is_json or fields.keys() <= _ERROR_FIELDS | _CONTEXT_FIELDS
+    )

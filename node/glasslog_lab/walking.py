@@ -1,6 +1,7 @@
-"""Many files at little cost each: the entries of a folder, and small files read whole (K5, K7, D11).
+"""Fast directory listing, ``stat`` and small-file reads for folders with many files (K5, K7, D11).
 
-Both do the plain case alone. They say so where a file is another, and whoever asked then takes the way that refuses.
+These functions handle only ordinary files. For anything else the caller falls back to a slower path that reports
+errors.
 """
 
 from __future__ import annotations
@@ -20,9 +21,9 @@ from glasslog_lab.names import is_utf8
 if TYPE_CHECKING:
     from glasslog_lab.object_stores import StoredObject
 
-SMALL_BYTES = 256 << 10  # a file below this costs more to open and to describe than to hash
-READ_ONLY = os.O_RDONLY | NOFOLLOW | NONBLOCK | PLAIN  # a link in a file's place is new there; a pipe must not block
-_PATH_CHARACTERS_MAX = 250  # every system takes such a path, however many bytes its letters have
+SMALL_BYTES = 256 << 10  # a smaller file costs more to open and stat than to hash
+READ_ONLY = os.O_RDONLY | NOFOLLOW | NONBLOCK | PLAIN  # links were resolved by the listing; a pipe must not block
+_PATH_CHARACTERS_MAX = 250  # valid on every system, whatever the characters' encoded length
 _BATCH_FILES = 4_096
 _IS_POSIX = os.name == "posix"
 _MOUNTS = Path("/proc/self/mountinfo")
@@ -30,7 +31,7 @@ _TRUSTED = {b"btrfs", b"ext3", b"ext4", b"f2fs", b"xfs"}  # a write to a clean p
 _IMAGE_MAJORS = {7, 43}  # loop and network block devices, whose numbers are reused for the next image
 _ALL_READ = stat.S_IRUSR | stat.S_IRGRP | stat.S_IROTH
 
-Place: TypeAlias = "str | Path | StoredObject"  # where a listed file is: its real path, or an object in a store
+Place: TypeAlias = "str | Path | StoredObject"  # a listed file's real path, or an object in a store
 PlainKey: TypeAlias = tuple[int, int, int, int, int]  # equals a `FileKey`, and costs less
 _read_key: Callable[[os.stat_result], PlainKey] = attrgetter(
     "st_dev", "st_ino", "st_size", "st_mtime_ns", "st_ctime_ns"
@@ -38,7 +39,7 @@ _read_key: Callable[[os.stat_result], PlainKey] = attrgetter(
 
 
 class FileKey(NamedTuple):
-    """What a file system says of a file that stays the same as long as nobody writes to it."""
+    """The ``stat`` fields that identify a file and change when it is written."""
 
     device: int
     inode: int
@@ -48,18 +49,15 @@ class FileKey(NamedTuple):
 
     @classmethod
     def of(cls, status: os.stat_result) -> FileKey:
-        """Return the key of what ``stat`` told."""
+        """Return the key for a ``stat`` result."""
         return cls._make(_read_key(status))
 
 
 class Listing:
-    """Files by their POSIX names, and where they really are.
-
-    They are kept by folder, so that to list and to look at a million takes little more than the system's calls.
-    """
+    """A map from relative POSIX names to real paths, grouped by folder to stay cheap for a million files."""
 
     def __init__(self) -> None:
-        self._folders = dict[str, dict[str, str]]()  # by its real path: each file's name, and its entry there
+        self._folders = dict[str, dict[str, str]]()  # real folder -> name -> directory entry
 
     def __len__(self) -> int:
         return sum(map(len, self._folders.values()))
@@ -69,35 +67,35 @@ class Listing:
         return chain.from_iterable(self._folders.values())
 
     def add(self, name: str, place: str | Path) -> None:
-        """Take in the file at a real path."""
+        """Add a file with its real path."""
         folder, entry = os.path.split(place)
         self.add_entries(folder, [name], [entry])
 
     def add_entries(self, folder: str, names: Iterable[str], entries: Iterable[str]) -> None:
-        """Take in files of one real folder."""
+        """Add several files of one real folder."""
         self._folders.setdefault(folder, {}).update(zip(names, entries, strict=True))
 
     def remove(self, place: str | Path) -> None:
-        """Leave out the file at a real path, under each name that it has."""
+        """Remove the file with this real path, under all of its names."""
         folder, entry = os.path.split(place)
         files = self._folders.get(folder, {})
         if entry in files.values():
-            self._folders[folder] = {name: one for name, one in files.items() if one != entry}
+            self._folders[folder] = {name: other for name, other in files.items() if other != entry}
 
     def keep(self, names: Container[str]) -> None:
-        """Leave out all files but those of these names."""
+        """Remove all files except the named ones."""
         for folder, files in self._folders.items():
             self._folders[folder] = {name: entry for name, entry in files.items() if name in names}
 
     def in_batches(self) -> Iterator[tuple[list[str], list[str]]]:
-        """Yield some names at a time, with their real paths: the same batches for the same files."""
+        """Yield batches of names and their real paths. The same files always give the same batches."""
         for folder, files in sorted(self._folders.items()):
             above, names, entries = _as_prefix(folder), [*files], [*files.values()]
             for at in range(0, len(names), _BATCH_FILES):
                 yield names[at : at + _BATCH_FILES], [above + entry for entry in entries[at : at + _BATCH_FILES]]
 
     def in_order(self) -> list[tuple[str, str]]:
-        """Return each name with its real path, sorted by name as bytes: the order of letters is that of their UTF-8."""
+        """Return (name, real path) pairs in UTF-8 byte order, which equals code point order."""
         return sorted(chain.from_iterable(zip(*batch, strict=True) for batch in self.in_batches()), key=itemgetter(0))
 
 
@@ -108,14 +106,14 @@ def walk(
     within: Sequence[Path] | None,
     ignored: str | None = None,
 ) -> Listing:
-    """Return the files below a real path, without those of the folder ``ignored`` at the top.
+    """List the files under a real path, skipping the top-level folder ``ignored``.
 
-    A plain file has a name in UTF-8, and is regular, or is a link straight to a regular one ``within`` these folders;
-    None is anywhere. Of all else that is no folder, ``resolve`` is given the name and the path: it returns the real
-    path, or None to leave it out. Links to folders are among these.
+    Regular files with UTF-8 names are added directly, as are direct symlinks to regular files ``within`` the given
+    folders (None allows any). Every other non-folder, including a symlink to a folder, is passed to ``resolve``, which
+    returns its real path or None to skip it.
 
     Raises:
-        OSError: a folder cannot be read.
+        OSError: A folder cannot be read.
     """
     found, waiting, links = Listing(), [("", root, False)], _Links(within)
     while waiting:
@@ -126,7 +124,7 @@ def walk(
         is_sure = is_real and is_utf8(above + "".join(entries))
         room = _PATH_CHARACTERS_MAX - len(folder) - 1 if is_sure else 0
         plain = [name for name, entry in entries.items() if len(name) <= room and entry.is_file(follow_symlinks=False)]
-        plain.sort()  # whatever the system's order is
+        plain.sort()  # independent of the file system's order
         found.add_entries(folder, [above + name for name in plain], plain)
         below = list[tuple[str, str, bool]]()
         for name in sorted(entries.keys() - plain) if len(plain) < len(entries) else ():
@@ -144,10 +142,7 @@ def walk(
 
 
 def _is_real(folder: str, *, is_below_real: bool) -> bool:
-    """Whether no link leads to a folder, and what is in it may be looked at.
-
-    What is no link and lies in a real folder is real. But Windows has junctions too, which pass for folders.
-    """
+    """Return whether a folder is searchable and its path has no symlinks or Windows junctions."""
     try:
         os.lstat(folder + os.sep + os.curdir)
         return (_IS_POSIX and is_below_real) or os.path.realpath(folder, strict=True) == folder
@@ -156,19 +151,19 @@ def _is_real(folder: str, *, is_below_real: bool) -> bool:
 
 
 class _Links:
-    """Follows links, of which thousands may lead into one folder, as in Hugging Face's cache: that is resolved once."""
+    """A symlink resolver that caches target folders, which thousands of links share in a Hugging Face cache."""
 
     def __init__(self, within: Sequence[Path] | None) -> None:
         self._within = within
-        self._folders = dict[tuple[str, str], str | None]()  # by where a link lies and what it says
+        self._folders = dict[tuple[str, str], str | None]()  # by the link's folder and its target's folder
 
     def follow(self, folder: str, link: os.DirEntry[str]) -> str | None:
-        """Return the real path of the regular file that a link names; None for anything else, or out of bounds."""
+        """Return the real path of a symlink's target, or None unless it is a regular file in an allowed folder."""
         try:
-            way, name = os.path.split(os.readlink(link))  # noqa: PTH115  a path would drop a slash at the end
-            if (folder, way) not in self._folders:
-                self._folders[folder, way] = self._find_folder(Path(folder, way))
-            real = self._folders[folder, way]
+            target_folder, name = os.path.split(os.readlink(link))  # noqa: PTH115  a path would drop a slash at the end
+            if (folder, target_folder) not in self._folders:
+                self._folders[folder, target_folder] = self._find_folder(Path(folder, target_folder))
+            real = self._folders[folder, target_folder]
             return real + name if real is not None and stat.S_ISREG(os.lstat(real + name).st_mode) else None
         except OSError:
             return None
@@ -177,7 +172,7 @@ class _Links:
         if not _IS_POSIX:
             return None
         real = Path(os.path.realpath(place, strict=True))
-        is_within = self._within is None or any(real.is_relative_to(one) for one in self._within)
+        is_within = self._within is None or any(real.is_relative_to(allowed) for allowed in self._within)
         return _as_prefix(str(real)) if is_within else None
 
 
@@ -186,9 +181,9 @@ def _as_prefix(folder: str) -> str:
 
 
 def look_at(place: str | Path) -> FileKey | None:
-    """Return the key of a regular file that can be read; None for anything else.
+    """Return the key of a readable regular file, otherwise None.
 
-    The file is opened, since only that makes a network file system ask its server.
+    The file is opened, because only that makes a network file system revalidate its cached attributes.
     """
     try:
         descriptor = os.open(place, READ_ONLY)
@@ -202,9 +197,9 @@ def look_at(place: str | Path) -> FileKey | None:
 
 
 def look_at_all(places: Iterable[str | Path], local: Collection[int]) -> list[PlainKey | None]:
-    """Return what ``look_at`` does for each place. A file on a ``local`` device is not opened if it is sure to open."""
+    """Return ``look_at`` for each path, without opening clearly readable files on ``local`` devices."""
     user, keys = os.geteuid() if local else None, list[PlainKey | None]()
-    is_local = False  # files follow one another on a device, and nothing is asked twice of a server
+    is_local = False  # assume the previous file's device, to avoid asking a file server twice
     for place in places:
         if is_local:
             try:
@@ -224,7 +219,7 @@ def look_at_all(places: Iterable[str | Path], local: Collection[int]) -> list[Pl
 
 
 def glance_at_all(places: Iterable[str | Path]) -> list[PlainKey | None]:
-    """Return the key of whatever is at each place, None for nothing. A network file system may give an old one."""
+    """Return each path's key from ``lstat``, or None if missing. Network file systems may return stale keys."""
     keys = list[PlainKey | None]()
     for place in places:
         try:
@@ -260,14 +255,14 @@ def _list_mounts() -> list[tuple[int, bytes, list[bytes]]]:
 
 
 def find_size(place: Place) -> int:
-    """Return how many bytes a listed file has; raises OSError."""
+    """Return a listed file's size in bytes; raises OSError."""
     return os.stat(place).st_size if isinstance(place, str | Path) else place.size  # noqa: PTH116  a Path costs more
 
 
 def read_small_file(place: Place, *, at_place: bool = True) -> tuple[PlainKey, bytes] | None:
-    """Return the key and all bytes of a small regular file; None for anything else, and where it changed meanwhile.
+    """Return the key and content of a small regular file; None for other files, or if it changed during the read.
 
-    With ``at_place``, it has also changed if another file has taken its place.
+    With ``at_place``, replacing the file at its path also counts as a change.
     """
     if not isinstance(place, str | Path):
         return None
@@ -278,7 +273,7 @@ def read_small_file(place: Place, *, at_place: bool = True) -> tuple[PlainKey, b
             if (size := status.st_size) >= SMALL_BYTES or not stat.S_ISREG(status.st_mode):
                 return None
             data = os.read(descriptor, size + 1)
-            after = os.lstat(place) if at_place else os.fstat(descriptor)  # of the same inode, both say the same
+            after = os.lstat(place) if at_place else os.fstat(descriptor)  # equal for the same inode
         finally:
             os.close(descriptor)
     except OSError:

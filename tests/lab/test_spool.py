@@ -241,7 +241,7 @@ def test_what_the_node_refuses_for_good_is_moved_aside_with_the_reason(tmp_path:
         ("a.cbor", b"\xa0", "SPOOL-04 * holds no statements: statement 0: STMT-"),
         ("a.cbor", b"\xff", "SPOOL-04 * holds no statements: statement 0: CBOR-"),
         ("a.cose", bytes([0xC0 | TAG, 0x80]), "SPOOL-04 * holds no statements: COSE-"),
-        ("a.txt", b"", "SPOOL-02 * is of no known kind"),
+        ("a.txt", b"", "SPOOL-02 * has an unknown file type"),
     ],
 )
 def test_malformed_file_is_one_line(tmp_path: Path, name: str, content: bytes, line: str) -> None:

@@ -1,4 +1,7 @@
-"""Records every update of a training in a chain that others can verify (specs/custody.md)."""
+"""Record every update of a training run in a verifiable hash chain (specs/custody.md).
+
+Use ``Recorder`` in a custom loop, or the modules ``torch``, ``jax``, ``huggingface`` and ``lightning``.
+"""
 
 from glasslog.custody import Level
 from glasslog_lab.recorder.digests import Memory

@@ -1,7 +1,6 @@
-"""Digests of what a training holds in memory: tensors by name, without a copy (specs/custody.md, C2).
+"""Hash in-memory tensors during training, without copying them (specs/custody.md, C2).
 
-One thread only. BLAKE3 over memory as it lies: a snapshot to hash in the background would copy as many bytes as
-hashing reads, and double the memory.
+Hashing runs on the calling thread: a snapshot for a background thread would cost as much and double the memory.
 """
 
 from __future__ import annotations
@@ -26,9 +25,13 @@ WIDE_FLOATS = frozenset({"F32", "F64"})  # the types that a bfloat16 release cas
 
 
 class Memory(NamedTuple):
-    """A tensor in memory: its bytes row-major and little-endian, ``dtype`` as safetensors writes it.
+    """A named tensor in host memory.
 
-    ``data`` is anything that gives its memory in one piece: bytes, a memoryview, an array, a NumPy array.
+    Attributes:
+        name: The tensor's name in a checkpoint.
+        dtype: The element type as safetensors writes it, such as ``F32``.
+        shape: The dimensions.
+        data: A contiguous buffer (bytes, memoryview, NumPy array), row-major and little-endian.
     """
 
     name: str
@@ -38,12 +41,12 @@ class Memory(NamedTuple):
 
 
 Form: TypeAlias = dict[bytes, bytes]
-"""Which tensors there are: for each name, its description as it stands in the tree."""
+"""A map from each tensor's name to its encoded name, type and shape: the prefix of its Merkle leaf."""
 
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """Tensors as they were at one moment: their content root, their form, and the BLAKE3 of each one's elements.
+    """The digests of a set of tensors at one moment: the content root, the layout and each tensor's BLAKE3.
 
     ``casts`` has the BLAKE3 of each float32 and float64 tensor cast to bfloat16; None if these were not computed.
     """
@@ -70,27 +73,27 @@ class State:
         )
 
     def list_changed(self, tensors: Iterable[Memory]) -> list[str]:
-        """Return the names of those tensors that have other elements than they had then."""
+        """Return the names of the tensors whose content differs from this state."""
         hasher, found = new_hasher(), list[str]()
-        for one in tensors:
+        for tensor in tensors:
             hasher.reset()
-            hasher.update(_in_bytes(one.data))
-            if self.contents.get(one.name.encode()) != hasher.digest():
-                found.append(one.name)
+            hasher.update(_in_bytes(tensor.data))
+            if self.contents.get(tensor.name.encode()) != hasher.digest():
+                found.append(tensor.name)
         return found
 
 
 def content_root(tensors: Iterable[Memory]) -> bytes:
-    """Return the content root of tensors: the one that their checkpoint's files have; raises as ``read_state``."""
+    """Return the tensors' content root, equal to that of their checkpoint files; raises as ``read_state``."""
     return read_state(tensors).root
 
 
 def read_state(tensors: Iterable[Memory], hash_cast: Callable[[Memory, bytes], bytes] | None = None) -> State:
-    """Return the tensors' state. ``hash_cast`` maps a wide float tensor and its digest to the digest of its cast.
+    """Hash tensors. ``hash_cast`` maps a wide float tensor and its digest to the digest of its bfloat16 cast.
 
     Raises:
-        ValueError: a name stands twice, or a tensor has other bytes than its shape says.
-        TypeError, BufferError: a tensor's memory is not in one piece.
+        ValueError: A name is repeated, or a tensor's size does not match its shape.
+        TypeError, BufferError: A tensor's memory is not contiguous.
     """
     hasher = new_hasher()
     leaves, form, contents = dict[bytes, bytes](), Form(), dict[bytes, bytes]()
@@ -139,12 +142,12 @@ def _in_bytes(data: Buffer) -> bytes | memoryview:
     view = memoryview(data)
     if view.format == "B" and view.ndim == 1 and view.contiguous:
         return view
-    return view.cast("B") if view.nbytes else b""  # casts no shape with a zero in it
+    return view.cast("B") if view.nbytes else b""  # memoryview cannot cast an empty shape
 
 
 @lru_cache(65_536)
 def _prefix(name: str, dtype: str, shape: tuple[int, ...]) -> tuple[bytes, bytes, int | None]:
-    """Return a tensor's key, what stands before its content's digest, and its bytes, None for a type not known."""
+    """Return a tensor's sort key, its Merkle leaf prefix, and its size in bytes (None for an unknown type)."""
     described: list[codec.Value] = [name, dtype, list[Any](shape)]
     size = byte_count(dtype, prod(shape)) if dtype in BITS else None
     return name.encode(), b"\x00" + TENSOR_DOMAIN + codec.encode(described), size

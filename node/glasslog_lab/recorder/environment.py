@@ -1,8 +1,7 @@
-"""What a run's start says of the environment, and of the weights that it is about (C2, C8, C9).
+"""Describe a run's software environment and weights for its start record (C2, C8, C9).
 
-Of the environment that is what changes numbers: versions, devices, threads, determinism. Never a host, a user or an
-arbitrary variable: only what is named here is read. The weights have keys of their own in it: software that does not
-know these passes over them.
+Only listed facts that affect numerical results are read: versions, devices, threads, determinism. Host names, users and
+other variables never are. The weights are described under extra keys, which older software ignores.
 """
 
 from __future__ import annotations
@@ -24,17 +23,17 @@ _VARIABLES = (
     "TF32_OVERRIDE", "XLA_FLAGS",
 )  # fmt: skip
 
-WEIGHTS = "weights"  # which weights, in words
-TIED = "tied-tensors"  # names of one memory: ``first=second``, with ``;`` between pairs
+WEIGHTS = "weights"  # a description of the weights
+TIED = "tied-tensors"  # tied tensors: ``first=second``, with ``;`` between pairs
 UNWATCHED = "not-watched"  # why no step commits to the weights
-SAME_RUN = "same-run-as"  # the rank that speaks for this one: it has the same weights, or another part of them
-DATASETS = "datasets"  # records roots in hexadecimal, apart by spaces, where there are several
+SAME_RUN = "same-run-as"  # the rank that represents this one, with the same weights or another shard
+DATASETS = "datasets"  # space-separated records roots in hexadecimal, if there are several
 
 KEYS = frozenset({WEIGHTS, TIED, UNWATCHED, SAME_RUN, DATASETS})
 
 
 def describe_environment() -> dict[str, str]:
-    """Return the environment as texts; torch is asked only where the training has loaded it."""
+    """Return the environment as strings. torch is queried only if the training script has imported it."""
     found = {**_describe_software()}
     found |= {name: os.environ[name][:100] for name in _VARIABLES if name in os.environ}
     if commit := _git_commit():
@@ -66,14 +65,14 @@ def _describe_torch() -> dict[str, str]:
         "cudnn-benchmark": str(torch.backends.cudnn.benchmark).lower(),
     }
     if torch.cuda.is_available():
-        names = sorted({torch.cuda.get_device_name(one) for one in range(torch.cuda.device_count())})
+        names = sorted({torch.cuda.get_device_name(device) for device in range(torch.cuda.device_count())})
         found["devices"] = ", ".join(names)
     return found
 
 
 @lru_cache(1)
 def _git_commit() -> str | None:
-    """Return the commit that was checked out when this process first asked: its code is of that one."""
+    """Return the Git commit at the first call, which is the code that this process loaded."""
     try:
         done = subprocess.run(
             ["git", "rev-parse", "HEAD"],  # noqa: S607  the user's own git, by its name
@@ -85,7 +84,7 @@ def _git_commit() -> str | None:
 
 
 def describe_claim(start: RunStart, end: RunEnd) -> str:
-    """Return what a run may say of its weights, and of which."""
+    """Return a sentence saying which weights a run covers, and whether it committed to every update."""
     weights = start.environment.get(WEIGHTS)
     if reason := start.environment.get(UNWATCHED):
         return f"{weights or 'its weights'}: not watched, {reason}"
@@ -97,12 +96,12 @@ def describe_claim(start: RunStart, end: RunEnd) -> str:
 
 
 def describe_runs(starts: Collection[RunStart]) -> str:
-    """Return how many runs there are, and how many models were not watched. The ranks of one training are one run."""
-    runs = [one for one in starts if SAME_RUN not in one.environment]
-    watched = [one for one in runs if UNWATCHED not in one.environment]
-    sizes = sorted({one.world_size for one in watched} - {1})
-    said = f"{len(watched):,} run{'s' * (len(watched) != 1)}"
+    """Summarise the number of runs and of unwatched models. All ranks of a distributed job count as one run."""
+    runs = [start for start in starts if SAME_RUN not in start.environment]
+    watched = [start for start in runs if UNWATCHED not in start.environment]
+    sizes = sorted({start.world_size for start in watched} - {1})
+    summary = f"{len(watched):,} run{'s' * (len(watched) != 1)}"
     if sizes:
-        said += f" of world size {' and '.join(map(str, sizes))}"
+        summary += f" of world size {' and '.join(map(str, sizes))}"
     missed = len(runs) - len(watched)
-    return said + (f"; {missed:,} model{'s' * (missed != 1)} not watched" if missed else "")
+    return summary + (f"; {missed:,} model{'s' * (missed != 1)} not watched" if missed else "")

@@ -1,4 +1,4 @@
-"""Hugging Face: ``Trainer(callbacks=[callback(folder)])`` records every optimizer step (specs/custody.md, C9).
+"""Record a Hugging Face ``Trainer`` with ``Trainer(callbacks=[callback(folder)])`` (specs/custody.md, C9).
 
 Under ``glasslog record`` no callback is needed: ``watch_module`` makes transformers and PEFT report loads and saves.
 """
@@ -19,19 +19,27 @@ from glasslog_lab.recorder.torch import Attached, attach
 
 
 def callback(folder: Path | str, **options: Any) -> Any:
-    """Return a ``TrainerCallback``; ``options`` are those of ``torch.attach``. Steps come from the optimizer hooks."""
+    """Create a callback that records every optimizer step.
+
+    Args:
+        folder: The folder for the run's journal.
+        **options: Passed to ``glasslog_lab.recorder.torch.attach``. ``seed`` defaults to the Trainer's.
+
+    Returns:
+        A ``transformers.TrainerCallback``. After training, its ``line`` attribute holds the summary.
+    """
     transformers: Any = import_module("transformers")
 
     class RecorderCallback(transformers.TrainerCallback):  # type: ignore[misc]  # pyright: ignore[reportUntypedBaseClass]  # not installed where types are checked
-        """Attaches when a training begins; tells epochs, losses and checkpoints; closes at its end."""
+        """A callback that attaches the recorder during training and reports epochs, losses and checkpoints."""
 
         attached: Attached | None = None
         line = ""
 
         def on_train_begin(self, args: Any, state: Any, control: Any, **kwargs: Any) -> None:
-            stated: dict[str, Any] = {"seed": int(args.seed), **options}
+            settings: dict[str, Any] = {"seed": int(args.seed), **options}
             first = int(state.global_step) + 1 if state.global_step else None
-            self.attached = attach(folder, kwargs["model"], first_step=first, **stated)
+            self.attached = attach(folder, kwargs["model"], first_step=first, **settings)
 
         def on_epoch_begin(self, args: Any, state: Any, control: Any, **kwargs: Any) -> None:
             if self.attached:
@@ -74,7 +82,7 @@ def _call_before(owner: Any, name: str, hook: Callable[..., None]) -> None:
 
 
 def watch_module(module: ModuleType, attached: Sequence[Attached]) -> None:
-    """Make a module of transformers or PEFT that was just imported report to ``attached``, which may fill later."""
+    """Patch a newly imported transformers or PEFT ``module`` to report to ``attached``, which may fill later."""
 
     def saved(model: Any, folder: Path | str | None = None, *, checkpoint: bool = False) -> None:
         for hooks in attached:

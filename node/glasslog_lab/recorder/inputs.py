@@ -1,4 +1,4 @@
-"""Where a run's base model, datasets and outputs are, stored beside its journal (specs/custody.md, C12).
+"""Store the locations of a run's base model, datasets and outputs beside its journal (specs/custody.md, C12).
 
 The file holds local paths. It is private: nothing in it enters the journal or an attestation.
 """
@@ -43,7 +43,7 @@ class DatasetInput:
 
 @dataclass(frozen=True, slots=True)
 class RunInputs:
-    """What is known of a run besides its journal. ``outputs`` are the folders it saved to, oldest first."""
+    """A run's base model, datasets and ``outputs``: the folders it saved to, oldest first."""
 
     base: BaseInput | None = None
     datasets: tuple[DatasetInput, ...] = ()

@@ -1,4 +1,4 @@
-"""JAX and Optax: an optimizer wrapped so that each update is recorded (specs/custody.md, C9)."""
+"""Record JAX training by wrapping an Optax optimizer (specs/custody.md, C9)."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _DTYPES = {"f": "F", "i": "I", "u": "U", "b": "BOOL", "c": "C"}
 
 
 def list_arrays(tree: Any) -> Iterator[Memory]:
-    """Yield the arrays of a pytree, each named by its path."""
+    """Yield each array of the pytree ``tree`` as a ``Memory``, named by its dotted path."""
     jax: Any = import_module("jax")
     np: Any = import_module("numpy")
 
@@ -29,10 +29,15 @@ def list_arrays(tree: Any) -> Iterator[Memory]:
 
 
 def wrap(optimizer: Any, recorder: Recorder) -> Any:
-    """Return an Optax ``GradientTransformation`` like ``optimizer`` that records each update, also under ``jit``.
+    """Wrap an Optax optimizer so that each update is recorded, also under ``jit``.
 
-    ``update`` needs its ``params``; the parameters recorded are ``optax.apply_updates(params, updates)``.
-    ``init`` begins the run, so call it outside ``jit``.
+    Args:
+        optimizer: An Optax ``GradientTransformation``.
+        recorder: A recorder that has not begun. Close it after training.
+
+    Returns:
+        An equivalent transformation. Call its ``init``, which begins the run, outside ``jit``. Its ``update`` requires
+            ``params``, and records ``optax.apply_updates(params, updates)``.
     """
     optax: Any = import_module("optax")
     io_callback: Any = import_module("jax.experimental").io_callback

@@ -1,8 +1,7 @@
-"""The recorder's journal: one append-only file a run, which a process may leave at any byte (specs/custody.md, C7).
+"""Read and write the recorder's journal, one crash-safe append-only file per run (specs/custody.md, C7).
 
-A magic line, then frames of ``uint32 length || uint32 CRC-32 || tag || content``, big-endian: the start, records, and
-the boundaries of segments. What a killed process leaves unfinished is at the end and is cut; damage anywhere else is no
-accident of a kill, and is refused.
+The file is a magic line, then big-endian frames of ``uint32 length || uint32 CRC-32 || tag || content``: the start,
+records and segment boundaries. A torn last frame is dropped. A crash cannot damage earlier frames, so that is an error.
 """
 
 from __future__ import annotations
@@ -26,27 +25,27 @@ _HEAD_BYTES = 8
 
 @dataclass(slots=True)
 class Journal:
-    """A journal as read: the chain as far as it goes, its segments, and how many bytes at the end were cut off."""
+    """A parsed journal: its hash chain, its segments, and the number of ``torn`` bytes dropped at the end."""
 
     chain: Chain
     segments: list[tuple[Segment, list[bytes]]] = field(default_factory=list[tuple[Segment, list[bytes]]])
     open_records: list[bytes] = field(default_factory=list[bytes])
     counts: Counts = field(default_factory=Counts)
-    unrecorded: dict[str, int] = field(default_factory=dict[str, int])  # what is said to be, and after which step
+    unrecorded: dict[str, int] = field(default_factory=dict[str, int])  # reason -> the step before the gap
     size: int = 0
     torn: int = 0
 
     @property
     def end(self) -> RunEnd:
-        """The run as far as the journal has it."""
+        """The summary of the run up to the journal's last record."""
         return end_of(self.chain, self.counts)
 
 
 def read_journal(path: Path) -> Journal:
-    """Read and verify a whole journal.
+    """Read and verify a complete journal.
 
     Raises:
-        OperatingError: FILE-01 not readable, RECORD-02 no journal, RECORD-03 damaged, RECORD-04 its chain is broken.
+        OperatingError: FILE-01 unreadable, RECORD-02 not a journal, RECORD-03 damaged, RECORD-04 broken hash chain.
     """
     return parse_journal(_read(path, 0), path.name)
 
@@ -59,14 +58,10 @@ def read_start(path: Path) -> RunStart:
 
 
 def list_journals(path: Path) -> list[Path]:
-    """Return the journals in a folder, in the order of their numbers; what is no folder is the journal itself.
-
-    Raises:
-        OperatingError: RECORD-01, the folder has none.
-    """
+    """Return a folder's journals in numeric order, or ``path`` itself if it is a file; RECORD-01 if there are none."""
     if not path.is_dir():
         return [path]
-    found = sorted(path.glob("*.journal"), key=lambda one: (len(one.stem), one.stem))
+    found = sorted(path.glob("*.journal"), key=lambda journal: (len(journal.stem), journal.stem))
     if not found:
         raise OperatingError("RECORD-01", f"no journal is in {path}")
     return found
@@ -74,31 +69,30 @@ def list_journals(path: Path) -> list[Path]:
 
 def parse_journal(data: bytes, name: str) -> Journal:
     """Read and verify a journal's bytes; raises as ``read_journal``."""
-    journal = _take_all(None, data, name)
+    journal = _parse_frames(None, data, name)
     if journal is None:
         raise OperatingError("RECORD-02", f"{name} ends before the start of a run")
     return journal
 
 
 class JournalTail:
-    """Reads a journal as it grows, written by this process or another. It keeps no record that it has returned."""
+    """An incremental reader for a journal that is still being written. It does not retain returned records."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
         self.journal: Journal | None = None
 
     def poll(self) -> list[tuple[Segment, list[bytes]]]:
-        """Return the segments that were ended since the last poll, each with its records.
+        """Return the segments completed since the last poll, each with its records; raises as ``read_journal``.
 
-        Raises:
-            OperatingError: as ``read_journal``; no file, or one without a start yet, is none.
+        A journal that does not exist or has no start record yet is not an error.
         """
         if self.journal is None and not self._path.exists():
             return []
         data = _read(self._path, self.journal.size if self.journal else 0)
         if self.journal is None and len(data) <= len(MAGIC) and MAGIC.startswith(data):
             return []
-        self.journal = _take_all(self.journal, data, self._path.name)
+        self.journal = _parse_frames(self.journal, data, self._path.name)
         if self.journal is None:
             return []
         ended, self.journal.segments = self.journal.segments, []
@@ -114,13 +108,13 @@ def _read(path: Path, at: int, size: int = -1) -> bytes:
         raise OperatingError("FILE-01", f"cannot read {path}: {(error.strerror or str(error)).lower()}") from error
 
 
-def _take_all(journal: Journal | None, data: bytes, name: str) -> Journal | None:
-    """Take what ``data`` has behind what ``journal`` has already; None while there is no start."""
+def _parse_frames(journal: Journal | None, data: bytes, name: str) -> Journal | None:
+    """Parse newly read bytes into ``journal``; return None until the start record is complete."""
     base = journal.size if journal else 0
     at = 0
     if journal is None:
         if not data.startswith(MAGIC):
-            raise OperatingError("RECORD-02", f"{name} is no journal")
+            raise OperatingError("RECORD-02", f"{name} is not a journal")
         at = len(MAGIC)
     try:
         for tag, content, end in _frames(data, at, base, name):
@@ -129,7 +123,7 @@ def _take_all(journal: Journal | None, data: bytes, name: str) -> Journal | None
                     refuse("RECORD-03", f"{name} does not begin with the start of a run")
                 journal = Journal(Chain(RunStart.decode(content)))
             else:
-                _take(journal, tag, content, name)
+                _apply_frame(journal, tag, content, name)
             journal.size = base + end
     except ProtocolError as error:
         raise OperatingError("RECORD-04", f"{name}: {error}") from error
@@ -138,7 +132,7 @@ def _take_all(journal: Journal | None, data: bytes, name: str) -> Journal | None
     return journal
 
 
-def _take(journal: Journal, tag: bytes, content: bytes, name: str) -> None:
+def _apply_frame(journal: Journal, tag: bytes, content: bytes, name: str) -> None:
     chain = journal.chain
     if tag == RECORD:
         event = chain.verify(content).event
@@ -146,20 +140,24 @@ def _take(journal: Journal, tag: bytes, content: bytes, name: str) -> None:
         journal.counts += count_event(event)
         if event.reason and event.kind in (EventKind.GAP, EventKind.CLOSE):
             journal.unrecorded.setdefault(event.reason, event.step - (event.kind is EventKind.GAP))
-    elif tag == BOUNDARY and chain.pending and (stated := Segment.decode(content)) == chain.open_segment(stated.ended):
-        journal.segments.append((chain.end_segment(stated.ended), journal.open_records))
+    elif (
+        tag == BOUNDARY
+        and chain.pending
+        and (boundary := Segment.decode(content)) == chain.open_segment(boundary.ended)
+    ):
+        journal.segments.append((chain.end_segment(boundary.ended), journal.open_records))
         journal.open_records = []
     else:
-        refuse("RECORD-03", f"{name} has a frame that belongs elsewhere behind record {chain.number - 1}")
+        refuse("RECORD-03", f"{name} has an unexpected frame after record {chain.number - 1}")
 
 
 def _frames(data: bytes, at: int, base: int, name: str) -> Iterator[tuple[bytes, bytes, int]]:
-    """Yield tag, content and end of each whole frame from ``at`` on; ``base`` is where ``data`` begins in the file."""
+    """Yield the tag, content and end of each complete frame from ``at``; ``base`` is the file offset of ``data``."""
     while at + _HEAD_BYTES <= len(data):
         length = int.from_bytes(data[at : at + 4], "big")
         start, end = at + _HEAD_BYTES, at + _HEAD_BYTES + length
         if not 1 <= length <= FRAME_BYTES_MAX:
-            if not any(data[at:]):  # a file lengthened, and not yet written, when the power went
+            if not any(data[at:]):  # a power failure left the file extended but not yet written
                 return
             refuse("RECORD-03", f"{name} has a frame of {length} bytes at byte {base + at}")
         if end > len(data):
@@ -173,29 +171,29 @@ def _frames(data: bytes, at: int, base: int, name: str) -> Iterator[tuple[bytes,
 
 
 def frame(tag: bytes, content: bytes) -> bytes:
-    """Return the frame of ``content``."""
+    """Encode a journal frame with its length and checksum."""
     body = tag + content
     return len(body).to_bytes(4, "big") + crc32(body).to_bytes(4, "big") + body
 
 
 class JournalFile:
-    """Appends frames to a journal; whatever fails leaves it ending with the last whole frame."""
+    """A journal open for appending. After any failure the file ends with the last complete frame."""
 
     def __init__(self, path: Path, size: int = 0) -> None:
         self.path = path
         self._size = size
-        self._torn = True  # what is behind ``size`` may be cut: no process wrote it since this one read it
+        self._torn = True  # bytes after ``size`` may be truncated: no process wrote since they were read
         self._descriptor: int | None = None
 
     def open(self, start: RunStart) -> None:
-        """Open the file for this process alone, cut what is torn, and write the start where it is new.
+        """Open and lock the file, truncate a torn tail, and write the start record if the file is new.
 
         Raises:
-            OSError: it cannot be opened or written; BlockingIOError where another process records into it.
+            OSError: The file cannot be opened or written; BlockingIOError if another process has locked it.
         """
         import fcntl
 
-        head = MAGIC + frame(START, start.encode())  # what no reader would take makes no file
+        head = MAGIC + frame(START, start.encode())  # first, so that an invalid start creates no file
         descriptor = os.open(self.path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -218,15 +216,11 @@ class JournalFile:
         return self._descriptor is not None
 
     def append(self, tag: bytes, content: bytes) -> None:
-        """Append one frame, whole or not at all.
-
-        Raises:
-            OSError: it was not written.
-        """
+        """Append one frame, or raise OSError and append nothing."""
         self._write(frame(tag, content))
 
     def sync(self) -> None:
-        """Put on disk what was written; raises OSError."""
+        """Flush the journal to disk; raises OSError."""
         if self._descriptor is not None:
             os.fsync(self._descriptor)
 

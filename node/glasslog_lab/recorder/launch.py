@@ -1,7 +1,7 @@
-"""``glasslog record -- python train.py``: no code is changed (specs/custody.md, C9, C13).
+"""Run an unmodified training command under the recorder, for ``glasslog record`` (specs/custody.md, C9, C13).
 
-The command replaces this process, so its status and its signals are its own. Its Python, and its children's, find
-``injected/sitecustomize.py``, which waits for torch to be imported and attaches the recorder.
+The command replaces this process, so it keeps its own exit status and signals. Each Python that it starts loads
+``injected/sitecustomize.py``, which attaches the recorder when torch is imported.
 """
 
 from __future__ import annotations
@@ -37,10 +37,9 @@ _OTHERS = {"jax": "JAX", "tensorflow": "TensorFlow"}
 
 
 def launch(command: Sequence[str], options: Mapping[str, Any]) -> NoReturn:
-    """Become ``command``, recorded with ``options``: ``folder``, ``inputs`` and those of ``torch.attach``.
+    """Exec ``command`` with recording enabled; raise RECORD-06 if it cannot be run.
 
-    Raises:
-        OperatingError: RECORD-06, it cannot be run.
+    ``options`` are ``folder``, ``inputs`` and those of ``torch.attach``.
     """
     notes = open_notes(Path(options["folder"]))
     started = {"process": _name_process(), "program": command[0], "cwd": str(Path.cwd())}
@@ -54,11 +53,7 @@ def launch(command: Sequence[str], options: Mapping[str, Any]) -> NoReturn:
 
 
 def check_command(command: Sequence[str]) -> None:
-    """Refuse a command that does not exist, before any input is hashed for it.
-
-    Raises:
-        OperatingError: RECORD-06.
-    """
+    """Raise RECORD-06 if the command does not exist, before any input is hashed for it."""
     if shutil.which(command[0]) is None:
         exists = "/" in command[0] and Path(command[0]).exists()
         raise _cannot_run(command, os.strerror(errno.EACCES if exists else errno.ENOENT))
@@ -73,16 +68,18 @@ def _name_process() -> str:
 
 
 def launch_environment(environment: Mapping[str, str], options: Mapping[str, Any]) -> dict[str, str]:
-    """Return the environment in which every Python records."""
+    """Return environment variables that make every Python process load the recorder."""
     import blake3
 
-    own = {Path(one).resolve().parents[1] for one in (glasslog.__file__, glasslog_lab.__file__, blake3.__file__) if one}
+    own = {
+        Path(file).resolve().parents[1] for file in (glasslog.__file__, glasslog_lab.__file__, blake3.__file__) if file
+    }
     injected = str(Path(__file__).resolve().parent / "injected")
     before = [injected, *filter(None, [environment.get("PYTHONPATH")])]
     return {
         **environment,
         "PYTHONPATH": os.pathsep.join(before),
-        SEARCH: os.pathsep.join(sorted(str(one) for one in own)),
+        SEARCH: os.pathsep.join(sorted(str(root) for root in own)),
         OPTIONS: json.dumps(dict(options)),
     }
 
@@ -107,7 +104,7 @@ def install() -> None:
     sys.meta_path.insert(0, imports)
     attached: list[Attached] = []
     imports.add("torch", lambda _: attached.append(_attach(options)))
-    for name in _HUGGING_FACE:  # now: one of them may be what imports torch
+    for name in _HUGGING_FACE:  # registered now, since one of them may be the first to import torch
         imports.add(name, partial(_watch_hugging_face, attached))
 
 
@@ -130,7 +127,7 @@ def _at_exit(options: Mapping[str, Any], owner: int) -> None:
 
 
 def _declare_others(options: Mapping[str, Any]) -> None:
-    """Leave a journal that says so where a framework was used that is recorded only by its own lines."""
+    """Write a journal that declares unwatched training if JAX or TensorFlow was imported but not recorded."""
     loaded = [name for module, name in _OTHERS.items() if module in sys.modules]
     if not loaded:
         return
@@ -142,14 +139,19 @@ def _declare_others(options: Mapping[str, Any]) -> None:
         return
     if "torch" not in sys.modules:
         note("framework", " and ".join(loaded))
-    said = {WEIGHTS: f"what {' and '.join(loaded)} may have trained", UNWATCHED: "it is recorded from Python alone"}
-    recorder = Recorder(options["folder"], options.get("shared_name", "run"), level=Level.L0, environment=said).begin()
+    environment = {
+        WEIGHTS: f"what {' and '.join(loaded)} may have trained",
+        UNWATCHED: "it is recorded from Python alone",
+    }
+    recorder = Recorder(
+        options["folder"], options.get("shared_name", "run"), level=Level.L0, environment=environment
+    ).begin()
     recorder.close()
     sys.stderr.write(f"glasslog: {recorder.path}: {recorder.claim}\n")
 
 
 class _AfterImport(MetaPathFinder):
-    """Calls a function once a module is imported. Only looking it up, as ``find_spec("torch")`` does, is not enough."""
+    """An import hook that calls a function after a module is imported, but not after a mere ``find_spec``."""
 
     def __init__(self) -> None:
         self._waiting = dict[str, Callable[[ModuleType], None]]()
@@ -164,7 +166,7 @@ class _AfterImport(MetaPathFinder):
     def find_spec(
         self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        """Return what the other finders find, with a loader that reports back."""
+        """Return the spec from the other finders, with a loader that reports the import."""
         if fullname not in self._waiting or getattr(self._asking, "name", None) == fullname:
             return None
         self._asking.name = fullname  # another import hook may ask all finders in turn too
@@ -193,11 +195,11 @@ class _ReportingLoader(Loader):
         self._loader, self._on_loaded = loader, on_loaded
 
     def __getattr__(self, name: str) -> object:
-        """Offer the rest of the real loader, for code that reads a package's files through its spec."""
+        """Delegate to the real loader, for code that reads a package's files through its spec."""
         return getattr(object.__getattribute__(self, "_loader"), name)
 
     def create_module(self, spec: ModuleSpec) -> ModuleType | None:
-        """Leave it to the real loader."""
+        """Delegate to the real loader."""
         return self._loader.create_module(spec)
 
     def exec_module(self, module: ModuleType) -> None:
@@ -232,5 +234,5 @@ def _attach(options: dict[str, Any]) -> Attached:
             end()
 
     atexit.register(end_at_exit)
-    attached.at_fork = lambda: Finalize(None, end, exitpriority=0)  # such a process ends without atexit
+    attached.at_fork = lambda: Finalize(None, end, exitpriority=0)  # multiprocessing children skip atexit
     return attached

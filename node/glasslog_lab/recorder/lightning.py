@@ -1,4 +1,4 @@
-"""Lightning: ``Trainer(callbacks=[callback(folder)])`` records every optimizer step (specs/custody.md, C9)."""
+"""Record a Lightning ``Trainer`` with ``Trainer(callbacks=[callback(folder)])`` (specs/custody.md, C9)."""
 
 from __future__ import annotations
 
@@ -10,11 +10,19 @@ from glasslog_lab.recorder.torch import Attached, attach
 
 
 def callback(folder: Path | str, **options: Any) -> Any:
-    """Return a ``Callback``; ``options`` are those of ``torch.attach``. Manual optimization is seen as well."""
+    """Create a callback that records every optimizer step, also with manual optimization.
+
+    Args:
+        folder: The folder for the run's journal.
+        **options: Passed to ``glasslog_lab.recorder.torch.attach``.
+
+    Returns:
+        A ``lightning.pytorch.Callback``. After training, its ``line`` attribute holds the summary.
+    """
     lightning: Any = import_module("lightning.pytorch")
 
     class RecorderCallback(lightning.Callback):  # type: ignore[misc]  # pyright: ignore[reportUntypedBaseClass]  # not installed where types are checked
-        """Attaches when a training begins; tells epochs and checkpoints; closes at its end."""
+        """A callback that attaches the recorder during training and reports epochs and checkpoints."""
 
         attached: Attached | None = None
         line = ""

@@ -16,12 +16,12 @@ _loaded = dict[str, str | None]()  # by ``name_or_path``: the location that ``fr
 
 
 def note_loaded(name: str, options: Mapping[str, Any]) -> None:
-    """Remember what ``from_pretrained`` has just read: a model keeps neither its revision nor its subfolder."""
+    """Remember the location that ``from_pretrained`` read: a model keeps neither its revision nor its subfolder."""
     _loaded[name] = _locate(name, options.get("revision"), options.get("cache_dir"), options.get("subfolder") or "")
 
 
 def find_base(model: Any) -> BaseInput | None:  # noqa: ANN401  torch is not installed where types are checked
-    """Return the location of the outermost module that names one; None if there is none. It is not verified."""
+    """Return the unverified location that a transformers model says it was loaded from, without using the network."""
     with suppress(Exception):  # any object may be called ``config``
         for module in model.modules():
             config = getattr(module, "config", None)

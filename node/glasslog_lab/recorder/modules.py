@@ -1,6 +1,6 @@
-"""What PyTorch holds: a module's tensors as memory, which module is the model, what is sharded or tied.
+"""Inspect PyTorch modules: expose tensor memory, find an optimizer's model, detect sharded and tied weights.
 
-The module imports torch only where it is called.
+torch is imported lazily.
 """
 
 from __future__ import annotations
@@ -24,9 +24,11 @@ ESCAPES = str.maketrans({"%": "%25", "=": "%3D", ";": "%3B"})
 
 
 def list_tensors(named: Mapping[str, Any], *, whole: bool = False) -> Iterator[Memory]:
-    """Yield tensors as memory: in place on a CPU where they are contiguous, else copied there.
+    """Yield PyTorch tensors as ``Memory``, copying only those that are not contiguous on the CPU.
 
-    Of sharded ones that is this process's part, or with ``whole`` all, one after another: every rank has to ask then.
+    Args:
+        named: Tensors by name, such as a ``state_dict``.
+        whole: Gather each sharded tensor instead of yielding the local shard. Every rank must then make this call.
     """
     torch: Any = import_module("torch")
 
@@ -46,7 +48,7 @@ def list_tensors(named: Mapping[str, Any], *, whole: bool = False) -> Iterator[M
 
 def _memory(tensor: Any, size: int) -> memoryview:
     place = tensor.data_ptr()
-    if not place:  # what compilers and tracers call a model with
+    if not place:  # a fake tensor of a compiler or tracer
         raise ValueError("a tensor without memory")
     array = (ctypes.c_uint8 * size).from_address(place)
     array.keeps = tensor  # type: ignore[attr-defined]  # the memory lives as long as the view of it
@@ -70,13 +72,13 @@ def rng_digest() -> bytes:
     torch: Any = import_module("torch")
 
     hasher = new_hasher()
-    for one in list_tensors({"rng": torch.get_rng_state()}):
-        hasher.update(one.data)
+    for tensor in list_tensors({"rng": torch.get_rng_state()}):
+        hasher.update(tensor.data)
     return bytes(hasher.digest())
 
 
 def skip_in_compiler(hook: Callable[..., None]) -> Callable[..., None]:
-    """Return a hook that ``torch.compile`` finds empty: what it traces is no call."""
+    """Wrap a hook so that it does nothing while ``torch.compile`` traces the model."""
     torch: Any = import_module("torch")
     is_compiling = torch.compiler.is_compiling
 
@@ -88,9 +90,9 @@ def skip_in_compiler(hook: Callable[..., None]) -> Callable[..., None]:
 
 
 def unwrap(model: Any) -> Any:
-    """Return the module inside ``DistributedDataParallel``, ``DataParallel`` and ``torch.compile``.
+    """Return ``model`` without its ``DistributedDataParallel``, ``DataParallel`` and ``torch.compile`` wrappers.
 
-    Its names are those that its checkpoints have: what wraps it puts ``module.`` or ``_orig_mod.`` before each.
+    The wrappers prefix tensor names with ``module.`` or ``_orig_mod.``, which checkpoints do not have.
     """
     while (inside := _INSIDE.get(type(model).__name__)) and hasattr(model, inside):
         model = getattr(model, inside)
@@ -98,48 +100,47 @@ def unwrap(model: Any) -> Any:
 
 
 def find_models(values: Iterable[Any]) -> list[Any]:
-    """Return the modules that hold any of these parameters and are in no other module, those with most of them first.
-
-    What has a parameter that one before it holds too is left out: of two models that share a part, one is enough.
-    """
-    left = {id(one) for one in values}
+    """Return top-level modules that together own these parameters, chosen greedily by how many each owns."""
+    left = {id(value) for value in values}
     modules = _list_modules()
-    inner = {id(child) for one in modules for child in one.children()}
-    outermost = [(one, {id(value) for value in one.parameters()}) for one in modules if id(one) not in inner]
+    inner = {id(child) for module in modules for child in module.children()}
+    outermost = [
+        (module, {id(value) for value in module.parameters()}) for module in modules if id(module) not in inner
+    ]
     found = list[Any]()
     while left and outermost:
-        model, held = max(outermost, key=lambda pair: (len(pair[1] & left), -len(pair[1])))
-        if not held & left:
+        model, owned = max(outermost, key=lambda pair: (len(pair[1] & left), -len(pair[1])))
+        if not owned & left:
             break
         found.append(unwrap(model))
-        left -= held
+        left -= owned
     return found
 
 
 def find_model(optimizer: Any) -> Any:
-    """Return the module that an optimizer trains, or None.
+    """Return the module that ``optimizer`` trains, or None.
 
-    It is the outermost module with exactly the optimizer's parameters, or else the smallest that has all of them.
+    This is the outermost module with exactly the optimizer's parameters, or else the smallest that has all of them.
     """
-    wanted = {id(value) for group in optimizer.param_groups for value in group["params"]}
+    trained = {id(value) for group in optimizer.param_groups for value in group["params"]}
     found = list[tuple[int, Any]]()
     for module in _list_modules():
-        held = {id(value) for value in module.parameters()}
-        if wanted <= held:
-            found.append((-sum(1 for _ in module.modules()) if held == wanted else len(held), module))
+        owned = {id(value) for value in module.parameters()}
+        if trained <= owned:
+            found.append((-sum(1 for _ in module.modules()) if owned == trained else len(owned), module))
     return unwrap(min(found, key=lambda pair: pair[0])[1]) if found else None
 
 
 def is_copied(model: Any) -> bool:
     """Return whether ``DistributedDataParallel`` keeps this model the same on every rank."""
-    wrappers = [one for one in _list_modules() if type(one).__name__ == "DistributedDataParallel"]
-    return any(one is model for wrapper in wrappers for one in wrapper.modules()) or any(
-        wrapper is one for wrapper in wrappers for one in model.modules()
+    wrappers = [module for module in _list_modules() if type(module).__name__ == "DistributedDataParallel"]
+    return any(module is model for wrapper in wrappers for module in wrapper.modules()) or any(
+        wrapper is module for wrapper in wrappers for module in model.modules()
     )
 
 
 def _list_modules() -> list[Any]:
-    """Return all modules there are. A sweep asks often: what the collector holds as old is looked through once."""
+    """Return all live modules. The oldest GC generation is cached, because a hyperparameter sweep calls this often."""
     torch: Any = import_module("torch")
 
     kinds, waiting = set[type](), [torch.nn.Module]
@@ -148,40 +149,40 @@ def _list_modules() -> list[Any]:
         if kind not in kinds:
             kinds.add(kind)
             waiting += type.__subclasses__(kind)
-    if sys.version_info >= (3, 14):  # whose collector has other generations
+    if sys.version_info >= (3, 14):  # its collector has different generations
         return _pick(gc.get_objects(), kinds)
     found = _pick([*gc.get_objects(0), *gc.get_objects(1)], kinds)
-    collected = tuple(one["collections"] for one in gc.get_stats()[1:])  # only these two make objects old
+    collected = tuple(stats["collections"] for stats in gc.get_stats()[1:])  # only these promote objects to the oldest
     if _old.get("collected") != collected:
         _old["modules"] = weakref.WeakSet(_pick(gc.get_objects(2), kinds))
         _old["collected"] = collected
-    return list({id(one): one for one in [*found, *_old["modules"]]}.values())
+    return list({id(module): module for module in [*found, *_old["modules"]]}.values())
 
 
 def _pick(objects: list[Any], kinds: set[type]) -> list[Any]:
-    return [one for one in objects if type(one) in kinds]  # isinstance asks proxies, and some warn when they are asked
+    return [candidate for candidate in objects if type(candidate) in kinds]  # isinstance makes some proxy objects warn
 
 
 def find_sharding(model: Any) -> str:
-    """Return how a model is spread over processes, so that this one has it in part only; nothing where it has all."""
-    if any(type(one).__name__ == "FullyShardedDataParallel" for one in model.modules()):
+    """Describe how a model is sharded across processes; return "" if this process has all of it."""
+    if any(type(parameter).__name__ == "FullyShardedDataParallel" for parameter in model.modules()):
         return "sharded by FullyShardedDataParallel"
-    for one in model.parameters():
-        if hasattr(one, "ds_tensor"):
+    for module in model.parameters():
+        if hasattr(module, "ds_tensor"):
             return "sharded by DeepSpeed"
-        if any(not place.is_replicate() for place in getattr(one, "placements", ())):
+        if any(not place.is_replicate() for place in getattr(module, "placements", ())):
             return NOT_GATHERED
     return ""
 
 
 def describe_tied(state: Mapping[str, Any]) -> str:
-    """Return which tensors are one memory under several names: ``first=second`` with ``;`` between, or nothing."""
+    """Return a model's tied tensors as ``first=second`` pairs separated by ``;``."""
     first, pairs = dict[tuple[Any, ...], str](), list[str]()
     for name, value in state.items():
         if value.numel():
             memory = id(value) if hasattr(value, "to_local") else value.data_ptr()  # a DTensor's address is 0
             place = value.device, memory, value.dtype, tuple(value.shape), value.stride()
-            kept = first.setdefault(place, name)
-            if kept != name:
-                pairs.append(f"{kept.translate(ESCAPES)}={name.translate(ESCAPES)}")
+            first_name = first.setdefault(place, name)
+            if first_name != name:
+                pairs.append(f"{first_name.translate(ESCAPES)}={name.translate(ESCAPES)}")
     return ";".join(sorted(pairs))

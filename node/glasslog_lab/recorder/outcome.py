@@ -1,4 +1,4 @@
-"""What ``glasslog record`` prints when its command has ended: the next step, or why nothing was recorded (C13).
+"""Print the final message of ``glasslog record``: the next step, or why nothing was recorded (C13).
 
 The command replaces ``record``, and may train in any of its child processes. So each process leaves notes, small files
 in one folder, and only one reports: the command itself when Python exits normally, otherwise a detached watcher.
@@ -71,7 +71,7 @@ def report(notes: Path, command: Sequence[str], started_in: Path, *, orderly: bo
 
 
 def watch(notes: Path, command: Sequence[str]) -> None:
-    """Start a process that reports when this one has ended. It is not this one's child and gets none of its signals."""
+    """Start a detached watcher that prints the outcome after this process exits, and gets none of its signals."""
     try:
         descriptor, wait = _prepare_wait(os.getpid())
     except (OSError, AttributeError):  # Linux before 5.3: only a Python command reports

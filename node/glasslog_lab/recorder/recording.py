@@ -1,4 +1,4 @@
-"""``Recorder``: what a training calls. It never raises into, blocks or ends a training (specs/custody.md, C7)."""
+"""The framework-independent ``Recorder``, which never blocks or crashes a training run (specs/custody.md, C7)."""
 
 from __future__ import annotations
 
@@ -29,24 +29,34 @@ CLOSE_SECONDS = 10.0
 FLUSH_SECONDS = 2.0
 _NAME = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}")
 
-Tensors = Iterable[Memory] | State | bytes | None  # tensors in memory, or what somebody read of them, or not committed
+Tensors = Iterable[Memory] | State | bytes | None  # tensors, their digests, their root, or None for no commitment
 
 
 class Recorder:
-    """Records one run of one process into ``folder/<name>.journal``, from which its statements are made.
+    """A recorder that writes one process's training run to ``folder/<name>.journal``.
 
-    ``every`` records (a step or a skip is one), ``seconds`` or a checkpoint end a segment. With ``strict``
-    a folder that cannot be written, or a damaged journal, is an error at ``begin``; afterwards and otherwise faults
-    become declared gaps and one warning.
+    Call ``begin``, then ``step`` after each update, then ``close``. A failure while recording becomes a declared gap
+    and one warning. Tensor arguments take ``Memory`` objects or a precomputed 32-byte digest.
 
-    ``commits`` are the states besides the parameters, ``gradients`` and ``optimizer``, that every step has to have.
-    What the run commits to before its first update: ``seed``; ``data_order``, the digest of the order of the data;
-    ``dataset``, its records' root; ``hyperparameters``; ``environment``, which is added to what the recorder finds out.
-    ``world_size`` and ``rank`` say which process this is.
+    Args:
+        folder: The folder for the journal.
+        name: The run's name. A number is appended if a different run already has it.
+        level: ``L2`` commits to the parameters after every step; ``L0`` does not.
+        commits: Further state that every step must commit to: ``gradients``, ``optimizer``.
+        every: End a segment after this many records (steps or skips). A checkpoint also ends one.
+        seconds: End a segment after this much time.
+        strict: Make ``begin`` raise if the folder is not writable or the journal is damaged.
+        seed: The random seed. The run commits to this and all following arguments before its first update.
+        data_order: A digest of the order of the training data.
+        dataset: The dataset's records root.
+        hyperparameters: Names and values, as strings.
+        world_size: The number of processes in a distributed run.
+        rank: This process's rank.
+        environment: Facts to add to the detected software environment.
 
     Raises:
-        OperatingError: RECORD-06 no such name, level, ``every`` or ``seconds``.
-        ValueError: no such ``commits``.
+        OperatingError: RECORD-06 if ``name``, ``level``, ``every`` or ``seconds`` is invalid.
+        ValueError: ``commits`` has an unknown name.
     """
 
     begun_here = False  # whether this process has begun any run
@@ -70,12 +80,12 @@ class Recorder:
         environment: Mapping[str, str] | None = None,
     ) -> None:
         if not _NAME.fullmatch(name):
-            refuse("RECORD-06", f"a run is named in letters, digits, '.', '_' and '-', not {name!r:.60}")
+            refuse("RECORD-06", f"a run's name may contain letters, digits, '.', '_' and '-', not {name!r:.60}")
         if every < 1 or not seconds > 0:
             refuse("RECORD-06", f"a segment of {every} records or {seconds} seconds cannot be recorded")
         if level not in list(Level):
             refuse("RECORD-06", f"level {level!r:.20} cannot be recorded")
-        self.level = level = Level(level)  # a plain number where it comes from a command line
+        self.level = level = Level(level)  # the command line passes a plain number
         self._folder, self._name = Path(folder), name
         self._saved: tuple[int, State] | None = None
         self._every, self._seconds, self._strict = every, seconds, strict
@@ -97,18 +107,21 @@ class Recorder:
         self._counts = Counts()
         self._end: RunEnd | None = None
         self._changed = False
-        self._outside = 0  # what came before the beginning or after the close
-
-    # --- a run -------------------------------------------------------------------------------------
+        self._outside = 0  # calls made before begin or after close
 
     def begin(self, params: Tensors = None, *, first_step: int | None = None, apart_from: Collection[str] = ()) -> Self:
-        """Commit to what is known before the first update. Where a journal is open, the run is resumed.
+        """Commit to the run's initial state, or resume the matching journal in the folder.
 
-        ``first_step`` is the step that comes next; without it, it is the one behind the recorded step that has
-        these parameters. The runs named in ``apart_from`` are other trainings, and are not gone on with.
+        Args:
+            params: The parameters before the next update.
+            first_step: The next step's number. By default it follows the recorded step with these parameters.
+            apart_from: Names of runs that must not be resumed.
+
+        Returns:
+            This recorder.
 
         Raises:
-            OperatingError: only with ``strict``: RECORD-01 to RECORD-05.
+            OperatingError: RECORD-01 to RECORD-05, only with ``strict``.
         """
         self._began = time.perf_counter()
         Recorder.begun_here = True
@@ -135,7 +148,19 @@ class Recorder:
         flop: int = 0,
         epoch: int = 0,
     ) -> None:
-        """Record one update, after it was made and before the next: at L2 ``params`` are hashed here."""
+        """Record one update. Call it before the next update, because tensors are hashed during the call.
+
+        Args:
+            params: The parameters after the update; required at level ``L2``.
+            batch: The input batch.
+            gradients: The gradients that were applied.
+            optimizer: The optimizer's state.
+            rng: A digest of the random number generator's state.
+            values: Metrics such as the loss.
+            tokens: The number of tokens in this step.
+            flop: The floating-point operations of this step.
+            epoch: The current epoch.
+        """
         self._step += 1
         self._put(
             EventKind.STEP, self._step, params=params, batch=batch, gradients=gradients, optimizer=optimizer, rng=rng,
@@ -145,28 +170,35 @@ class Recorder:
     def skip(
         self, *, batch: Tensors = None, values: Mapping[str, float] | None = None, reason: str = "", epoch: int = 0
     ) -> None:
-        """Record an attempt that changed nothing, e.g. after an overflow of scaled gradients."""
+        """Record a step that changed nothing, for example after a gradient overflow.
+
+        Args:
+            batch: The input batch.
+            values: Metrics such as the loss.
+            reason: The cause of the skip.
+            epoch: The current epoch.
+        """
         self._put(EventKind.SKIP, self._step + 1, batch=batch, values=values, reason=reason, epoch=epoch)
 
     def checkpoint(self, params: Tensors = None, optimizer: Tensors = None) -> None:
-        """Record that the state after the last step was kept; without ``params``, those of the last step."""
-        kept = self._last_root if params is None else params
-        self._put(EventKind.CHECKPOINT, self._step, params=kept, optimizer=optimizer)
+        """Record that a checkpoint of ``params`` (by default the last step's) and ``optimizer`` state was saved."""
+        saved = self._last_root if params is None else params
+        self._put(EventKind.CHECKPOINT, self._step, params=saved, optimizer=optimizer)
 
     def rollback(self, to_step: int, params: Tensors = None, reason: str = "") -> None:
-        """Record that the training went back to the state after ``to_step``."""
+        """Record a rollback to the state after ``to_step``, with the restored ``params`` and a ``reason``."""
         count, self._step = self._step - to_step, to_step
         self._put(EventKind.ROLLBACK, to_step + 1, count=count, params=params, reason=reason)
 
     def list_changed(self, params: Iterable[Memory]) -> list[str]:
-        """Return the names of those tensors that something else changed since they were last recorded."""
+        """Return the names of the tensors in ``params`` that changed since they were last recorded."""
         with self.measure():
             return self._state.list_changed(params) if self._state else []
 
     def declare_change(self, params: Tensors, reason: str) -> None:
-        """Declare that the next step does not start from the parameters that the last one left.
+        """Declare that the parameters were changed to ``params`` outside a step, for the given ``reason``.
 
-        Where those of a recorded step stand there again, that is a rollback to it, else a gap.
+        This is recorded as a rollback if they equal those of a recorded step, otherwise as a gap.
         """
         root = self._try_root(params, strict=False)
         known = None if root is None else self._roots.find(root)
@@ -176,7 +208,7 @@ class Recorder:
             self._put(EventKind.GAP, self._step + 1, reason=reason)
 
     def replace_state(self, state: State) -> None:
-        """Take the last step's state as read again with its bfloat16 digests. Any other state is ignored."""
+        """Replace the last step's digests with ``state``, which adds bfloat16 digests. Ignored if the roots differ."""
         if state.root == self._last_root:
             self._state = state
 
@@ -188,7 +220,7 @@ class Recorder:
             self._write_beside(lambda path: write_state(path, SavedState(step, current.root, *current.list_tensors())))
 
     def add_inputs(self, inputs: RunInputs) -> None:
-        """Store where the run's base model, datasets or outputs are, beside the journal (C12)."""
+        """Store the locations of the run's base model, datasets or outputs beside the journal (C12)."""
         if inputs != RunInputs():
             self._write_beside(lambda path: add_inputs(path, inputs))
 
@@ -199,18 +231,22 @@ class Recorder:
                 self._writer.flush(FLUSH_SECONDS)
 
     def rest(self) -> None:
-        """Let go of the journal's file until the next call; the run stays open."""
+        """Release the journal's file and thread until the next record. The run stays open."""
         if self._writer is not None and os.getpid() == self._pid:
             self._writer.finish(CLOSE_SECONDS)
 
     def knows(self, root: bytes) -> bool:
-        """Return whether the parameters were these at the start or after a step that was not done again."""
+        """Return whether ``root`` is the parameters' root at the start or after a step that was not rolled back."""
         return self._roots.find(root) is not None
 
     def close(self, reason: str = "") -> str:
-        """End the run and return the closing line. Waits at most ten seconds for the disk.
+        """End the run, waiting at most ten seconds for the disk.
 
-        ``reason`` is what happened to the parameters after the last step, where that was not recorded.
+        Args:
+            reason: A description of any unrecorded change to the parameters after the last step.
+
+        Returns:
+            A one-line summary of the run.
         """
         writer = self._writer
         if writer is None or os.getpid() != self._pid:
@@ -236,7 +272,7 @@ class Recorder:
 
     @contextmanager
     def measure(self) -> Generator[None]:
-        """Count what is done meanwhile as the recorder's own time."""
+        """Count the time spent in this context as recording overhead."""
         began = time.perf_counter()
         try:
             yield
@@ -260,29 +296,27 @@ class Recorder:
 
     @property
     def start(self) -> RunStart:
-        """What is committed to before the first update."""
+        """The start record, which the run commits to before its first update."""
         return self._start
 
     @property
     def claim(self) -> str:
-        """What the run may say of its weights, and of which."""
+        """A sentence saying which weights the run covers and whether every update is committed; empty until closed."""
         return "" if self._end is None else describe_claim(self._start, self._end)
 
     @property
     def path(self) -> Path | None:
-        """The journal, None before a run has begun."""
+        """The journal's path, or None before ``begin``."""
         return self._path
 
     @property
     def counts(self) -> Counts:
-        """What was written until now: steps, skips, gaps and seams. The last events may still be on their way."""
+        """The numbers of steps, skips, gaps, resumes and rollbacks written so far, excluding queued events."""
         return self._counts if self._writer is None else self._writer.counts
 
     def fault(self, error: Exception) -> None:
-        """Take note of a fault in what feeds this recorder: the step it concerns becomes a gap."""
+        """Warn about an ``error`` in the code that feeds this recorder. The affected step becomes a gap."""
         self._warn(f"{type(error).__name__}: {error}")
-
-    # --- inside --------------------------------------------------------------------------------------
 
     def _begin(self, root: bytes | None, first_step: int | None, apart_from: Collection[str]) -> None:
         environment = {**describe_environment(), **self._start.environment}
@@ -294,7 +328,7 @@ class Recorder:
             if self._strict:
                 raise
             self._warn(str(error))
-            file, resumed = JournalFile(self._folder / f"{self._name}.journal"), None  # tried again with each record
+            file, resumed = JournalFile(self._folder / f"{self._name}.journal"), None  # retried with each record
         chain = resumed.chain if resumed else Chain(self._start)
         self._start = chain.start
         self._roots = deepcopy(chain.known)
@@ -318,7 +352,9 @@ class Recorder:
             except Exception as error:  # noqa: BLE001  no gap: the chain does not depend on the file
                 if not self._warned_beside:
                     self._warned_beside = True
-                    _tell(f"RECORD-05 a file beside {path} was not written: {error}. The journal is not affected.")
+                    _print_warning(
+                        f"RECORD-05 a file beside {path} was not written: {error}. The journal is not affected."
+                    )
 
         if self._writer is not None and os.getpid() == self._pid:
             self._writer.submit(task)
@@ -326,7 +362,7 @@ class Recorder:
     def _open(
         self, root: bytes | None, first_step: int | None, apart_from: Collection[str]
     ) -> tuple[JournalFile, Journal | None]:
-        """Open the journal to go on with, or a new one under the first name that no other process takes meanwhile."""
+        """Open the journal to resume, or a new one under the first name that no other process claims."""
         while True:
             path, resumed = self._find(root, first_step, apart_from)
             if resumed is None:
@@ -348,7 +384,7 @@ class Recorder:
     def _find(
         self, root: bytes | None, first_step: int | None, apart_from: Collection[str]
     ) -> tuple[Path, Journal | None]:
-        """Return the journal to go on with, or the first name that is free."""
+        """Return the journal to resume, or the first unused path."""
         number = 1
         while True:
             stem = self._name if number == 1 else f"{self._name}-{number}"
@@ -364,26 +400,26 @@ class Recorder:
                 if self._is_same(chain, root, first_step) and not _is_locked(path):
                     return path, read_journal(path)
             except OperatingError as error:
-                if _is_locked(path):  # another process begins it
+                if _is_locked(path):  # another process is creating it
                     continue
                 if self._strict and error.code == "FILE-01":
-                    raise OperatingError("RECORD-01", error.fact) from error  # by which programs know it
+                    raise OperatingError("RECORD-01", error.fact) from error  # the code that programs expect
                 if self._strict:
                     raise
                 self._warn(str(error))
 
     def _is_same(self, chain: Chain, root: bytes | None, first_step: int | None) -> bool:
-        """Return whether a journal that nobody writes is of the training that begins."""
+        """Return whether an existing journal belongs to the run that is starting."""
         weights = [start.environment.get(WEIGHTS) for start in (self._start, chain.start)]
         if None not in weights and weights[0] != weights[1]:
             return False
         if (datasets := _list_datasets(self._start)) and datasets != _list_datasets(chain.start):
-            return False  # that start does not commit to this data
+            return False  # that run did not commit to these datasets
         if first_step is not None and first_step > 1:
             return True
         known = None if root is None else chain.known.find(root)
         if chain.closed:
-            return bool(known)  # from the start anew is another run
+            return bool(known)  # restarting from step 0 is a new run
         return known is not None or root is None or chain.params is None or chain.step == 0
 
     def _resume(self, journal: Journal, root: bytes | None, first_step: int | None) -> None:
@@ -411,8 +447,8 @@ class Recorder:
         self._state = state
         return state.root
 
-    def _put(self, kind: EventKind, step: int, **stated: Any) -> None:  # noqa: ANN401 - as ``_make`` takes it
-        """Measure, make and hand over an event; whatever fails is a gap and a warning."""
+    def _put(self, kind: EventKind, step: int, **fields: Any) -> None:  # noqa: ANN401 - as ``_build_event`` takes it
+        """Build an event and queue it for the writer. Any failure becomes a gap and a warning."""
         writer = self._writer
         with self.measure():
             try:
@@ -420,11 +456,11 @@ class Recorder:
                     self._outside += 1
                     self._warn(f"no run is open: {'close was called before' if self._line else 'begin was not called'}")
                 elif os.getpid() == self._pid:
-                    self._hand_over(writer, kind, step, stated)
+                    self._enqueue(writer, kind, step, fields)
             except Exception as error:  # noqa: BLE001  a training goes on, whatever is wrong with its recorder
                 self._warn(f"{type(error).__name__}: {error}")
 
-    def _make(
+    def _build_event(
         self,
         kind: EventKind,
         step: int,
@@ -443,12 +479,12 @@ class Recorder:
             values={name: float(value) for name, value in (values or {}).items()}, **others,
         )  # fmt: skip
 
-    def _hand_over(self, writer: Writer, kind: EventKind, step: int, stated: dict[str, Any]) -> None:
+    def _enqueue(self, writer: Writer, kind: EventKind, step: int, fields: dict[str, Any]) -> None:
         self._changed = False
         try:
-            event = self._make(kind, step, **stated)
+            event = self._build_event(kind, step, **fields)
         except Exception as error:
-            if kind is not EventKind.STEP:  # a step's number shows that it is missing
+            if kind is not EventKind.STEP:  # a missing step shows in the step numbers
                 self._put_gap(writer, self._step + 1, f"{type(error).__name__}: {error}")
             raise
         if kind in (EventKind.STEP, EventKind.GAP) or event.params is not None:
@@ -469,7 +505,7 @@ class Recorder:
             self._warn(writer.faults[-1])
 
     def _put_gap(self, writer: Writer, step: int, reason: str) -> None:
-        """Declare that something is missing which no number shows."""
+        """Declare a gap that the step numbers would not reveal."""
         writer.put(Event(kind=EventKind.GAP, step=step, count=0, reason=reason[:200]))
         self._warn(reason)
 
@@ -481,12 +517,12 @@ class Recorder:
 
 
 def warn(fact: str) -> None:
-    """Tell the user of a fault, wherever standard error leads."""
+    """Print a RECORD-05 warning, and note it for the final report of ``glasslog record``."""
     note("fault", fact)
-    _tell(f"RECORD-05 {fact}. The training goes on; what is lost becomes a declared gap.")
+    _print_warning(f"RECORD-05 {fact}. Training continues; lost records become a declared gap.")
 
 
-def _tell(line: str) -> None:
+def _print_warning(line: str) -> None:
     with suppress(OSError, ValueError):
         sys.stderr.write(f"{line}\n")
 
@@ -496,7 +532,7 @@ def _list_datasets(start: RunStart) -> set[str]:
 
 
 def describe_counts(counts: Counts) -> str:
-    """Return the counts of a run in words."""
+    """Format a run's counts for its summary line."""
     missing = f" of {counts.missing:,} steps" if counts.missing else ""
     seams = f", {counts.resumes} resumed" if counts.resumes else ""
     back = f", {counts.rollbacks} rolled back" if counts.rollbacks else ""
@@ -505,10 +541,10 @@ def describe_counts(counts: Counts) -> str:
 
 
 def _commits(level: Level, more: Collection[str]) -> tuple[str, ...]:
-    wanted = {*more, *(STATES[:1] if level is Level.L2 else ())}
-    if (level is not Level.L2 and STATES[0] in wanted) or not wanted <= set(STATES):
-        raise ValueError(f"commits are some of {', '.join(STATES[1:])}; the level says whether parameters are")
-    return tuple(state for state in STATES if state in wanted)
+    states = {*more, *(STATES[:1] if level is Level.L2 else ())}
+    if (level is not Level.L2 and STATES[0] in states) or not states <= set(STATES):
+        raise ValueError(f"commits may contain {', '.join(STATES[1:])}; the level decides on the parameters")
+    return tuple(state for state in STATES if state in states)
 
 
 def _root(tensors: Tensors, digest: Callable[[Iterable[Memory]], bytes] = content_root) -> bytes | None:
@@ -519,7 +555,7 @@ def _root(tensors: Tensors, digest: Callable[[Iterable[Memory]], bytes] = conten
 
 @lru_cache(10_000)
 def _read_chain(path: Path, _size: int, _changed: int) -> Chain:
-    """Return what a journal's chain has come to; a sweep asks for that of each one before it, again and again."""
+    """Return a journal's chain, cached because each run of a sweep inspects all earlier journals."""
     return read_journal(path).chain
 
 

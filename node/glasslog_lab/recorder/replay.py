@@ -1,7 +1,7 @@
-"""Re-executes segments of a recorded run and compares every step (specs/custody.md, C10).
+"""Replay sampled segments of a recorded run and compare every step (specs/custody.md, C10).
 
-The lab supplies a function ``replay(first_step, last_step)``. It restores the state after ``first_step - 1``, yields
-it as a ``Replayed``, does each step and yields the state after it. What it yields is compared with the records.
+The lab supplies a function ``replay(first_step, last_step)``. It restores the state after ``first_step - 1``, yields it
+as a ``Replayed``, then runs each step and yields the resulting state.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ State = Literal["exact", "within-tolerance", "diverged", "unable"]
 
 @dataclass(frozen=True, slots=True)
 class Replayed:
-    """The state after ``step``. ``deviation``: its greatest absolute difference from what the run kept there.
+    """The replayed state after ``step``; ``deviation`` is its largest absolute difference from the original run.
 
-    ``batch`` is what the step was done with (``digests.batch_digest``); where given it has to be the recorded one.
+    ``batch`` is the step's ``digests.batch_digest``. If given, it must equal the recorded digest.
     """
 
     step: int
@@ -39,7 +39,7 @@ ReplayFunction = Callable[[int, int], Iterable[Replayed]]
 
 @dataclass(frozen=True, slots=True)
 class SegmentOutcome:
-    """What replaying one segment showed. ``first_diverged`` is a step; ``bound`` the greatest deviation measured."""
+    """The result of replaying one segment. ``first_diverged`` is a step; ``bound`` is the largest deviation."""
 
     index: int
     first_step: int
@@ -53,10 +53,7 @@ class SegmentOutcome:
 
 @dataclass(frozen=True, slots=True)
 class ReplayOutcome:
-    """What a replay showed: what a ``replay`` statement carries.
-
-    ``detection`` is the chance that this many segments, chosen at random, include the bad one, if one is.
-    """
+    """The result of a replay. ``detection`` is the probability that the sample includes one falsified segment."""
 
     beacon: bytes
     segments: int
@@ -71,10 +68,10 @@ class ReplayOutcome:
 def replay_run(
     journal: Journal, function: ReplayFunction, *, beacon: bytes, count: int, tolerance: float = 0.0
 ) -> ReplayOutcome:
-    """Replay ``count`` segments that ``beacon`` chooses: bytes published after the run's last head was logged.
+    """Replay ``count`` segments sampled by ``beacon``: randomness published after the run's last head was logged.
 
     Raises:
-        OperatingError: REPLAY-01, the run has fewer segments than asked for, or none.
+        OperatingError: REPLAY-01 if ``count`` is not between 1 and the number of segments.
     """
     total = len(journal.segments)
     if not 1 <= count <= total:
@@ -83,8 +80,8 @@ def replay_run(
     before = [journal.chain.start.initial_params, *[segment.params for segment, _ in journal.segments]]
     outcomes = tuple(_replay_segment(*journal.segments[index], function, tolerance, before[index]) for index in sampled)
     order: tuple[State, ...] = ("diverged", "unable", "within-tolerance", "exact")
-    worst = order[min(order.index(one.state) for one in outcomes)]
-    diverged = [one.first_diverged for one in outcomes if one.first_diverged is not None]
+    worst = order[min(order.index(outcome.state) for outcome in outcomes)]
+    diverged = [outcome.first_diverged for outcome in outcomes if outcome.first_diverged is not None]
     return ReplayOutcome(
         beacon, total, sampled, worst, min(diverged, default=None), tolerance,
         detection_probability(total, 1, count), outcomes,
@@ -94,25 +91,25 @@ def replay_run(
 def _replay_segment(
     segment: Segment, records: list[bytes], function: ReplayFunction, tolerance: float, before: bytes | None
 ) -> SegmentOutcome:
-    """Replay one segment; each stretch between seams on its own. A fault of the lab's function is ``unable``.
+    """Replay one segment, restarting at each gap, resume or rollback. An error in ``function`` gives ``unable``.
 
-    ``before`` is the root recorded of the state the segment starts from: what the function restores has to be that
-    state, or a segment could be replayed exactly from parameters that were put in its place.
+    ``before`` is the recorded root at the segment's start. The restored state must match it, or a segment could be
+    replayed exactly from substituted parameters.
     """
     states, first, bounds, steps = set[State](), list[int](), list[float](), 0
-    made = SegmentOutcome(segment.index, segment.first_step, segment.last_step, "unable", 0)
+    outcome = SegmentOutcome(segment.index, segment.first_step, segment.last_step, "unable", 0)
     reason = ""
-    for stretch in _stretches(records, before):
-        begin, end = min(stretch.steps), max(stretch.steps)
+    for span in _split_ranges(records, before):
+        begin, end = min(span.steps), max(span.steps)
         steps += end - begin + 1
         try:
-            found = {one.step: one for one in function(begin, end)}
+            found = {result.step: result for result in function(begin, end)}
         except Exception as error:  # noqa: BLE001  the lab's own function may fail in any way, and that is the outcome
-            return replace(made, steps=steps, reason=f"{type(error).__name__}: {error}"[:200])
-        recorded = stretch.steps if stretch.before is None else {begin - 1: stretch.before, **stretch.steps}
+            return replace(outcome, steps=steps, reason=f"{type(error).__name__}: {error}"[:200])
+        recorded = span.steps if span.before is None else {begin - 1: span.before, **span.steps}
         for step, root in sorted(recorded.items()):
             replayed = found.get(step)
-            same_batch = replayed is None or replayed.batch in (None, stretch.batches.get(step, replayed.batch))
+            same_batch = replayed is None or replayed.batch in (None, span.batches.get(step, replayed.batch))
             if replayed is not None and replayed.params == root and same_batch:
                 continue
             deviation = replayed.deviation if replayed and same_batch else None
@@ -126,41 +123,37 @@ def _replay_segment(
             break
     if not steps:
         without = any(Record.decode(data).event.kind in (EventKind.STEP, EventKind.GAP) for data in records)
-        return replace(made, reason="no step with its parameters") if without else replace(made, state="exact")
+        return replace(outcome, reason="no step with its parameters") if without else replace(outcome, state="exact")
     state: State = "diverged" if first else "within-tolerance" if states else "exact"
     return replace(
-        made, state=state, steps=steps, first_diverged=min(first, default=None), bound=max(bounds, default=None),
+        outcome, state=state, steps=steps, first_diverged=min(first, default=None), bound=max(bounds, default=None),
         reason=reason,
     )  # fmt: skip
 
 
-class _Stretch(NamedTuple):
-    """Steps that follow one another: the roots recorded after them, their batches, the root before the first."""
+class _StepRange(NamedTuple):
+    """Consecutive steps: the root before the first, and each step's recorded root and batch digest."""
 
     before: bytes | None
     steps: dict[int, bytes]
     batches: dict[int, bytes]
 
 
-def _stretches(records: list[bytes], before: bytes | None) -> list[_Stretch]:
-    found = [_Stretch(before, {}, {})]
+def _split_ranges(records: list[bytes], before: bytes | None) -> list[_StepRange]:
+    found = [_StepRange(before, {}, {})]
     for data in records:
         event = Record.decode(data).event
         if event.kind in (EventKind.GAP, EventKind.RESUME, EventKind.ROLLBACK):
-            found.append(_Stretch(event.params, {}, {}))
+            found.append(_StepRange(event.params, {}, {}))
         elif event.kind is EventKind.STEP and event.params is not None:
             found[-1].steps[event.step] = event.params
             if event.batch is not None:
                 found[-1].batches[event.step] = event.batch
-    return [stretch for stretch in found if stretch.steps]
+    return [span for span in found if span.steps]
 
 
 def load_function(name: str) -> ReplayFunction:
-    """Return the function that ``module:function`` names, the current folder being looked in.
-
-    Raises:
-        OperatingError: REPLAY-02 there is no such function.
-    """
+    """Import ``module:function``, also searching the current folder; raise REPLAY-02 if that fails."""
     module, _, attribute = name.partition(":")
     here = str(Path.cwd())
     if here not in sys.path:
@@ -170,5 +163,5 @@ def load_function(name: str) -> ReplayFunction:
     except (ImportError, AttributeError, ValueError) as error:
         raise OperatingError("REPLAY-02", f"{name} cannot be loaded: {error}") from error
     if not callable(function):
-        raise OperatingError("REPLAY-02", f"{name} is no function")
+        raise OperatingError("REPLAY-02", f"{name} is not a function")
     return cast("ReplayFunction", function)

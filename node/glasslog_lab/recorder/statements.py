@@ -1,7 +1,7 @@
-"""From a journal to the statements that are submitted: the run, its segments, and what a replay showed.
+"""Build the attestations for a recorded run, its segments and a replay from the run's journal.
 
-The run's statement says what its owner publishes of it and no more. All the rest is committed to by the run's id, and
-shown, if at all, by handing over the journal's start (specs/custody.md, C1).
+The run's attestation contains only the fields that its owner chooses to publish. The run ID commits to the rest, which
+can be revealed by sharing the journal's start record (specs/custody.md, C1).
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _PROBABILITY_PLACES = 12
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunDetails:
-    """What an owner says of a run besides the journal; ``publish`` are some of ``PUBLISHABLE``."""
+    """Facts about a run that are not in its journal. ``publish`` is a subset of ``PUBLISHABLE``."""
 
     publish: Collection[str] = ()
     datasets: tuple[Resource, ...] = ()
@@ -41,22 +41,22 @@ class RunDetails:
 
 
 def run_statement(start: RunStart, facts: RunDetails | None = None) -> Statement:
-    """Return the ``training-run`` statement of a run, the same each time.
+    """Return a run's ``training-run`` attestation, deterministically.
 
     Raises:
-        DecodeError: PRED-nn or STMT-nn, what is published does not fit a statement.
-        ValueError: ``publish`` names something else.
+        DecodeError: PRED-nn or STMT-nn if a published value is invalid.
+        ValueError: ``publish`` has an unknown name.
     """
     facts = facts or RunDetails()
     if not set(facts.publish) <= set(PUBLISHABLE):
-        raise ValueError(f"what can be published is {', '.join(PUBLISHABLE)}")
+        raise ValueError(f"only these can be published: {', '.join(PUBLISHABLE)}")
     chosen: dict[str, Any] = dict(start.hyperparameters) if "hyperparameters" in facts.publish else {}
     if "seed" in facts.publish and start.seed is not None:
         chosen["seed"] = str(start.seed)
-    roots = [bytes.fromhex(one) for one in start.environment.get(DATASETS, "").split()]
+    roots = [bytes.fromhex(root) for root in start.environment.get(DATASETS, "").split()]
     roots += [start.dataset] if start.dataset else []
-    recorded = tuple(Resource(digest={RECORDS: one}) for one in roots)
-    said = TrainingRun(
+    recorded = tuple(Resource(digest={RECORDS: root}) for root in roots)
+    predicate = TrainingRun(
         name=start.name,
         build_definition=BuildDefinition(
             build_type=BUILD_TYPE, external_parameters=chosen, resolved_dependencies=facts.dependencies
@@ -71,24 +71,21 @@ def run_statement(start: RunStart, facts: RunDetails | None = None) -> Statement
         world_size=start.world_size,
         started=format_time(start.started),
     )
-    return said.statement(Subject(start.name, {HEAD: start.run}))
+    return predicate.statement(Subject(start.name, {HEAD: start.run}))
 
 
 def segment_statement(start: RunStart, segment: Segment, records: Sequence[bytes]) -> Statement:
-    """Return the ``training-segment`` statement of a segment, the same each time.
+    """Return a segment's ``training-segment`` attestation, deterministically; raises STEP-01 or PRED-nn.
 
-    At a checkpoint its weights are a second subject, so that a search for them finds the run.
-
-    Raises:
-        DecodeError: STEP-01, a record is none; PRED-nn.
+    At a checkpoint the weights are a second subject, so that a search for them finds the run.
     """
     events = [Record.decode(data).event for data in records]
     at_checkpoint = bool(events) and events[-1].kind is EventKind.CHECKPOINT
     optimizer = next(
-        (one.optimizer for one in reversed(events) if one.kind in (EventKind.STEP, EventKind.CHECKPOINT)), None
+        (event.optimizer for event in reversed(events) if event.kind in (EventKind.STEP, EventKind.CHECKPOINT)), None
     )
     counts = segment.counts
-    said = TrainingSegment(
+    predicate = TrainingSegment(
         run=Commitment(digest={HEAD: segment.run}),
         number=segment.index + 1,
         first_step=segment.first_step,
@@ -103,18 +100,18 @@ def segment_statement(start: RunStart, segment: Segment, records: Sequence[bytes
         skipped=counts.skips,
         tokens=str(counts.tokens) if counts.tokens else None,
         flop=str(counts.flop) if counts.flop else None,
-        seams=tuple(_seam(one) for one in events if one.kind in _SEAMS),
+        seams=tuple(_seam(event) for event in events if event.kind in _SEAMS),
         closed="finished" if segment.closed else "checkpoint" if at_checkpoint else "continues",
         ended=format_time(segment.ended),
     )
     subjects = [Subject(f"{start.name}, segment {segment.index + 1}", {HEAD: segment.head})]
     if (at_checkpoint or segment.closed) and segment.params:
         subjects.append(Subject(f"{start.name}, weights after step {segment.last_step}", {TENSORS: segment.params}))
-    return said.statement(*subjects)
+    return predicate.statement(*subjects)
 
 
 def journal_statements(journal: Journal, facts: RunDetails | None = None) -> list[Statement]:
-    """Return the statements of a run and of its ended segments; raises as the two above."""
+    """Return the attestations of a run and its completed segments; raises as the two functions above."""
     start = journal.chain.start
     segments = [segment_statement(start, segment, records) for segment, records in journal.segments]
     return [run_statement(start, facts), *segments]
@@ -127,26 +124,22 @@ def replay_statement(
     same_environment: Literal["same", "different", "unknown"],
     note: str = "",
 ) -> Statement:
-    """Return the ``replay`` statement of what a replay showed.
-
-    Raises:
-        DecodeError: PRED-nn, the beacon is no digest.
-    """
+    """Return the ``replay`` attestation for a replay's outcome; raises PRED-nn if the beacon is not a digest."""
     run = journal.chain.start.run
     heads = {segment.index: segment.head for segment, _ in journal.segments}
-    said = Replay(
+    predicate = Replay(
         run=Commitment(digest={HEAD: run}),
         beacon=Resource(name="root of a checkpoint", digest={"sha256": outcome.beacon}),
         segments=outcome.segments,
         sampled=tuple(
             ReplayedSegment(
-                segment=Commitment(digest={HEAD: heads[one.index]}),
-                outcome=one.state,
-                largest_difference=None if one.bound is None else _decimal(one.bound),
-                diverged_at=one.first_diverged,
-                reason=one.reason or None,
+                segment=Commitment(digest={HEAD: heads[result.index]}),
+                outcome=result.state,
+                largest_difference=None if result.bound is None else _decimal(result.bound),
+                diverged_at=result.first_diverged,
+                reason=result.reason or None,
             )
-            for one in outcome.outcomes
+            for result in outcome.outcomes
         ),
         detection_probability=format_probability(outcome.detection),
         tolerance=_decimal(outcome.tolerance) if outcome.tolerance else None,
@@ -154,7 +147,7 @@ def replay_statement(
         same_environment=same_environment,
         note=note or None,
     )
-    return said.statement(Subject(journal.chain.start.name, {HEAD: run}))
+    return predicate.statement(Subject(journal.chain.start.name, {HEAD: run}))
 
 
 def format_probability(value: Fraction) -> str:

@@ -1,8 +1,7 @@
-"""PyTorch: one line, ``attach(folder, model)``, records every step of a model's optimizers (specs/custody.md, C9).
+"""Record every optimizer step of a PyTorch model with ``attach(folder, model)`` (specs/custody.md, C9).
 
-Without a model every training of the process is recorded, each in a run of its own. Global optimizer hooks see every
-step, whoever calls it. GradScaler skips a step without calling any hook: its ``step`` is watched, and an optimizer it
-did not call is a skip. The module imports torch only where it is called.
+Global optimizer hooks see every step. GradScaler skips a step without calling any hook, so its ``step`` is wrapped to
+record the skip. torch is imported lazily.
 """
 
 from __future__ import annotations
@@ -32,23 +31,32 @@ from glasslog_lab.recorder.training import Training, find_ids
 
 __all__ = ["Attached", "attach", "find_model", "gather_roots", "list_tensors", "rng_digest", "unwrap"]
 
-OPEN_MAX = 100  # runs that are open at once: each has a file and a thread
+OPEN_MAX = 100  # runs open at once; each holds a file and a thread
 LINES_MAX = 10
 UNSEEN = "its weights changed, and no optimizer's step was seen"
 
 
 class Attached:
-    """The hooks of a process. ``close`` takes them off and returns the closing line.
+    """The recorder's PyTorch hooks in this process, usually created by ``attach``.
 
-    ``values`` (a loss, say), ``tokens`` and ``epoch`` may be set before a step; they are recorded with it and cleared,
-    the epoch kept. ``at_fork`` is called in a process that was forked from this one, once it trains.
+    Args:
+        folder: The folder for the journals, one per run. A ``Recorder`` is also accepted here.
+        model: The module to record. By default all models, or with a recorder the first one trained.
+        options: Keyword arguments for each new ``Recorder``.
+        recorder: An existing recorder to use instead of ``folder``.
+        gradients: Also commit to each step's gradients.
+        optimizer_state: Also commit to the optimizer's state after each step.
+        first_step: The next step's number, when resuming ``model`` from a checkpoint.
+        shared_name: A run name for all ranks of a distributed job.
+        gather: Gather sharded weights at each step.
 
-    Given a ``folder``, it makes a recorder with ``options`` for each run. Given a ``recorder`` instead, also as the
-    first argument, it records one model with that: ``model``, or the one that the first optimizer trains. ``gradients``
-    and ``optimizer_state`` commit to these as well.
+    Attributes:
+        values: Metrics such as the loss, recorded with the next step and then cleared, like ``tokens`` and ``flop``.
+        epoch: The epoch recorded with each step.
+        at_fork: Called in a forked child process when it starts training.
 
     Raises:
-        TypeError: neither a folder nor a recorder is given, or both are.
+        TypeError: Neither or both of ``folder`` and ``recorder`` were given.
     """
 
     def __init__(  # noqa: PLR0913  two released signatures
@@ -67,28 +75,28 @@ class Attached:
         target = recorder if folder is None else folder
         if target is None or (recorder is not None and folder is not None):
             raise TypeError("Attached takes either a folder or a recorder")
-        commits = [name for name, wanted in (("gradients", gradients), ("optimizer", optimizer_state)) if wanted]
+        commits = [name for name, enabled in (("gradients", gradients), ("optimizer", optimizer_state)) if enabled]
         options = {"commits": commits, **(options or {})}
         self.inputs = RunInputs()  # stored beside the journal of each run that begins
         self.values = dict[str, float]()
         self.tokens = self.epoch = self.flop = 0
-        self.enabled = True  # off: steps are not recorded, and what they change is declared
+        self.enabled = True  # if False, steps are not recorded, and their changes are declared later
         self.at_fork: Callable[[], object] = lambda: None
         self._given = target if isinstance(target, Recorder) else None
         self._target, self._options, self._first_step, self._shared_name = target, options, first_step, shared_name
         self._gather = gather
         self._only = None if model is None else self._new_training(model)
         self._undo = list[Callable[[], None]]()
-        self._running = threading.local()  # the optimizer's step that is under way
+        self._running = threading.local()  # the optimizer step in progress
         self._line, self._warned = "", False
         self._reset()
 
     def _reset(self) -> None:
         self._pid, self._lock = os.getpid(), threading.RLock()  # a program may train in several threads
         self._trainings = [] if self._only is None else [self._only]
-        self._owned: Any = weakref.WeakKeyDictionary()  # by optimizer: the ids of its parameters, and their trainings
-        self._known: Any = weakref.WeakSet()  # modules that are in a training
-        self._called: Any = weakref.WeakKeyDictionary()  # by module: what is called to train, and what it is given
+        self._owned: Any = weakref.WeakKeyDictionary()  # optimizer -> its parameter ids and their trainings
+        self._known: Any = weakref.WeakSet()  # modules that belong to a training
+        self._called: Any = weakref.WeakKeyDictionary()  # module called in training mode -> its batch hasher
         if self._only is not None:
             self._called[self._only.model] = self._only.inputs
         self._names = set[str]()
@@ -96,14 +104,14 @@ class Attached:
         self._stepped = self._elsewhere = 0
 
     def hook(self) -> None:
-        """Put the hooks in place."""
+        """Install the global optimizer and module hooks."""
         torch: Any = import_module("torch")
         optimizer: Any = import_module("torch.optim.optimizer")
 
         self._undo.append(optimizer.register_optimizer_step_pre_hook(self._before).remove)
         self._undo.append(optimizer.register_optimizer_step_post_hook(self._after).remove)
         self._watch_scaler(torch.amp.GradScaler)
-        modules = torch.nn.modules.module  # whose hooks are global: a module's own are pickled with it
+        modules = torch.nn.modules.module  # global hooks: a module's own would be pickled with it
         after = modules.register_module_forward_hook(skip_in_compiler(self._after_call), with_kwargs=True)
         self._undo.append(after.remove)
         if self._only is None:
@@ -111,7 +119,7 @@ class Attached:
             self._undo.append(before.remove)
             for method in ("_apply", "state_dict"):  # ``to``, ``half`` and ``bfloat16`` go through the first
                 self._watch_method(torch, method)
-        warnings.filterwarnings("ignore", r"Using `torch\.compile\(module\)` when there are global hooks")  # ours
+        warnings.filterwarnings("ignore", r"Using `torch\.compile\(module\)` when there are global hooks")  # our hooks
 
     @property
     def recorder(self) -> Recorder | None:
@@ -121,7 +129,7 @@ class Attached:
 
     @property
     def used(self) -> bool:
-        """Whether there is anything to say at the end."""
+        """Whether any training was seen, so that there is a summary to print."""
         return bool(self._trainings or self._ended)
 
     def begin(self) -> None:
@@ -130,9 +138,9 @@ class Attached:
             self._begin(self._only)
 
     def tensors(self) -> list[Memory]:
-        """Return what is hashed: the model's state, by the names its checkpoint has.
+        """Return the tensors that are hashed: the model's state, named as in its checkpoints.
 
-        Without a model it is that of the run that began last, and empty before the first step.
+        Without a model, these belong to the run that began last; the list is empty before the first step.
         """
         begun = (training for training in reversed(self._trainings) if training.recorder is not None)
         training = self._only or next(begun, None)
@@ -147,32 +155,30 @@ class Attached:
             self._guarded(lambda: self._do_saved(model, folder, checkpoint=checkpoint))
 
     def checkpoint(self) -> None:
-        """Record that the state as it is now was kept."""
+        """Record that a checkpoint of the current state was saved."""
         self.begin()
-        for one in self._trainings:
-            if one.recorder is not None and one.alive:
-                one.checkpoint()
+        for training in self._trainings:
+            if training.recorder is not None and training.alive:
+                training.checkpoint()
 
     def close(self) -> str:
-        """Take the hooks off, close the runs and return what was recorded, and of which weights."""
+        """Remove the hooks, close all runs and return a summary of what was recorded."""
         for undo in reversed(self._undo):
             undo()
         self._undo.clear()
-        for one in list(self._trainings):
-            if one.recorder is None and self._given is None:
-                self._guarded(partial(self._declare_unseen, one))
-        for one in list(self._trainings):
-            self._end(one)
+        for training in list(self._trainings):
+            if training.recorder is None and self._given is None:
+                self._guarded(partial(self._declare_unseen, training))
+        for training in list(self._trainings):
+            self._end(training)
         self._line = self._line or (self._describe() if self._given is None else self._given.close())
         return self._line
-
-    # --- hooks ---------------------------------------------------------------------------------------
 
     def _before(self, optimizer: Any, *_: Any) -> None:
         step, ids = _find_step(), find_ids(optimizer)
         outer: tuple[int, set[int]] | None = getattr(self._running, "step", None)
         if outer is not None and ids <= outer[1] and _is_within(outer[0], step):
-            return  # an optimizer that calls another one, or its own class's step: one update
+            return  # a nested optimizer or superclass step is part of the same update
         self._running.step = id(step), ids
         self._guarded(lambda: self._do_before(optimizer))
 
@@ -199,9 +205,9 @@ class Attached:
         _, trainings = self._owned.get(optimizer, (None, []))
         self._elsewhere += not trainings
         values = self._take_values()
-        for one in trainings:
-            one.after_step(optimizer, values, tokens=self.tokens, flop=self.flop, epoch=self.epoch)
-            self.tokens = self.flop = 0  # counted once, whatever was updated
+        for training in trainings:
+            training.after_step(optimizer, values, tokens=self.tokens, flop=self.flop, epoch=self.epoch)
+            self.tokens = self.flop = 0  # counted once, even if several models were updated
 
     def _before_call(self, module: Any, _: Any) -> None:
         if module.training and module not in self._known and self._only is None:
@@ -209,20 +215,20 @@ class Attached:
 
     def _after_call(self, module: Any, args: Any, kwargs: Any, _: Any) -> None:
         if self.enabled and module.training and (inputs := self._called.get(module)) is not None:
-            with suppress(Exception):  # a step without a batch is one
+            with suppress(Exception):  # the step is still recorded, without its batch
                 inputs.feed([*args, *kwargs.values()])
 
     def _do_before_call(self, module: Any) -> None:
         """Find the model before its first forward pass, which may change its buffers."""
         values = list(module.parameters())
-        if not values or any(type(one).__name__.startswith("Uninitialized") for one in values):
+        if not values or any(type(value).__name__.startswith("Uninitialized") for value in values):
             return
         model = next(iter(find_models(values)), unwrap(module))
         self._known.update(module.modules())
         self._known.update(model.modules())
-        if all(one.model is not model for one in self._trainings):
+        if all(known.model is not model for known in self._trainings):
             training = self._new_training(model)
-            with suppress(Exception):  # a model without memory is no training; of one, the first step tells the fault
+            with suppress(Exception):  # a model on the meta device is not training; the first step reports other errors
                 training.look()
                 self._called[module] = training.inputs
                 self._add(training)
@@ -244,7 +250,7 @@ class Attached:
             recorder.flush()
 
     def _watch_method(self, torch: Any, method: str) -> None:
-        """Tell the trainings before the script calls this method of any module."""
+        """Patch a ``torch.nn.Module`` method to notify the trainings before each call."""
         original = getattr(torch.nn.Module, method)
 
         @wraps(original)
@@ -254,7 +260,7 @@ class Attached:
             self._running.inside = True  # the method calls itself for each child, and the recorder calls it too
             try:
                 if self.enabled and os.getpid() == self._pid:
-                    with self._lock, suppress(Exception):  # it costs only the bfloat16 list
+                    with self._lock, suppress(Exception):  # a failure loses only the bfloat16 list
                         for training in self._trainings:
                             training.before_call(method, module)
                 return original(module, *args, **kwargs)
@@ -289,10 +295,10 @@ class Attached:
 
     def _skip(self, optimizer: Any) -> None:
         values = self._take_values()
-        for one in self._find_trainings(optimizer):
-            if one.recorder is None:
-                self._begin(one)
-            one.skip(values, self.epoch)
+        for training in self._find_trainings(optimizer):
+            if training.recorder is None:
+                self._begin(training)
+            training.skip(values, self.epoch)
 
     def _guarded(self, act: Callable[[], None]) -> None:
         if not self.enabled:
@@ -301,7 +307,7 @@ class Attached:
         try:
             if os.getpid() != self._pid:
                 if self._only is not None:
-                    return  # a fork of the process whose model it is
+                    return  # the model belongs to the parent process
                 self._reset()
                 self.at_fork()
             with self._lock:
@@ -319,14 +325,12 @@ class Attached:
         values, self.values = self.values, {}
         return values
 
-    # --- trainings -----------------------------------------------------------------------------------
-
     def _find_trainings(self, optimizer: Any) -> list[Training]:
-        """Return the trainings whose weights an optimizer updates; what is in none of them gets one."""
+        """Return the trainings that an optimizer updates, creating new ones for parameters not yet seen."""
         ids = find_ids(optimizer)
         trainings: list[Training]
         known, trainings = self._owned.get(optimizer, (None, []))
-        if known != ids or not all(one.alive for one in trainings):
+        if known != ids or not all(training.alive for training in trainings):
             trainings = self._assign(optimizer, ids)
             self._owned[optimizer] = ids, trainings
         return trainings
@@ -340,16 +344,16 @@ class Attached:
             self._trainings = [self._only]
         if self._only is not None:
             return [self._only] if ids & self._only.list_ids() else []
-        for one in reversed(self._trainings):
-            if one.alive and ids <= one.list_ids():
-                return [one]
+        for candidate in reversed(self._trainings):
+            if candidate.alive and ids <= candidate.list_ids():
+                return [candidate]
         found = list[Training]()
         for model in find_models(values):
-            known = (one for one in self._trainings if one.alive and one.model is model)
+            known = (candidate for candidate in self._trainings if candidate.alive and candidate.model is model)
             found.append(next(known, None) or self._add(self._new_training(model)))
             ids = ids - found[-1].list_ids()
         if ids:
-            found.append(self._add(self._new_training(None, [one for one in values if id(one) in ids])))
+            found.append(self._add(self._new_training(None, [value for value in values if id(value) in ids])))
         return found
 
     def _new_training(self, model: Any, loose: Collection[Any] = ()) -> Training:
@@ -368,12 +372,12 @@ class Attached:
         options = {**ranks, **self._options}
         if self._shared_name is not None:
             options["name"] = f"{self._shared_name}-rank{rank}" if rank else self._shared_name
-        said = {**options.pop("environment", {}), **training.describe(rank)}
+        environment = {**options.pop("environment", {}), **training.describe(rank)}
         if unwatched:
-            said[UNWATCHED] = unwatched
-        if UNWATCHED in said:
+            environment[UNWATCHED] = unwatched
+        if UNWATCHED in environment:
             options |= {"level": Level.L0, "commits": ()}
-        return Recorder(self._target, **options, environment=said)
+        return Recorder(self._target, **options, environment=environment)
 
     def _begin(self, training: Training, unwatched: str = "") -> None:
         recorder = self._new_recorder(training, unwatched)
@@ -381,14 +385,14 @@ class Attached:
         recorder.add_inputs(replace(self.inputs, base=self.inputs.base or find_base(training.model)))
         if recorder.path is not None:
             self._names.add(recorder.path.stem)
-        for one in [one for one in self._trainings if not one.alive]:
-            self._end(one)
-        begun = [one.recorder for one in self._trainings if one.recorder is not None]
+        for known in [known for known in self._trainings if not known.alive]:
+            self._end(known)
+        begun = [known.recorder for known in self._trainings if known.recorder is not None]
         for other in begun[:-OPEN_MAX]:
             other.rest()
 
     def _start_over(self, training: Training) -> Training:
-        """End a run whose weights were set anew for another optimizer, as a sweep does, and begin the next."""
+        """End a run whose weights were reinitialised for a new optimizer, as in a sweep, and begin the next."""
         following = self._add(training.renew())
         self._begin(following)
         training.end()
@@ -400,22 +404,22 @@ class Attached:
         recorder = training.recorder
         if recorder is not None and recorder.began:
             self._ended.append((recorder.start, training.close()))
-            self._ended.sort(key=lambda one: (len(one[0].name), one[0].name))
+            self._ended.sort(key=lambda ended: (len(ended[0].name), ended[0].name))
         training.end()
 
     def _declare_unseen(self, training: Training) -> None:
-        """Declare, at the end, that weights changed without any step."""
+        """Declare at close that weights changed without any optimizer step."""
         if training.alive and not training.sharding and training.list_changed():
             self._begin(training, UNSEEN)
 
     def _describe(self) -> str:
         lines = [line for _, line in self._ended]
-        said = "not recorded" if not lines else lines[0]
+        summary = "not recorded" if not lines else lines[0]
         if len(lines) > 1:
             more = [f"and {len(lines) - LINES_MAX:,} more"] if len(lines) > LINES_MAX else []
-            said = "\n  ".join([describe_runs([start for start, _ in self._ended]), *lines[:LINES_MAX], *more])
+            summary = "\n  ".join([describe_runs([start for start, _ in self._ended]), *lines[:LINES_MAX], *more])
         steps = f"{self._elsewhere:,} step{'s' * (self._elsewhere != 1)}"
-        return said + (f"; {steps} of other weights were not recorded" if self._elsewhere else "")
+        return summary + (f"; {steps} of other weights were not recorded" if self._elsewhere else "")
 
 
 def attach(
@@ -429,14 +433,23 @@ def attach(
     gather: bool = False,
     **options: Any,
 ) -> Attached:
-    """Record every optimizer step of a model below ``folder``; ``options`` are those of ``Recorder``.
+    """Start recording every optimizer step.
 
-    Without ``model``, the steps of all models are recorded, each model in a run of its own. ``shared_name`` is what all
-    ranks of a distributed training are given: the journals of others than rank 0 have the rank behind it. With
-    ``gather`` sharded weights are had whole at each step, for which every rank has to take the same steps.
+    Args:
+        folder: The folder for the journals.
+        model: The module to record. By default every model in the process is recorded, each as its own run.
+        gradients: Also commit to each step's gradients.
+        optimizer_state: Also commit to the optimizer's state after each step.
+        first_step: The next step's number, when resuming ``model`` from a checkpoint.
+        shared_name: A run name for all ranks of a distributed job; ranks other than 0 append ``-rankN``.
+        gather: Gather sharded weights at each step. Every rank must then take the same steps.
+        **options: Passed to ``Recorder``.
+
+    Returns:
+        The installed hooks. Call their ``close`` after training.
 
     Raises:
-        OperatingError: only with ``strict=True``, as ``Recorder.begin``.
+        OperatingError: As ``Recorder.begin``, only with ``strict=True``.
     """
     attached = Attached(
         folder,
@@ -454,7 +467,7 @@ def attach(
 
 
 def gather_roots(root: bytes) -> list[bytes]:
-    """Return the 32-byte roots of all ranks, in order: one ``all_gather`` (``glasslog.custody.merge_ranks``)."""
+    """Exchange this rank's 32-byte ``root`` and return all roots by rank, for ``glasslog.custody.merge_ranks``."""
     torch: Any = import_module("torch")
     distributed: Any = import_module("torch.distributed")
 
@@ -465,7 +478,7 @@ def gather_roots(root: bytes) -> list[bytes]:
 
 
 def find_ranks() -> dict[str, Any]:
-    """Return which process of a distributed training this is, as options of ``Recorder``."""
+    """Return the world size, rank and run name as ``Recorder`` options; empty outside a distributed job."""
     distributed: Any = import_module("torch.distributed")
 
     if not (distributed.is_available() and distributed.is_initialized()):

@@ -1,4 +1,4 @@
-"""One training in PyTorch: the weights that optimizers update together, and the run that records them (C9)."""
+"""Track one PyTorch model during training: its weights, its optimizers and the recorder of its run (C9)."""
 
 from __future__ import annotations
 
@@ -20,27 +20,27 @@ from glasslog_lab.recorder.modules import (
 )
 from glasslog_lab.recorder.recording import Recorder
 
-_TIED_MAX = 30_000  # a run's start has a bound
+_TIED_MAX = 30_000  # the start record has a size limit
 _GROUPS_MAX = 16
 _STREAK_MAX = 8  # a call made after more steps in a row than this is part of the loop, such as a moving average
 
 
 class Inputs:
-    """What a module is called with while it trains: every micro-batch of an accumulated step, in one digest."""
+    """A running digest of a module's inputs, covering every micro-batch of an accumulated step."""
 
     def __init__(self) -> None:
         self._hasher, self._fed = new_hasher(), False
 
     def feed(self, inputs: Sequence[Any]) -> None:
-        """Take in the tensors of one call."""
-        named = {str(place): one for place, one in enumerate(inputs) if hasattr(one, "data_ptr")}
-        for one in list_tensors(named):
-            self._hasher.update(f"{one.name} {one.dtype} {one.shape}\n".encode())
-            self._hasher.update(one.data)
+        """Hash the tensor arguments of one forward call."""
+        named = {str(place): tensor for place, tensor in enumerate(inputs) if hasattr(tensor, "data_ptr")}
+        for value in list_tensors(named):
+            self._hasher.update(f"{value.name} {value.dtype} {value.shape}\n".encode())
+            self._hasher.update(value.data)
             self._fed = True
 
     def take(self) -> bytes | None:
-        """Return the digest of what came since the last one was taken, None where nothing came."""
+        """Return the digest of the inputs since the last call and reset it; None if there were none."""
         digest = bytes(self._hasher.digest()) if self._fed else None
         self._hasher.reset()
         self._fed = False
@@ -48,10 +48,10 @@ class Inputs:
 
 
 class Training:
-    """The weights of a model, or loose ones, while they are updated.
+    """The recording state of one model, or of ``loose`` tensors that belong to no module.
 
-    It holds neither the model nor an optimizer: what the program drops is freed, and the training is over. With
-    ``local``, sharded tensors are recorded as the parts that this process has.
+    It holds only weak references, so the training ends when the script frees the model. With ``local``, sharded tensors
+    are recorded as this process's shards.
     """
 
     def __init__(
@@ -60,9 +60,9 @@ class Training:
         self.recorder: Recorder | None = None
         self.inputs = Inputs()
         self._model: Callable[[], Any] | None = None if model is None else weakref.ref(model)
-        self._loose = {f"optimizer.0.group.0.{number}": weakref.ref(one) for number, one in enumerate(loose)}
+        self._loose = {f"optimizer.0.group.0.{number}": weakref.ref(tensor) for number, tensor in enumerate(loose)}
         self._over = False
-        self._optimizers = list[Callable[[], Any]]()  # as they are first seen: a step's values name them by place
+        self._optimizers = list[Callable[[], Any]]()  # in order of first use, which numbers them in a step's values
         self._updated = set[int]()  # the ids of the parameters that they update
         self._commits, self._gather = commits, gather
         self._first: State | None = None  # before the first forward pass, which may change buffers
@@ -73,37 +73,37 @@ class Training:
 
     @property
     def model(self) -> Any:
-        """The module; None where there is none, or it was freed."""
+        """The module, or None if there is none or it was freed."""
         return None if self._model is None else self._model()
 
     @property
     def alive(self) -> bool:
-        """Whether anything is left that could be updated."""
+        """Whether the training has not ended and its weights still exist."""
         return not self._over and any(
-            one() is not None for one in ([self._model] if self._model else self._loose.values())
+            reference() is not None for reference in ([self._model] if self._model else self._loose.values())
         )
 
     @property
     def unwatched(self) -> str:
-        """Why no step can commit to the weights: they are in several processes. Nothing where they can be had whole."""
+        """The reason why sharding prevents committing to the weights, or "" if it does not."""
         return "" if self._gather and self.sharding == NOT_GATHERED else self.sharding
 
     @property
     def sharding(self) -> str:
-        """How the weights are spread over processes."""
+        """A description of the weights' sharding, or "" if this process records what it has."""
         model = self.model
         return "" if model is None or self._local else find_sharding(model)
 
     def state(self) -> dict[str, Any]:
-        """Return what is hashed: the model's state by the names its checkpoint has, or the loose tensors."""
+        """Return the tensors to hash: the model's state, named as in its checkpoints, or the loose tensors."""
         if self._model is None:
-            return {name: value for name, one in self._loose.items() if (value := one()) is not None}
+            return {name: value for name, reference in self._loose.items() if (value := reference()) is not None}
         model = self.model
         state: Mapping[str, Any] = {} if model is None else model.state_dict(keep_vars=True)
         return {name: value for name, value in state.items() if hasattr(value, "data_ptr")}
 
     def parameters(self) -> dict[str, Any]:
-        """Return what updates alone change. A model's buffers change with each forward pass too."""
+        """Return the parameters without the buffers, which also change in forward passes."""
         torch: Any = import_module("torch")
 
         state = self.state()
@@ -114,30 +114,28 @@ class Training:
     def list_ids(self) -> set[int]:
         """Return the ids of the parameters."""
         model = self.model
-        return {id(one) for one in (self.parameters().values() if model is None else model.parameters())}
-
-    # --- the run -------------------------------------------------------------------------------------
+        return {id(parameter) for parameter in (self.parameters().values() if model is None else model.parameters())}
 
     def look(self) -> None:
-        """Keep the state as it is, before the model's first forward pass."""
+        """Hash the state before the model's first forward pass."""
         if not self.unwatched:
             self._first = self._read(self.state(), cast=True)
 
     def describe(self, rank: int) -> dict[str, str]:
-        """Return what the run's start says of the weights."""
+        """Return the description of the weights for the run's start record."""
         model = self.model
         kind = "tensors in no module" if model is None else type(model).__name__
-        if self.unwatched:  # its state is not asked for: the ranks would have to gather it together
+        if self.unwatched:  # reading the state would need all ranks to gather it
             return {WEIGHTS: kind, UNWATCHED: self.unwatched, **({SAME_RUN: "rank 0"} if rank else {})}
         state = self.state()
-        numbers = sum({id(one): one.numel() for one in self.parameters().values()}.values())
+        numbers = sum({id(parameter): parameter.numel() for parameter in self.parameters().values()}.values())
         tied = describe_tied(state)
-        said = {
+        facts = {
             WEIGHTS: f"{kind} ({len(state):,} tensor{'s' * (len(state) != 1)}, {numbers:,} parameters)",
             TIED: tied if len(tied) <= _TIED_MAX else "",
             SAME_RUN: "rank 0" if rank and model is not None and (self.sharding or is_copied(model)) else "",
         }
-        return {name: text for name, text in said.items() if text}
+        return {name: text for name, text in facts.items() if text}
 
     def begin(self, recorder: Recorder, first_step: int | None = None, apart_from: Collection[str] = ()) -> None:
         """Commit to the start of the run."""
@@ -149,17 +147,17 @@ class Training:
         self.recorder = recorder.begin(first, first_step=first_step, apart_from=apart_from)
 
     def list_changed(self) -> list[str]:
-        """Return which weights something else changed since the last record."""
+        """Return the names of the parameters that changed outside a step since the last record."""
         if self.recorder is None:
             return [] if self._first is None else self._first.list_changed(self._list_parameters())
         return self.recorder.list_changed(self._list_parameters()) if self.recorder.level else []
 
     def declare_change(self, changed: Sequence[str]) -> None:
-        """Declare that something else changed these weights."""
+        """Declare that the named parameters changed outside an optimizer step."""
         self._get_recorder().declare_change(self._read(self.state()), _describe_change(changed))
 
     def close(self) -> str:
-        """End the run and return its closing line."""
+        """End the run and return its summary line."""
         recorder, reason = self._get_recorder(), ""
         try:
             reason = self._settle(recorder)
@@ -168,7 +166,7 @@ class Training:
         return f"{recorder.path}: {recorder.close(reason)}; {recorder.claim}" + (f"; then {reason}" if reason else "")
 
     def _settle(self, recorder: Recorder) -> str:
-        """Return what changed the weights after the last step, if anything; a recorded state is a rollback to it."""
+        """Describe any change to the weights after the last step; a return to a recorded state becomes a rollback."""
         if not self.alive or self.sharding or not recorder.level:
             return ""
         if not (changed := self.list_changed()):
@@ -181,20 +179,20 @@ class Training:
         return ""
 
     def starts_over(self, optimizer: Any) -> bool:
-        """Return whether an optimizer that was not seen before takes over what another one updated."""
-        known = any(one is optimizer for _, one in self._list_optimizers())
+        """Return whether a new optimizer takes over parameters that another optimizer updated."""
+        known = any(seen is optimizer for _, seen in self._list_optimizers())
         return not known and bool(self._updated & find_ids(optimizer))
 
     def renew(self) -> Training:
-        """Return a training of the same model that has not begun."""
+        """Return a new training of the same model that has not begun."""
         loose = list[Any]() if self._model else list(self.state().values())
         following = Training(self.model, loose, commits=self._commits, gather=self._gather)
         following.inputs = self.inputs
         return following
 
     def before_step(self, optimizer: Any) -> None:
-        """Take in what is there before an optimizer's step only."""
-        if not any(one is optimizer for _, one in self._list_optimizers()):
+        """Register the optimizer and hash the gradients, which may be gone after the step."""
+        if not any(seen is optimizer for _, seen in self._list_optimizers()):
             self._optimizers.append(weakref.ref(optimizer))
         self._updated |= find_ids(optimizer)
         if "gradients" in self._commits:
@@ -202,19 +200,19 @@ class Training:
             with self._get_recorder().measure():
                 self._gradient_state = self._read({name: grad for name, grad in named if grad is not None})
 
-    def after_step(self, optimizer: Any, values: Mapping[str, float], **stated: int) -> None:
-        """Record an optimizer's step; ``stated`` are tokens, epoch and flop."""
+    def after_step(self, optimizer: Any, values: Mapping[str, float], **counters: int) -> None:
+        """Record an optimizer step; ``counters`` are tokens, epoch and flop."""
         recorder, facts = self._get_recorder(), dict[str, Any]()
         try:
             with recorder.measure():
                 place = next(number for number, known in self._list_optimizers() if known is optimizer)
                 groups = enumerate(optimizer.param_groups[:_GROUPS_MAX])
-                rates = {f"lr/{place}/{number}": float(one.get("lr", 0.0)) for number, one in groups}
+                rates = {f"lr/{place}/{number}": float(group.get("lr", 0.0)) for number, group in groups}
                 gathered = self._gather and bool(self.sharding)  # later the ranks cannot gather them again
                 facts |= {
                     "params": self._read(self.state(), cast=gathered) if recorder.level else None,
                     "batch": self.inputs.take(), "values": {**values, **rates}, "gradients": self._gradient_state,
-                    "optimizer": self._list_states(), "rng": rng_digest(), **stated,
+                    "optimizer": self._list_states(), "rng": rng_digest(), **counters,
                 }  # fmt: skip
         except Exception as error:  # noqa: BLE001  a fault of ours costs this step's record: it becomes a gap
             recorder.fault(error)
@@ -222,12 +220,12 @@ class Training:
         recorder.step(**facts)
 
     def skip(self, values: Mapping[str, float], epoch: int) -> None:
-        """Record that an optimizer was not called, since the gradients had overflowed."""
+        """Record a step that GradScaler skipped because the gradients overflowed."""
         reason = "the gradients overflowed"
         self._get_recorder().skip(batch=self.inputs.take(), values=values, reason=reason, epoch=epoch)
 
     def checkpoint(self) -> None:
-        """Record that the state as it is now was kept."""
+        """Record that a checkpoint of the current state was saved."""
         state = None if self.unwatched else self._read(self.state(), cast=True)
         self._get_recorder().checkpoint(state, self._list_states())
 
@@ -262,10 +260,8 @@ class Training:
                 self.add_casts()
 
     def end(self) -> None:
-        """Take no further step."""
+        """Mark the training as ended."""
         self._over = True
-
-    # --- inside --------------------------------------------------------------------------------------
 
     def _get_recorder(self) -> Recorder:
         if self.recorder is None:
@@ -289,8 +285,8 @@ class Training:
         return read_state(tensors, hash_cast)
 
     def _list_optimizers(self) -> list[tuple[int, Any]]:
-        there = [(place, one()) for place, one in enumerate(self._optimizers)]
-        return [(place, optimizer) for place, optimizer in there if optimizer is not None]
+        optimizers = [(place, reference()) for place, reference in enumerate(self._optimizers)]
+        return [(place, optimizer) for place, optimizer in optimizers if optimizer is not None]
 
     def _list_states(self) -> State | None:
         if "optimizer" not in self._commits:
@@ -311,4 +307,4 @@ def _describe_change(changed: Sequence[str]) -> str:
 
 def find_ids(optimizer: Any) -> set[int]:
     """Return the ids of the parameters that an optimizer updates."""
-    return {id(one) for group in optimizer.param_groups for one in group["params"]}
+    return {id(parameter) for group in optimizer.param_groups for parameter in group["params"]}

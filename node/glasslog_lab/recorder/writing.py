@@ -1,7 +1,7 @@
-"""The recorder's background thread: chains events, writes them, ends segments.
+"""The recorder's background thread, which chains events, writes them to the journal and ends segments.
 
-What cannot be written is lost, and said to be: step numbers show what is missing, and the next record that can be
-written is preceded by a declared gap (specs/custody.md, C5). Nothing here ever stops.
+A write failure never stops the thread. The event is lost, and the next record that can be written is preceded by a
+declared gap (specs/custody.md, C5).
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from glasslog_lab.recorder.outcome import note
 
 QUEUE_MAX = 4_096
 SYNC_SECONDS = 1.0
-_LAST = EventKind.CHECKPOINT, EventKind.CLOSE  # end the segment of the step they are about, also where it is full
+_LAST = EventKind.CHECKPOINT, EventKind.CLOSE  # these join their step's segment even if it is full
 
 
 class Writer:
-    """Owns the chain. ``put`` never blocks; ``finish`` waits a bounded time."""
+    """The background writer that owns the hash chain. ``put`` never blocks; ``finish`` has a timeout."""
 
     def __init__(self, chain: Chain, file: JournalFile, *, every: int, seconds: float) -> None:
         self.counts = Counts()
@@ -35,17 +35,17 @@ class Writer:
         self._stepped = False
         self._lost = 0  # events that found the queue full
         self._finished = False
-        self._kept = False  # the last record is a checkpoint: its parameters are the end of a segment
+        self._at_checkpoint = False  # the last record is a checkpoint, which ends the segment
         self._synced = self._ended = time.monotonic()
         self._thread = self._start()
 
     @property
     def end(self) -> RunEnd:
-        """The run as far as it is written."""
+        """The summary of the run up to the last written record."""
         return end_of(self._chain, self.counts)
 
     def put(self, event: Event) -> None:
-        """Hand over an event; where the queue is full it becomes part of a gap."""
+        """Queue an event. If the queue is full, the event becomes part of a gap."""
         if self._finished:
             self._finished, self._thread = False, self._start()
         try:
@@ -120,25 +120,28 @@ class Writer:
             try:
                 self._record(event)
             except Exception:
-                self._lost += event.kind not in (EventKind.STEP, EventKind.CLOSE)  # whose absence their numbers show
+                self._lost += event.kind not in (
+                    EventKind.STEP,
+                    EventKind.CLOSE,
+                )  # missing steps show in the step numbers
                 raise
         self._do_due()
 
     def _record(self, event: Event) -> None:
         if not self._file.is_open:
             self._file.open(self._chain.start)
-        for one in self._bridge(event):
-            data = self._chain.make(one)
+        for link in self._with_gaps(event):
+            data = self._chain.make(link)
             self._file.append(RECORD, data)
-            self._chain.accept(one, data)
-            self.counts += count_event(one)
-            self._kept = one.kind is EventKind.CHECKPOINT
+            self._chain.accept(link, data)
+            self.counts += count_event(link)
+            self._at_checkpoint = link.kind is EventKind.CHECKPOINT
         if event.kind is EventKind.STEP and not self._stepped:
             self._stepped = True
             note("recorded", str(self._file.path.absolute().parent))
 
-    def _bridge(self, event: Event) -> Iterator[Event]:
-        """Yield the event, behind a declared gap where steps before it are missing."""
+    def _with_gaps(self, event: Event) -> Iterator[Event]:
+        """Yield the event, preceded by any resume, rollback or gap needed to keep the chain consistent."""
         chain = self._chain
         due = event.step - (
             event.kind in (EventKind.STEP, EventKind.SKIP, EventKind.GAP, EventKind.RESUME, EventKind.ROLLBACK)
@@ -157,7 +160,7 @@ class Writer:
 
     def _do_due(self) -> None:
         now, chain = time.monotonic(), self._chain
-        if self._kept or chain.closed or (chain.pending and now - self._ended >= self._seconds):
+        if self._at_checkpoint or chain.closed or (chain.pending and now - self._ended >= self._seconds):
             self._end_segment()
         if now - self._synced >= SYNC_SECONDS:
             self._synced = now
@@ -168,7 +171,7 @@ class Writer:
             now = int(time.time())
             self._file.append(BOUNDARY, self._chain.open_segment(now).encode())
             self._chain.end_segment(now)
-        self._kept = False
+        self._at_checkpoint = False
         self._ended = time.monotonic()
         self._file.sync()
 

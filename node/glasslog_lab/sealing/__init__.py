@@ -1,1 +1,1 @@
-"""What a lab keeps to itself: the vault of sealed content, envelopes, escrow, the clock (specs/secrecy.md)."""
+"""The private side of commitments: the vault, encrypted envelopes, key escrow, heartbeats (specs/secrecy.md)."""

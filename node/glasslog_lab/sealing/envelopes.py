@@ -1,4 +1,4 @@
-"""Making keys, envelopes and shares: the parts that need randomness (specs/secrecy.md, X8 and X12)."""
+"""Generate recipient keys, encrypted envelopes and Shamir escrow shares (specs/secrecy.md, X8 and X12)."""
 
 from __future__ import annotations
 
@@ -28,28 +28,24 @@ from glasslog_host.installation import advise_extra
 
 
 class _Sharing(Protocol):
-    """What the library has: shares of 16 bytes, any ``k`` of which combine."""
+    """The interface of pycryptodome's Shamir secret sharing: any ``k`` 16-byte shares recover the secret."""
 
     def split(self, k: int, n: int, secret: bytes) -> list[tuple[int, bytes]]: ...
     def combine(self, shares: list[tuple[int, bytes]]) -> bytes: ...
 
 
-_HALF = 16  # what the library's field, GF(2^128), holds
+_HALF = 16  # the size of an element of the library's field, GF(2^128)
 
 
 def new_reader_key(name: str) -> ReaderKey:
-    """Return a new key of a reader: an auditor or a custodian.
-
-    Raises:
-        OperatingError: SEAL-08, the name is none.
-    """
+    """Generate a key for an auditor or escrow custodian; raise SEAL-08 if the name is invalid."""
     if not codec.is_name(name):
-        raise OperatingError("SEAL-08", f"{name[:80]!r} is no name", "use 1 to 63 of a-z 0-9 . -")
+        raise OperatingError("SEAL-08", f"{name[:80]!r} is not a valid name", "use 1 to 63 of a-z 0-9 . -")
     return ReaderKey(name, secrets.token_bytes(X25519_BYTES), secrets.token_bytes(MLKEM_SEED_BYTES))
 
 
 def seal_to(reader: Reader, purpose: str, content: bytes) -> bytes:
-    """Return an envelope that only the reader can open."""
+    """Encrypt content so that only the given recipient can decrypt it."""
     return make_envelope(
         reader,
         purpose,
@@ -61,29 +57,21 @@ def seal_to(reader: Reader, purpose: str, content: bytes) -> bytes:
 
 
 def disclose(bundle: bytes, openings: Sequence[Opening], reader: Reader) -> bytes:
-    """Return the disclosure of these openings to a reader; they are held against the bundle's entry before.
-
-    Raises:
-        ProtocolError: BUNDLE-nn or SEAL-nn.
-    """
+    """Check openings against the bundle's entry, then encrypt both to a recipient; raises BUNDLE-nn or SEAL-nn."""
     check_openings(bundle, openings)
     return seal_to(reader, DISCLOSURE_PURPOSE, Disclosure(bundle, tuple(openings)).encode())
 
 
 def open_disclosure(data: bytes, key: ReaderKey) -> Disclosure:
-    """Return what was disclosed to this key; ``Disclosure.verify`` judges it.
-
-    Raises:
-        ProtocolError: SEAL-04, SEAL-06, SEAL-07 or SEAL-09.
-    """
+    """Decrypt a disclosure without verifying it; raises SEAL-04, SEAL-06, SEAL-07 or SEAL-09."""
     return Disclosure.decode(key.open(data, DISCLOSURE_PURPOSE))
 
 
 def split_secret(secret: bytes, label: str, needed: int, custodians: Sequence[Reader]) -> list[bytes]:
-    """Return an envelope for each custodian; any ``needed`` of the shares in them give the secret back.
+    """Split a secret into one encrypted share per custodian; any ``needed`` shares recover it.
 
     Raises:
-        OperatingError: SEAL-26, numbers that make no escrow, or one custodian named twice; SEAL-27, a library lacks.
+        OperatingError: SEAL-26 invalid threshold or duplicate custodian; SEAL-27 pycryptodome is missing.
     """
     count = len(custodians)
     if not 2 <= needed <= count <= CUSTODIANS_MAX:
@@ -104,21 +92,12 @@ def split_secret(secret: bytes, label: str, needed: int, custodians: Sequence[Re
 
 
 def open_share(data: bytes, key: ReaderKey) -> bytes:
-    """Return a custodian's share as a file that others can join.
-
-    Raises:
-        ProtocolError: SEAL-06, SEAL-07 or SEAL-10.
-    """
+    """Decrypt a custodian's share for ``join_secret``; raises SEAL-06, SEAL-07 or SEAL-10."""
     return Share.decode(key.open(data, SHARE_PURPOSE)).encode()
 
 
 def join_secret(files: Sequence[bytes]) -> tuple[str, bytes]:
-    """Return the label and the secret that these shares give back.
-
-    Raises:
-        ProtocolError: SEAL-10 to SEAL-13.
-        OperatingError: SEAL-27.
-    """
+    """Combine decrypted shares and return the label and the secret; raises SEAL-10 to SEAL-13 or SEAL-27."""
     shares = [Share.decode(data) for data in files]
     first = check_shares(shares)
     chosen = shares[: first.needed]

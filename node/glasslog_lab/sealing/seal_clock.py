@@ -1,8 +1,7 @@
-"""One sealed entry per period, run or no run, so that a lab's cadence shows nothing (specs/secrecy.md, X10).
+"""Log exactly one commitment per period, so that timing reveals nothing about a lab (specs/secrecy.md, X10).
 
-``next_move`` is a pure function of the time and two numbers; ``tick`` carries it out: queue -> one item -> outbox ->
-node. What was put into the outbox is sent again, under the same key, until it is taken, and nothing else is sent
-meanwhile: after a downtime there is one item, never several.
+``next_move`` decides and ``tick`` acts: it combines the queued items into one commitment and sends it. An
+unacknowledged commitment is resent under the same key before anything else, so downtime never causes a burst.
 """
 
 from __future__ import annotations
@@ -23,11 +22,11 @@ from glasslog_lab.sealing.vault import Vault, name_item, read_private
 PERIOD_SECONDS = 3_600
 _STATE_BYTES_MAX = 4_096
 Send = Callable[[bytes, str], None]
-"""Hands a body of sealed items to the node under an idempotency key; returns once it is durably taken."""
+"""A function that submits commitments under an idempotency key and returns once the node has stored them."""
 
 
 class Move(Enum):
-    """What a tick does."""
+    """The action that a tick takes."""
 
     REST = "this period has its entry"
     RESEND = "send again what was not acknowledged"
@@ -36,14 +35,14 @@ class Move(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ClockState:
-    """``period`` of the last entry that was taken, from 0 at 1970; ``waiting``: the ID in the outbox."""
+    """The last ``period`` (counted from 1970) with an accepted entry, and the ID ``waiting`` to be acknowledged."""
 
     period: int
     waiting: str | None
 
 
 def next_move(now: int, period_seconds: int, state: ClockState) -> tuple[Move, int]:
-    """Return what to do at ``now`` (seconds), and in which period; a clock set back makes it rest."""
+    """Return the action due at Unix time ``now``, and the period. A clock that was set back causes no action."""
     period = now // period_seconds
     if period <= state.period:
         return Move.REST, period
@@ -51,21 +50,16 @@ def next_move(now: int, period_seconds: int, state: ClockState) -> tuple[Move, i
 
 
 def queue_item(vault: Vault, item: bytes) -> None:
-    """Put a sealed item, which the vault keeps already, among those of the next period.
-
-    Raises:
-        OperatingError: FILE-08.
-    """
+    """Queue a commitment that is already in the vault for the next period's entry; raises FILE-08."""
     make_private_folder(vault.path / "queue")
     write_private(vault.path / "queue" / name_item(item), item)
 
 
 def tick(vault: Vault, now: int, send: Send, *, period_seconds: int = PERIOD_SECONDS) -> Move:
-    """Do what is due at ``now`` (seconds since 1970). To be called at least once a period, by a timer.
+    """Take the action due at Unix time ``now``. A timer must call this at least once per period.
 
     Raises:
-        OperatingError: SEAL-28, the clock's state or queue is damaged; FILE-nn; whatever ``send`` raises, and then the
-            next tick sends the same again.
+        OperatingError: SEAL-28 damaged state or queue; FILE-nn; any error of ``send``, which the next tick retries.
     """
     state = _read_state(vault)
     move, period = next_move(now, period_seconds, state)
@@ -79,7 +73,7 @@ def tick(vault: Vault, now: int, send: Send, *, period_seconds: int = PERIOD_SEC
             destroy(vault.path / "queue" / name_item(item))
     else:
         name = state.waiting or ""
-        for item in vault.read(name).members:  # a crash may have come before they left the queue
+        for item in vault.read(name).members:  # a crash may have left them in the queue
             destroy(vault.path / "queue" / name_item(item))
     send(vault.read(name).content.item, f"period-{name}")
     _write_state(vault, ClockState(period, None))
@@ -96,7 +90,7 @@ def _queued(vault: Vault) -> list[bytes]:
         try:
             decode_item(item)
         except DecodeError as error:
-            raise OperatingError("SEAL-28", f"{path} is no sealed item") from error
+            raise OperatingError("SEAL-28", f"{path} is not a valid commitment") from error
         items.append(item)
     return items
 
@@ -106,10 +100,10 @@ def _read_state(vault: Vault) -> ClockState:
     if data is None:
         return ClockState(-1, None)
     with suppress(TypeError, ValueError, KeyError, RecursionError):
-        said: dict[str, Any] = json.loads(data)
-        if type(said["period"]) is int and isinstance(said["waiting"], str | None):
-            return ClockState(**said)
-    step = "wait out the period, then delete it: two entries in one period would show"
+        fields: dict[str, Any] = json.loads(data)
+        if type(fields["period"]) is int and isinstance(fields["waiting"], str | None):
+            return ClockState(**fields)
+    step = "delete it after this period ends: two entries in one period would stand out"
     raise OperatingError("SEAL-28", f"{vault.path}/clock.json is damaged", step)
 
 

@@ -1,13 +1,12 @@
-"""The vault: what a lab has sealed, kept so that it can be opened, and forgotten for good (specs/secrecy.md, X7).
+"""Encrypted storage for the content behind a lab's commitments, with erasure (specs/secrecy.md, X7).
 
 ``vault.key``        32 bytes, wraps the entries' keys
 ``keys/ID``          an entry's key, wrapped
 ``entries/ID``       the entry's secret and content, encrypted with that key
-``tombstones.log``   what was erased, and when
+``tombstones.log``   erased IDs, with the time
 
-ID is the SHA-256 of the sealed item, cut to 16 bytes, in hexadecimal. To erase an entry is to destroy its key: copies
-of ``entries/`` are then unreadable wherever they are. So back up ``entries/`` freely and ``keys/`` never; escrow
-``vault.key`` or single keys instead.
+ID is the first 16 bytes of the commitment's SHA-256, in hexadecimal. Erasing an entry destroys its key, which makes
+every copy of the entry unreadable. So back up ``entries/`` but never ``keys/``; escrow ``vault.key`` or single keys.
 """
 
 from __future__ import annotations
@@ -53,13 +52,13 @@ _WHOLE, _FIELDS, _PERIOD = "whole", "fields", "period"
 
 
 def name_item(item: bytes) -> str:
-    """Return the ID of a sealed item. It tells nothing of the content: the item is salted."""
+    """Return a commitment's vault ID. It reveals nothing about the content, because commitments are salted."""
     return sha256(item).hexdigest()[:32]
 
 
 @dataclass(frozen=True, slots=True)
 class Kept:
-    """An entry as the vault has it: its ID and content; of a period the sealed items of its members."""
+    """A decrypted vault entry. For a period's entry, ``members`` are the commitments that it combines."""
 
     id: str
     form: str
@@ -68,21 +67,23 @@ class Kept:
     members: tuple[bytes, ...] = ()
 
     def openings(self, names: list[str] | None) -> tuple[Opening, ...]:
-        """Return what opens these fields, or all.
+        """Return the openings of the named fields, or of all.
 
         Raises:
-            OperatingError: SEAL-25, the statement was sealed whole.
-            DecodeError: SEAL-25, there is no such field.
+            OperatingError: SEAL-25 the attestation was committed as a whole.
+            DecodeError: SEAL-25 there is no such field.
         """
         if isinstance(self.content, WholeContent):
             if names:
-                raise OperatingError("SEAL-25", "the statement was sealed whole", "open all of it: name no field")
+                raise OperatingError(
+                    "SEAL-25", "the attestation was committed as a whole", "omit the fields to reveal it"
+                )
             return (self.content.opening,)
         return self.content.openings(names or None)
 
 
 class Vault:
-    """A lab's vault on disk. Nothing in it is ever rewritten; one process at a time writes."""
+    """A lab's vault on disk. Entries are immutable, and only one process may write at a time."""
 
     def __init__(self, path: Path, key: bytes) -> None:
         self.path = path
@@ -90,11 +91,7 @@ class Vault:
 
     @classmethod
     def create(cls, path: Path, key: bytes | None = None) -> Self:
-        """Make an empty vault, or give one that has lost it its ``key`` back.
-
-        Raises:
-            OperatingError: FILE-10, there is a key already; FILE-08, it cannot be written.
-        """
+        """Create an empty vault, or restore a lost ``key``; raises FILE-10 if a key exists, or FILE-08."""
         for folder in (path, path / "keys", path / "entries"):
             make_private_folder(folder)
         write_private(path / "vault.key", key or secrets.token_bytes(32))
@@ -102,48 +99,38 @@ class Vault:
 
     @classmethod
     def open(cls, path: Path) -> Self:
-        """Open a vault.
+        """Open an existing vault.
 
         Raises:
-            OperatingError: FILE-01, there is none; SEAL-20, it has no key, or others can read it; SEAL-23, its key is
-                none.
+            OperatingError: FILE-01 no vault; SEAL-20 its key is missing or not private; SEAL-23 its key is malformed.
         """
         key = read_private(path / "vault.key", 64)
         if key is None:
             if not path.exists():
-                new = f"make one: {format_command('vault', 'new', path)}"
+                new = f"create one: {format_command('vault', 'new', path)}"
                 raise OperatingError("FILE-01", f"there is no vault {path}", new)
-            raise OperatingError("SEAL-20", f"{path} has no vault.key", _restoring(path))
+            raise OperatingError("SEAL-20", f"{path} has no vault.key", _advise_restore(path))
         if len(key) != 32:
-            raise OperatingError("SEAL-23", f"{path}/vault.key is not 32 bytes", _restoring(path))
+            raise OperatingError("SEAL-23", f"{path}/vault.key is not 32 bytes", _advise_restore(path))
         return cls(path, key)
 
     def keep(self, statement: Statement, *, whole: bool = False) -> tuple[str, bytes]:
-        """Seal a statement: keep it durably, then return its ID and the item for the node.
+        """Commit to an attestation and store it durably; return its ID and the commitment to submit.
 
         Raises:
-            DecodeError: SEAL-02, SEAL-03 or STMT-nn, it cannot be sealed so.
+            DecodeError: SEAL-02, SEAL-03 or STMT-nn if it cannot be committed in this form.
             OperatingError: FILE-08.
         """
         content = seal_statement(statement, secrets.token_bytes(32), whole=whole)
         return self._store(_WHOLE if whole else _FIELDS, content, statement)
 
     def keep_period(self, items: list[bytes]) -> tuple[str, bytes]:
-        """Seal what a period has, which may be nothing (X10).
-
-        Raises:
-            DecodeError: SEAL-03, too many members.
-            OperatingError: FILE-08.
-        """
+        """Commit to a period's queued items, possibly none (X10); raises SEAL-03 if too many, or FILE-08."""
         content = seal_period(items, secrets.token_bytes(32))
         return self._store(_PERIOD, content, [*items])
 
     def read(self, name: str) -> Kept:
-        """Return an entry.
-
-        Raises:
-            OperatingError: SEAL-21 unknown, SEAL-22 erased, SEAL-23 damaged or of another vault.
-        """
+        """Decrypt an entry; raises SEAL-21 if unknown, SEAL-22 if erased, SEAL-23 if damaged or from another vault."""
         wrapped = read_private(self._key_path(name), _KEY_BYTES_MAX)
         data = read_private(self.path / "entries" / name, _ENTRY_BYTES_MAX)
         if wrapped is None and name in self.erased():
@@ -151,25 +138,17 @@ class Vault:
         if wrapped is None or data is None:
             raise self._refuse(f"the vault has no entry {name}")
         try:
-            return _decode_kept(name, SecretBox(self._box.decrypt(wrapped)).decrypt(data))
+            return _decode_entry(name, SecretBox(self._box.decrypt(wrapped)).decrypt(data))
         except (CryptoError, ProtocolError, ValueError) as error:
-            raise OperatingError("SEAL-23", f"entry {name} is damaged, or of another vault") from error
+            raise OperatingError("SEAL-23", f"entry {name} is damaged, or belongs to another vault") from error
 
     def read_key(self, name: str) -> bytes:
-        """Return the key of one entry, for escrow.
-
-        Raises:
-            OperatingError: as ``read``.
-        """
+        """Return one entry's key, for escrow; raises as ``read``."""
         self.read(name)
         return self._box.decrypt(read_private(self._key_path(name), _KEY_BYTES_MAX) or b"")
 
     def restore_key(self, name: str, key: bytes) -> None:
-        """Give one entry its key back, out of escrow.
-
-        Raises:
-            OperatingError: FILE-08.
-        """
+        """Restore one entry's key from escrow; raises FILE-08."""
         write_private(self._key_path(name), self._box.encrypt(key))
 
     @property
@@ -178,12 +157,9 @@ class Vault:
         return bytes(self._box)
 
     def erase(self, name: str, *, at: str) -> None:
-        """Destroy an entry's key and then its content; ``at`` is the time for the tombstone (RFC 3339).
+        """Destroy an entry's key and then its content; ``at`` is the RFC 3339 time for the tombstone.
 
-        The tombstone is written first: if this is cut short, doing it again ends it.
-
-        Raises:
-            OperatingError: SEAL-21 unknown; FILE-08.
+        The tombstone is written first, so a repeated call completes an interrupted one. Raises SEAL-21 or FILE-08.
         """
         if name not in self.erased():
             if not self._key_path(name).exists():
@@ -199,7 +175,7 @@ class Vault:
         return {line[0]: line[1] for line in lines if len(line) == 2}
 
     def names(self) -> Iterator[str]:
-        """Yield the IDs that can be opened."""
+        """Yield the IDs of the entries that have not been erased."""
         gone = self.erased()
         for path in sorted((self.path / "keys").iterdir()):
             if _ID.fullmatch(path.name) and path.name not in gone:
@@ -214,19 +190,19 @@ class Vault:
 
     def _key_path(self, name: str) -> Path:
         if not _ID.fullmatch(name):
-            raise self._refuse(f"{name[:80]!r} is no ID of 32 hexadecimal digits")
+            raise self._refuse(f"{name[:80]!r} is not an ID of 32 hexadecimal digits")
         return self.path / "keys" / name
 
     def _refuse(self, fact: str) -> OperatingError:
         return OperatingError("SEAL-21", fact, format_command("vault", "list", self.path))
 
 
-def _restoring(path: Path) -> str:
-    step = format_command("escrow", "join", "SHARES", vault=path)
-    return f"restore its key: {step}, where SHARES are those that its custodians opened"
+def _advise_restore(path: Path) -> str:
+    step = format_command("vault", "escrow", "combine", "SHARES", vault=path)
+    return f"restore its key: {step}, where SHARES are the shares that its custodians decrypted"
 
 
-def _decode_kept(name: str, data: bytes) -> Kept:
+def _decode_entry(name: str, data: bytes) -> Kept:
     reader = ArrayReader.parse(data, "vault entry", size_max=_ENTRY_BYTES_MAX)
     domain, form = reader.text("domain", most=64), reader.text("form", most=16)
     secret, encoded = reader.bytes("secret", exactly=32), reader.bytes("content", most=_ENTRY_BYTES_MAX)
@@ -236,26 +212,26 @@ def _decode_kept(name: str, data: bytes) -> Kept:
     if form == _PERIOD:
         listed = ArrayReader.parse(encoded, "members", size_max=_ENTRY_BYTES_MAX)
         members = tuple(listed.bytes("member", most=128) for _ in range(listed.left))
-        kept = Kept(name, form, seal_period(members, secret), None, members)
+        entry = Kept(name, form, seal_period(members, secret), None, members)
     else:
         statement = decode_statement(encoded)
         content = WholeContent(secret, encoded) if form == _WHOLE else FieldContent(secret, list_fields(statement))
-        kept = Kept(name, form, content, statement)
-    if name_item(kept.content.item) != name:
-        raise ValueError("the content is not what the ID names")
-    return kept
+        entry = Kept(name, form, content, statement)
+    if name_item(entry.content.item) != name:
+        raise ValueError("the content does not match the ID")
+    return entry
 
 
 def read_private(path: Path, size_max: int) -> bytes | None:
-    """Return the bytes of a file that only its owner can read, None where there is none.
+    """Return the bytes of a file that only its owner can read, or None if it does not exist.
 
     Raises:
-        OperatingError: SEAL-20, others can read it; FILE-01, it cannot be read, or is a link; FILE-09, it is too large.
+        OperatingError: SEAL-20 others can read it; FILE-01 unreadable or a symlink; FILE-09 too large.
     """
     try:
         with open_plain(path, follow=False) as file:
             if not is_private(file):
-                step = f"{shlex.join(['chmod', '600', str(path)])}, and think who did"
+                step = f"{shlex.join(['chmod', '600', str(path)])}, and check who may have read it"
                 raise OperatingError("SEAL-20", f"others can read {path}", step)
             data = file.read(size_max + 1)
     except FileNotFoundError:

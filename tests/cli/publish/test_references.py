@@ -213,7 +213,7 @@ def test_weights_and_indexes_are_known_by_what_is_in_them(folder: Path) -> None:
         ("FILE-01", "--model", "absent.safetensors", "there is no such file"),
         ("FILE-01", "--runs", "./absent", "there is no such file"),
         ("ATTEST-02", "--runs", "", "is empty"),
-        ("FILE-06", "--evidence", "lfs.pdf", "is a pointer of Git LFS"),
+        ("FILE-06", "--evidence", "lfs.pdf", "is a Git LFS pointer"),
         ("ATTEST-05", "--evaluations", "17", "17 is a log index, and no log is given.* --log with"),
         ("ATTEST-05", "--evaluations", "my-key/0", "my-key/0 is a log entry"),
     ],

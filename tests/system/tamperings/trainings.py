@@ -83,7 +83,7 @@ JOURNALS = (
                edit_frames(lambda made: made.pop(1))),
     JournalRow("a record stands twice", "RECORD-04", "record 0 where record 1 was expected",
                edit_frames(lambda made: made.insert(1, made[1]))),
-    JournalRow("the end of a segment is taken out", "RECORD-03", "behind record 5",
+    JournalRow("the end of a segment is taken out", "RECORD-03", "after record 5",
                edit_frames(lambda made: made.pop(4))),
     JournalRow("the start of the run is taken out", "RECORD-03", "the start of a run",
                edit_frames(lambda made: made.pop(0))),

@@ -1,6 +1,6 @@
-"""Found by every Python that ``glasslog record`` starts: the user's own ``sitecustomize`` first, then the recorder.
+"""Start-up hook for each Python under ``glasslog record``: run the user's ``sitecustomize``, then the recorder.
 
-Nothing is imported for it before the training imports torch; nothing that fails here reaches the training.
+The recorder is attached only when the script imports torch, and its failures never reach the script.
 """
 
 import sys
@@ -12,7 +12,7 @@ def _run_users_own() -> None:
     from importlib.util import module_from_spec
 
     here = Path(__file__).resolve().parent
-    spec = PathFinder.find_spec("sitecustomize", [one for one in sys.path if Path(one or ".").resolve() != here])
+    spec = PathFinder.find_spec("sitecustomize", [entry for entry in sys.path if Path(entry or ".").resolve() != here])
     if spec is not None and spec.loader is not None:
         spec.loader.exec_module(module_from_spec(spec))
 
@@ -20,7 +20,9 @@ def _run_users_own() -> None:
 def _install() -> None:
     import os
 
-    sys.path += [one for one in os.environ.get("GLASSLOG_RECORD_PATH", "").split(os.pathsep) if one not in sys.path]
+    sys.path += [
+        entry for entry in os.environ.get("GLASSLOG_RECORD_PATH", "").split(os.pathsep) if entry not in sys.path
+    ]
     from glasslog_lab.recorder.launch import install
 
     install()

@@ -132,7 +132,7 @@ WHOLE = zipped(ROW)
         (zipped(("./a.jsonl", b"{}"), ROW), "'a.jsonl' twice"),
         (zipped(("b.zip", WHOLE)), "an archive in an archive"),
         (zipped(ROW, ("b.csv", b"a\n1\n")), "holds csv and json"),
-        (zipped(("a.parquet", POINTER)), "a pointer of Git LFS"),
+        (zipped(("a.parquet", POINTER)), "a Git LFS pointer"),
         (mark(WHOLE, 8, 1), "'a.zip/a.jsonl' is encrypted"),
         (mark(WHOLE, 10, 93), "'a.zip/a.jsonl' is packed with zstd, which is not read here"),
         (WHOLE[:-30], "is cut off or damaged"),
@@ -204,7 +204,7 @@ def test_archive_that_expands_too_much_is_refused(tmp_path: Path, monkeypatch: p
         ("a.csv.gz", PAGE, "is not gzip but a web page"),
         ("a.csv.bz2", gzip.compress(b"a\n1\n", mtime=0), "is not bzip2 but compressed with gzip"),
         ("a.csv.xz", lzma.compress(b"a\n1\n" * 99)[:-40], "ends inside its compressed data"),
-        ("a.parquet", POINTER, "is a pointer of Git LFS"),
+        ("a.parquet", POINTER, "is a Git LFS pointer"),
         ("a.parquet", b"PARE" + bytes(90) + b"PARE", "encrypted"),
     ],
 )
@@ -249,7 +249,7 @@ def pack(*names: str, data: bytes = b"x") -> bytes:
 
 
 def test_tar_archive_of_pointers_is_refused(tmp_path: Path) -> None:
-    assert "'1.jpg' is a pointer of Git LFS" in refuse(tmp_path / "a.tar", pack("1.jpg", data=POINTER))
+    assert "'1.jpg' is a Git LFS pointer" in refuse(tmp_path / "a.tar", pack("1.jpg", data=POINTER))
     assert measure(tmp_path / "a.tar", pack("1.jpg", data=POINTER), reading=1).records == 1
 
 
