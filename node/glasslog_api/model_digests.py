@@ -124,7 +124,7 @@ def report_reading(location: Location, on_progress: OnProgress | None) -> Callab
     """Adapt ``on_progress`` to the thread-safe ``on_read`` callback that ``measure`` takes."""
     if on_progress is None:
         return lambda _count: None
-    from glasslog_lab.walking import find_size
+    from glasslog_lab.file_listing import find_size
     from glasslog_lab.weights.shards import list_model
 
     total, lock = 0, Lock()

@@ -21,7 +21,7 @@ from typing import Any
 from blake3 import blake3
 
 from glasslog_host.files import HAS_MODES, NOFOLLOW, PLAIN
-from glasslog_lab.walking import READ_ONLY, PlainKey
+from glasslog_lab.file_listing import READ_ONLY, PlainKey
 
 MAGIC = b"glasslog weights cache 3\n"  # increment whenever a reader's results change
 SETTLED_NS = 2_000_000_000  # the coarsest timestamp resolution in use (FAT)

@@ -31,7 +31,7 @@ from glasslog.rule_versions import FIRST, Rules
 from glasslog.statement import Statement, encode_statement
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.shell_commands import format_command
-from glasslog_lab.node_address import NodeAddress, find_node, spell_for_node
+from glasslog_lab.node_address import NodeAddress, find_node, format_node_command
 from glasslog_lab.node_connection import ClientError, NodeConnection, unexpected_response
 from glasslog_lab.spool import BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX, Spool, Waiting, is_ours, pack
 
@@ -95,7 +95,7 @@ class Receipt:
         """Return the shell command that fetches the proof of the attestation at zero-based ``position``."""
         entry = f"{self.submission}/{position}"
         if self.node is None:
-            return spell_for_node("log", "prove", entry, "-o", "bundle")
+            return format_node_command("log", "prove", entry, "-o", "bundle")
         return format_command("log", "prove", entry, "-o", "bundle", node=self.node)
 
     def describe(self) -> dict[str, Any]:
@@ -118,7 +118,9 @@ class Receipt:
         elif self.state == "taken":
             shown.append(f"durably taken by the node. Next: {self.prove(0)}, once it is published")
         else:
-            shown.append(f"kept in the spool. Next: {spell_for_node('log', 'submit', self.spool or 'SPOOL', '--wait')}")
+            shown.append(
+                f"kept in the spool. Next: {format_node_command('log', 'submit', self.spool or 'SPOOL', '--wait')}"
+            )
         return shown
 
     def _line(self, position: int, name: str) -> str:
@@ -396,8 +398,8 @@ class Client:
         if not faults or self._node.knows(item.key):
             return
         needed = format_waivers(item.waivers | {fault.waiver for fault in faults[:LISTED_MAX]})
-        waived = spell_for_node("log", "submit", self.spool.folder, *needed)
-        unchecked = spell_for_node("log", "submit", self.spool.refused_path(item), "--as-is", key=item.key)
+        waived = format_node_command("log", "submit", self.spool.folder, *needed)
+        unchecked = format_node_command("log", "submit", self.spool.refused_path(item), "--as-is", key=item.key)
         step = f"attest it again, corrected; or waive these findings: {waived}; or skip every check: {unchecked}"
         try:
             _refuse(faults, len(item.ids), step)

@@ -1,6 +1,8 @@
 """Resolve model and dataset locations: local paths, Hugging Face snapshots, ``hf://`` and object-store URLs.
 
 See specs/locations.md. ``huggingface_hub`` and ``fsspec`` are imported only for a location that needs them.
+
+Download ``hf://`` locations into the Hugging Face cache, pinned to one commit.
 """
 
 from __future__ import annotations
@@ -8,17 +10,24 @@ from __future__ import annotations
 import os
 import re
 import stat
+import sys
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import dataclass, field
+from glob import escape
+from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias
+from urllib.parse import unquote
 
-from glasslog_host.errors import refuse
-from glasslog_host.files import cannot_read, open_plain, write_atomically
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.files import cannot_read, cannot_write, open_plain, write_atomically
 from glasslog_host.text_files import quote
+from glasslog_lab.file_names import escapes_folder
 
 if TYPE_CHECKING:
     from glasslog_lab.object_stores import ObjectTree
+
 
 PROOF_NAME = "glasslog.proof"
 STANDARD_WEIGHTS = ("model.safetensors", "model.safetensors.index.json")  # what from_pretrained loads, in its order
@@ -44,6 +53,14 @@ _DOWNLOAD_METADATA = re.compile(
 )
 _VERSION_CONTROL_FILES = frozenset({".git", ".gitattributes", ".gitignore"})
 _VERSION_CONTROL_FOLDERS = (".git/", ".hg/", ".svn/")
+_HUB_URL = re.compile(
+    r"hf://(?:(?P<kind>model|dataset)s/)?(?P<repository>[\w.-]+(?:/[\w.-]+)?)"
+    r"(?:@(?P<revision>refs/(?:pr|convert)/[^/]+|[^/]+))?(?:/(?P<below>[^?]*))?",
+    re.ASCII | re.IGNORECASE,
+)
+# Includes a sentence transformer's extra layers, such as 2_Dense/, which are part of its content root.
+_WEIGHTS = re.compile(r"(?:\d+_\w+/)?model[^/]*\.safetensors(?:\.index\.json)?|\d+_\w+/pytorch_model\.bin")
+_LOG_IN = "run `hf auth login` or set HF_TOKEN"
 
 
 class HubPin(NamedTuple):
@@ -182,8 +199,6 @@ def as_location(where: Where, kind: Kind = "model", *, weights_only: bool = Fals
 
         return _resolve_path(Path(url2pathname(where[url.end() :].removeprefix("localhost"))))
     if scheme == "hf":
-        from glasslog_lab.hub import download_from_hub
-
         pin, snapshot, below = download_from_hub(text, kind, weights_only=weights_only)
         path, name = snapshot / below, (below or pin.repository).rpartition("/")[2]
         return Location(text, name, path, path.is_dir(), None if below else pin)
@@ -267,3 +282,100 @@ def _resolve_path(path: Path) -> Location:
     is_folder = os.path.isdir(path)  # noqa: PTH112  it raises nothing
     pin = _read_pin(_real_folder(path)) if is_folder else None
     return Location(text, path.name or path.resolve().name, path, is_folder, pin)
+
+
+def download_from_hub(url: str, kind: Kind, *, weights_only: bool) -> tuple[HubPin, Path, str]:
+    """Return the commit that a URL resolves to, its snapshot folder, and the path that the URL names inside it.
+
+    Raises:
+        OperatingError: LOCATION-01 malformed, LOCATION-02 not found, LOCATION-03 gated, LOCATION-04 offline or
+            unreachable; FILE-08 the cache cannot be written; EXTRA-01.
+    """
+    found = _HUB_URL.fullmatch(url)
+    if found is None or escapes_folder(f"{found['repository']}/{unquote(found['revision'] or '')}/{found['below']}"):
+        step = f"write hf://{'datasets/' if kind == 'dataset' else ''}ORG/NAME[@REVISION][/PATH], with no token in it"
+        refuse("LOCATION-01", f"{url} does not name a Hub repository", step)
+    try:
+        hub: Any = import_module("huggingface_hub")
+    except ImportError as error:
+        from glasslog_host.installation import advise_extra
+
+        raise OperatingError("EXTRA-01", f"{url} needs the package huggingface_hub", advise_extra("lab")) from error
+    repository, below = found["repository"], (found["below"] or "").strip("/")
+    repo_type: Kind = "dataset" if (found["kind"] or "").lower() == "dataset" else "model"
+    revision = unquote(found["revision"]) if found["revision"] else None
+    try:
+        pinned = hub.resolve_revision(repository, repo_type=repo_type, revision=revision)
+        pin = HubPin(repository, pinned.resolved, repo_type)
+        patterns = _choose_files(hub, pin, below, weights_only=weights_only)
+        with nullcontext() if sys.stderr.isatty() else hub.utils.disable_progress_bars():
+            snapshot = hub.snapshot_download(repository, repo_type=repo_type, revision=pinned, allow_patterns=patterns)
+    except OperatingError:
+        raise
+    except Exception as error:
+        raise _explain_hub_error(hub, error, url, is_other_kind=kind == "dataset" and repo_type == "model") from error
+    return pin, Path(snapshot), below
+
+
+def _choose_files(hub: Any, pin: HubPin, below: str, *, weights_only: bool) -> list[str] | None:  # noqa: ANN401  the lazily imported module
+    """Return patterns for the files to download; None for all."""
+    try:
+        names = [
+            file.path for file in hub.get_cached_repo_tree(pin.repository, repo_type=pin.kind, revision=pin.commit)
+        ]
+    except import_module("huggingface_hub.errors").CachedRepoTreeNotFoundError:
+        # Without the commit's file list, an offline client would pass off a partial snapshot as the repository.
+        if weights_only and hub.is_offline_mode():
+            return None
+        names = hub.list_repo_files(pin.repository, repo_type=pin.kind, revision=pin.commit)
+    if below in names:
+        # An index, a shard or an ONNX graph needs the files beside it.
+        folder = below[: below.rfind("/") + 1]
+        if (whole := re.fullmatch(r"(.*)-\d+-of-\d+(\.[^/]+)", below)) is not None and pin.kind == "model":
+            return [f"{escape(whole[1])}-*-of-*{escape(whole[2])}"]
+        if below.endswith(".index.json"):
+            return [escape(below), f"{escape(folder)}*{Path(below.removesuffix('.index.json')).suffix}"]
+        return [f"{escape(folder)}*" if below.lower().endswith(".onnx") else escape(below)]
+    if below:
+        if not any(name.startswith(f"{below}/") for name in names):
+            refuse("LOCATION-02", f"{pin.url} has no file or folder {below}", "check the path and the revision")
+        return [f"{escape(below)}/*"]
+    if weights_only and any(name in names for name in STANDARD_WEIGHTS):
+        is_offline = hub.is_offline_mode()  # from_pretrained may have cached the weights without the rest
+        return [
+            escape(name) for name in names if _WEIGHTS.fullmatch(name) or (not is_offline and is_configuration(name))
+        ]
+    return None
+
+
+def _explain_hub_error(hub: Any, error: Exception, url: str, *, is_other_kind: bool) -> OperatingError:  # noqa: ANN401  the lazily imported module
+    """Convert a huggingface_hub exception into an error that names the cause."""
+    errors: Any = import_module("huggingface_hub.errors")
+    cause: BaseException = error
+    while isinstance(cause, errors.LocalEntryNotFoundError | errors.RevisionResolutionError) and cause.__cause__:
+        cause = cause.__cause__
+    status: int | None = getattr(getattr(cause, "response", None), "status_code", None)
+    if isinstance(cause, errors.HFValidationError):
+        code, fact, step = "LOCATION-01", f"{url} is not a valid repository name: {cause}", None
+    elif isinstance(cause, errors.GatedRepoError):
+        code, fact, step = "LOCATION-03", f"{url} is gated", f"request access on its Hub page, then {_LOG_IN}"
+    elif isinstance(cause, errors.RevisionNotFoundError):
+        code, fact, step = (
+            "LOCATION-02",
+            f"{url}: the repository has no such revision",
+            "check the branch, tag or commit",
+        )
+    elif isinstance(cause, errors.RepositoryNotFoundError) or status == 404:
+        code, fact = "LOCATION-02", f"{url} does not exist on the Hub, or is private"
+        step = f"for a dataset repository, write hf://datasets/{url[5:]}" if is_other_kind else None
+    elif status in {401, 403}:
+        code, fact, step = "LOCATION-03", f"the Hub denied access to {url} (HTTP {status})", _LOG_IN
+    elif hub.is_offline_mode():
+        code, fact = "LOCATION-04", f"offline mode is on, and the cache has no complete copy of {url}"
+        step = "unset HF_HUB_OFFLINE, or give the path of a downloaded folder or snapshot"
+    elif isinstance(cause, OSError) and status is None and cause.strerror:
+        return cannot_write("the Hugging Face cache", cause, "make room there, or set HF_HUB_CACHE to another folder")
+    else:  # the client's own text may quote a signed download URL
+        reason = f"HTTP {status}" if status else type(cause).__name__
+        code, fact, step = "LOCATION-04", f"cannot download {url}: {reason}", "check the network and HF_ENDPOINT"
+    return OperatingError(code, fact, step)

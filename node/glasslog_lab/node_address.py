@@ -34,7 +34,7 @@ def find_node(node: str, token_file: Path | None = None) -> NodeAddress:
     return NodeAddress(found.url, _read_token(token_file or found.token_file))
 
 
-def spell_for_node(*words: object, **options: object) -> str:
+def format_node_command(*words: object, **options: object) -> str:
     """Format a command for an unknown node, with a CONFIG placeholder and its explanation."""
     return f"{format_command(*words, **options, node='CONFIG')}, where CONFIG is your node's configuration file"
 

@@ -20,7 +20,7 @@ from urllib.parse import unquote, urlsplit
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.names import leads_out
+from glasslog_lab.file_names import escapes_folder
 
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
@@ -130,7 +130,7 @@ class StoredObject(NamedTuple):
         """
         if not self.is_regular:
             refuse("FILE-03", f"{self} is not a regular file")
-        if leads_out(self.name) or not {"", "."}.isdisjoint(self.name.split("/")):
+        if escapes_folder(self.name) or not {"", "."}.isdisjoint(self.name.split("/")):
             refuse("FILE-04", f"{self} has a key that is not a relative file path", "rename or delete the object")
         return self
 

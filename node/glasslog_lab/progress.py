@@ -19,7 +19,7 @@ Steps: TypeAlias = Callable[[str, int, int], None]
 """A progress callback, called with the stage's name, the steps done and the total."""
 
 
-def tell_nobody(_stage_name: str, _done: int, _total: int) -> None:
+def ignore_progress(_stage_name: str, _done: int, _total: int) -> None:
     """Ignore progress."""
 
 
@@ -104,8 +104,8 @@ def show_progress(measure: Callable[[], int]) -> Generator[Callable[[int], None]
 def show_reading(where: Where) -> Generator[Callable[[int], None]]:
     """Show how much of a model was read; yield the ``on_read`` for ``measure``."""
     from glasslog_host.errors import OperatingError
+    from glasslog_lab.file_listing import find_size
     from glasslog_lab.locations import as_location
-    from glasslog_lab.walking import find_size
     from glasslog_lab.weights.shards import list_model
 
     location = as_location(where)
@@ -136,7 +136,7 @@ def show_transfer(total: int) -> Generator[Callable[[int], None]]:
 def show_steps() -> Generator[Steps]:
     """Yield a progress callback that draws a step counter on a terminal."""
     if not sys.stderr.isatty():
-        yield tell_nobody
+        yield ignore_progress
         return
     from rich import progress
     from rich.console import Console

@@ -16,7 +16,7 @@ from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder.digests import content_root
 from glasslog_lab.recorder.inputs import BaseInput, read_inputs
 from glasslog_lab.recorder.journal import read_journal
-from glasslog_lab.recorder.states import read_states
+from glasslog_lab.recorder.tensor_lists import read_states
 from glasslog_lab.recorder.torch import Attached, attach, find_model, list_tensors
 from glasslog_lab.weights.measure import measure
 

@@ -21,7 +21,7 @@ from glasslog.statement import from_json
 from glasslog_cli.app import build_app
 from glasslog_lab.derivation.linking import Weights, redo
 from glasslog_lab.recorder.journal import read_journal
-from glasslog_lab.recorder.states import states_folder
+from glasslog_lab.recorder.tensor_lists import states_folder
 from glasslog_lab.weights.measure import measure
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")

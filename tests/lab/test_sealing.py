@@ -32,8 +32,8 @@ from glasslog_cli.publish import vault as cli
 from glasslog_host.entry_preview import show_entry
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import destroy, make_private_folder, write_private
-from glasslog_lab.sealing import envelopes, seal_clock
-from glasslog_lab.sealing.seal_clock import ClockState, Move, next_move, queue_item, tick
+from glasslog_lab.sealing import envelopes, heartbeat
+from glasslog_lab.sealing.heartbeat import ClockState, Move, next_move, queue_item, tick
 from glasslog_lab.sealing.vault import Vault, name_item
 from support.audit_ledger import LAB, World, make_sealed_entry, make_statement, make_world
 from support.example_counts import few
@@ -367,7 +367,7 @@ def test_crash_between_sealing_and_emptying_the_queue_doubles_nothing(
     def stop(_path: Path) -> bool:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(seal_clock, "destroy", stop)
+    monkeypatch.setattr(heartbeat, "destroy", stop)
     with pytest.raises(KeyboardInterrupt):
         tick(vault, 0, node)
     monkeypatch.undo()

@@ -31,7 +31,6 @@ from glasslog_api.attest.submission import Attestation, Submitter
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_lab.cache import Cache, find_cache_folder
-from glasslog_lab.collecting import collecting_seldom
 from glasslog_lab.datasets.attestation import build_statement, check_facts, needs_manifest
 from glasslog_lab.datasets.croissant import open_croissant
 from glasslog_lab.datasets.facts import Facts, read_croissant_facts, read_facts, read_size
@@ -46,6 +45,7 @@ from glasslog_lab.datasets.measure import (
 from glasslog_lab.datasets.options import ReadOptions
 from glasslog_lab.datasets.software import describe_native_extension
 from glasslog_lab.detection.overlap.ngram_index import ENOUGH, ONE_IN, IndexMaker, IndexSummary, list_indexes
+from glasslog_lab.file_listing import reduced_gc
 from glasslog_lab.locations import Location, as_location, is_url
 
 if TYPE_CHECKING:
@@ -143,7 +143,7 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
         places := make_sources(log, policy, node, token_file, spool, notes), wait, as_is, dry_run, waive
     )
     facts, croissant, index, secret, case = map(optional_path, (facts, croissant, index, secret, case))
-    with translate_errors(), collecting_seldom():
+    with translate_errors(), reduced_gc():
         _check_outputs(submitter, secret, plain=plain)
         ngrams = _plan_overlap(case, places, one_in, from_index, overlap=overlap)
         declared = _declare(

@@ -32,7 +32,7 @@ from glasslog_host.errors import refuse
 from glasslog_host.files import write_atomically
 from glasslog_host.text_files import quote
 from glasslog_lab.cache import Cache, find_cache_folder
-from glasslog_lab.collecting import collecting_seldom
+from glasslog_lab.file_listing import reduced_gc
 from glasslog_lab.locations import Location, as_location
 from glasslog_lab.weights.attestation import check_facts, check_room, make_model, make_model_attestation
 from glasslog_lab.weights.files import list_files, open_file
@@ -129,7 +129,7 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
     reader = _Reader(list_values(digests), main, weights, reading, follow_links, as_files, cache, on_progress)
     outputs = _Outputs(*map(optional_path, (tensors, manifest, step_proof, recipe)))
     request = OriginRequest(optional_path(run), list_values(made_from), operation, outputs.step_proof, outputs.recipe)
-    with translate_errors(), collecting_seldom():
+    with translate_errors(), reduced_gc():
         return _attest(model, facts, request, reader, outputs, submitter=submitter, notes=notes)
 
 

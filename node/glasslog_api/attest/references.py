@@ -25,7 +25,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import format_command
 from glasslog_lab.formats.reading import DIGEST_HEX
 from glasslog_lab.locations import as_location, mask_credentials
-from glasslog_lab.unfetched import POINTER_BYTES_MAX, recognise_pointer
+from glasslog_lab.placeholder_files import POINTER_BYTES_MAX, recognise_pointer
 
 if TYPE_CHECKING:
     from glasslog.predicates.references import ReferenceTarget
@@ -357,7 +357,7 @@ def parse_resource(word: str) -> Resource:
         return resource
     path = Path(word)
     if path.is_file():
-        from glasslog_lab.evidence import digest_file
+        from glasslog_lab.sealing.original_documents import digest_file
 
         digest = bytes.fromhex(digest_file(path))
         if path.stat().st_size <= POINTER_BYTES_MAX and (pointer := recognise_pointer(path.read_bytes())) is not None:

@@ -36,7 +36,7 @@ from glasslog_api.logged_releases import (
 from glasslog_api.publish.provenance import Provenance
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.recorder.statements import RunDetails, journal_statements
+from glasslog_lab.recorder.attestations import RunDetails, journal_statements
 from glasslog_lab.weights.attestation import make_model, make_model_attestation
 from glasslog_lab.weights.measure import ModelMeasurement
 from glasslog_reader.searching.query import Entry

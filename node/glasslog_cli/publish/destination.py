@@ -25,7 +25,7 @@ from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.files import write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_lab.node_address import NodeAddress as Address
-from glasslog_lab.node_address import find_node, spell_for_node
+from glasslog_lab.node_address import find_node, format_node_command
 
 if TYPE_CHECKING:
     from glasslog.gate.faults import Waive
@@ -393,7 +393,7 @@ def _lines(items: Sequence[bytes], receipts: Sequence[Receipt], to: Destination)
     if to.output is None:
         return [*lines, "Next: submit it with --node ADDRESS, or queue it with --spool FOLDER"]
     waivers = ["--as-is"] if to.as_is else [word for waiver in to.waive or () for word in ("--waive", waiver)]
-    format_step = format_command if _has_default_node() else spell_for_node
+    format_step = format_command if _has_default_node() else format_node_command
     return [*lines, f"Next: {format_step('log', 'submit', to.output, '--wait', *waivers)}"]
 
 

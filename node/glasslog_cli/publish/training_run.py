@@ -24,6 +24,15 @@ from glasslog_cli.publish.destination import Destination, emit, publish_option, 
 from glasslog_host.errors import OperatingError
 from glasslog_lab.progress import show_stages
 from glasslog_lab.recorder import Recorder
+from glasslog_lab.recorder.attestations import (
+    PUBLISHABLE,
+    RunDetails,
+    format_probability,
+    journal_statements,
+    replay_statement,
+    run_statement,
+    segment_statement,
+)
 from glasslog_lab.recorder.environment import (
     DATASETS,
     KEYS,
@@ -34,22 +43,13 @@ from glasslog_lab.recorder.environment import (
     describe_environment,
     describe_runs,
 )
+from glasslog_lab.recorder.exit_report import DEFAULT_FOLDER
 from glasslog_lab.recorder.inputs import RunInputs
 from glasslog_lab.recorder.journal import Journal, JournalTail, list_journals, read_journal
 from glasslog_lab.recorder.launch import check_command, launch, read_options
-from glasslog_lab.recorder.outcome import DEFAULT_FOLDER
 from glasslog_lab.recorder.recording import describe_counts
 from glasslog_lab.recorder.replay import load_function, replay_run
-from glasslog_lab.recorder.statements import (
-    PUBLISHABLE,
-    RunDetails,
-    format_probability,
-    journal_statements,
-    replay_statement,
-    run_statement,
-    segment_statement,
-)
-from glasslog_lab.recorder.states import read_states
+from glasslog_lab.recorder.tensor_lists import read_states
 
 if TYPE_CHECKING:
     from glasslog_lab.derivation.weights import Weights

@@ -39,11 +39,11 @@ from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.files import make_private_folder, read_small, write_private
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8, plain_lines
-from glasslog_lab.evidence import erase_original, keep_original, verify_originals
-from glasslog_lab.node_address import spell_for_node
+from glasslog_lab.node_address import format_node_command
 from glasslog_lab.sealing.envelopes import disclose as make_disclosure
 from glasslog_lab.sealing.envelopes import join_secret, new_reader_key, open_disclosure, open_share, split_secret
-from glasslog_lab.sealing.seal_clock import PERIOD_SECONDS, queue_item, tick
+from glasslog_lab.sealing.heartbeat import PERIOD_SECONDS, queue_item, tick
+from glasslog_lab.sealing.original_documents import erase_original, keep_original, verify_originals
 from glasslog_lab.sealing.vault import Vault, read_private
 
 EXIT_DAMAGED = 1
@@ -200,7 +200,7 @@ def seal_into(
     """
     name, item = vault.keep(statement, whole=whole)
     write_private(output, item, replace=replace)
-    return name, spell_for_node("log", "submit", output, "--wait", key=f"seal-{name}")
+    return name, format_node_command("log", "submit", output, "--wait", key=f"seal-{name}")
 
 
 @as_operating()
@@ -225,7 +225,7 @@ def reveal(
     openings = kept.openings(field)
     write_private(output, encode_openings(openings))
     shown = open_field(openings[0])[1][0] if isinstance(openings[0], FieldOpening) else None
-    step = spell_for_node("log", "prove", "ENTRY", "-o", "bundle", opening=output, field=shown)
+    step = format_node_command("log", "prove", "ENTRY", "-o", "bundle", opening=output, field=shown)
     print_result(
         {"id": entry, "opening": str(output)},
         [f"{output}: anyone who has this file can read what it reveals. Next: {step}, and ENTRY the entry's log index"],

@@ -17,7 +17,7 @@ from unicodedata import normalize
 from glasslog_host.errors import refuse
 from glasslog_host.files import read_small
 from glasslog_host.text_files import quote
-from glasslog_lab.names import Spellings
+from glasslog_lab.file_names import UnicodeNames
 
 if TYPE_CHECKING:
     from glasslog_lab.formats.croissant import DescribedFile, Description
@@ -57,7 +57,7 @@ class Croissant:
     def select(self, names: Iterable[str]) -> frozenset[str]:
         """Return the paths among ``names`` that the description lists as dataset files."""
         paths = {place for entry in self.read.files for place in _list_places(entry)}
-        spellings = Spellings(paths)
+        spellings = UnicodeNames(paths)
         return frozenset(
             name
             for name in names
@@ -73,7 +73,7 @@ class Croissant:
 
     def check(self, read: Mapping[str, Mapping[str, bytes]]) -> tuple[DeclaredFile, ...]:
         """Check every declared digest against ``read``, the computed digests by file name."""
-        spellings = Spellings(read)
+        spellings = UnicodeNames(read)
         found = list[DeclaredFile]()
         for entry in self.read.files:
             own = (read.get(spellings.find(place)) for place in _list_places(entry))

@@ -30,7 +30,7 @@ from glasslog_lab.datasets.index.keys import KeysWriter, hash_bucket_keys
 from glasslog_lab.datasets.options import ReaderNotes, ReadOptions, ReadPlan
 from glasslog_lab.datasets.readers.source_files import OnRead, find_files, find_objects, name_sources
 from glasslog_lab.locations import Location, Where, as_location
-from glasslog_lab.progress import READING_BYTES, Steps, count_steps, tell_nobody
+from glasslog_lab.progress import READING_BYTES, Steps, count_steps, ignore_progress
 
 if TYPE_CHECKING:
     from glasslog_lab.datasets.execution.resume import RunSummary, WorkFolder
@@ -83,7 +83,7 @@ class ExecutionOptions:
     jobs: int | None = None
     scheduler: str | None = None
     cache: Cache | None = None
-    on_steps: Steps = tell_nobody
+    on_steps: Steps = ignore_progress
     report: Callable[[str], object] = lambda _line: None
 
 

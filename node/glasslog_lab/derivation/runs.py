@@ -20,7 +20,7 @@ from glasslog_lab.derivation.tensor_names import has_lora, is_adapter, parse_lor
 from glasslog_lab.derivation.weights import Weights
 from glasslog_lab.recorder.environment import SAME_RUN, TIED, UNWATCHED, WEIGHTS
 from glasslog_lab.recorder.journal import read_journal
-from glasslog_lab.recorder.states import read_states
+from glasslog_lab.recorder.tensor_lists import read_states
 
 
 class Run:

@@ -14,10 +14,10 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from urllib.parse import unquote
 
+from glasslog_lab.file_names import is_name
 from glasslog_lab.formats.facts import DatasetFacts, Digests, FileFact, Imported, Original, Reference
 from glasslog_lab.formats.licences import note_unknown, read_licences
 from glasslog_lab.formats.reading import Cursor, Json, find_circle, is_digest, load_json, refusal
-from glasslog_lab.names import is_name
 
 _MEDIA_TYPE = "application/ld+json"
 _RESOURCES_MAX = 100_000

@@ -30,7 +30,7 @@ from glasslog_lab.formats.sigstore import TrustedSigners, import_sigstore
 from glasslog_lab.formats.spdx import import_document
 from glasslog_lab.formats.yaml_reading import end_lines, load_yaml
 from glasslog_lab.locations import Where
-from glasslog_lab.unfetched import recognise
+from glasslog_lab.placeholder_files import recognise
 from glasslog_lab.weights.readers.random_access import MemoryWindow
 
 _COMPARE_THEMSELVES = ("oms", "lfs", "sigstore")

@@ -15,11 +15,11 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Literal
 
+from glasslog_lab.file_listing import Place, find_size
+from glasslog_lab.file_names import UnicodeNames, escapes_folder
 from glasslog_lab.formats.reading import check_name, find_inside, refusal
 from glasslog_lab.formats.rehash import FileRange, hash_files, is_blob_link
 from glasslog_lab.locations import Location, Where, as_location
-from glasslog_lab.names import Spellings, leads_out
-from glasslog_lab.walking import Place, find_size
 
 SHARD_BYTES = 1_000_000_000
 IGNORED_ALWAYS = (".git", ".gitattributes", ".github", ".gitignore")
@@ -106,7 +106,7 @@ def measure_signed(folder: Where, signed: Manifest, *, excluded: Iterable[Path] 
     if names != {ITSELF}:
         return measure_folder(folder, signed.serialization, name=signed.name, excluded=excluded)
     file = as_location(folder)
-    if file.is_folder and not leads_out(signed.name):
+    if file.is_folder and not escapes_folder(signed.name):
         file = file.find_file(signed.name)
     here = measure_folder(file, signed.serialization, name=signed.name)
     return replace(here, resources={ITSELF + name[len(file.name) :]: one for name, one in here.resources.items()})
@@ -118,7 +118,7 @@ def compare(signed: Manifest, here: Manifest, *, allow_extra: bool = False) -> N
     Raises:
         OperatingError: IMPORT-13, with the first file that is missing, changed or not signed.
     """
-    spellings = Spellings(signed.resources)
+    spellings = UnicodeNames(signed.resources)
     found = {spellings.find(name): one for name, one in here.resources.items()}
     where = signed.name
     if missing := sorted(signed.resources.keys() - found.keys()):

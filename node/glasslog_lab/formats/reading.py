@@ -23,8 +23,8 @@ from typing import TypeAlias
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small
 from glasslog_host.text_files import in_utf8
+from glasslog_lab.file_names import escapes_folder, is_name
 from glasslog_lab.locations import list_link_targets
-from glasslog_lab.names import is_name, leads_out
 
 Json: TypeAlias = "dict[str, Json] | list[Json] | str | int | float | bool | None"
 
@@ -84,7 +84,7 @@ def check_name(name: str, where: str) -> str:
     Raises:
         OperatingError: IMPORT-11.
     """
-    if leads_out(name) or PurePosixPath(name).as_posix() != name or name == "." or not is_name(name):
+    if escapes_folder(name) or PurePosixPath(name).as_posix() != name or name == "." or not is_name(name):
         raise refusal("IMPORT-11", where, f"the path {name[:80]!r} leads out of the folder or has other spellings")
     return name
 

@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING, BinaryIO, NamedTuple, Protocol, TypeVar, cast
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_read, open_plain
+from glasslog_lab.file_listing import Place, find_size
+from glasslog_lab.file_names import UnicodeNames, locate
 from glasslog_lab.formats.facts import DatasetFacts, Digests, FileFact, Imported, ModelFacts
 from glasslog_lab.formats.reading import DIGEST_HEX, WEAK_DIGESTS, check_name, find_inside, refusal
 from glasslog_lab.locations import Location, Where, as_location, list_link_targets
-from glasslog_lab.names import Spellings, locate
 from glasslog_lab.progress import show_transfer
-from glasslog_lab.walking import Place, find_size
 
 if TYPE_CHECKING:
     from glasslog_lab.object_stores import StoredObject
@@ -116,7 +116,7 @@ def _find_named(folder: Location, name: str) -> Place | None:
         path = find_inside(storage, locate(storage, name))
         return path if path.is_file() else None
     objects = storage.list_objects()
-    stored = objects.get(name) or objects.get(Spellings(objects).find(name))
+    stored = objects.get(name) or objects.get(UnicodeNames(objects).find(name))
     return stored if stored is not None and stored.is_regular else None
 
 

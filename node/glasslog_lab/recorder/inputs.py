@@ -1,13 +1,18 @@
 """Store the locations of a run's base model, datasets and outputs beside its journal (specs/custody.md, C12).
 
 The file holds local paths. It is private: nothing in it enters the journal or an attestation.
+
+Where a transformers model says it was loaded from (specs/custody.md, C12). Nothing here uses the network.
 """
 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, replace
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +23,8 @@ from glasslog_lab.recorder.journal import read_start
 FORMAT = "glasslog/run-inputs/v1"
 OUTPUTS_MAX = 1_000  # the most recent ones are kept
 _FILE_BYTES_MAX = 16 << 20
+_COMMIT = re.compile("[0-9a-f]{40}")
+_loaded = dict[str, str | None]()  # by ``name_or_path``: the location that ``from_pretrained`` last read
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,3 +150,36 @@ def _root(text: str) -> bytes:
     if len(root) != 32:
         raise ValueError("a root does not have 32 bytes")
     return root
+
+
+def note_loaded(name: str, options: Mapping[str, Any]) -> None:
+    """Remember the location that ``from_pretrained`` read: a model keeps neither its revision nor its subfolder."""
+    _loaded[name] = _locate(name, options.get("revision"), options.get("cache_dir"), options.get("subfolder") or "")
+
+
+def find_base(model: Any) -> BaseInput | None:  # noqa: ANN401  torch is not installed where types are checked
+    """Return the unverified location that a transformers model says it was loaded from, without using the network."""
+    with suppress(Exception):  # any object may be called ``config``
+        for module in model.modules():
+            config = getattr(module, "config", None)
+            if name := str(getattr(config, "name_or_path", None) or ""):
+                location = _loaded[name] if name in _loaded else _locate(name, getattr(config, "_commit_hash", None))
+                return None if location is None else BaseInput(location)
+    return None
+
+
+def _locate(name: str, revision: str | None, cache: str | Path | None = None, subfolder: str = "") -> str | None:
+    if not name:
+        return None
+    if Path(name).exists():
+        return str(Path(name, subfolder).resolve())
+    hub: Any = import_module("huggingface_hub")
+    revision = getattr(revision, "resolved", revision)
+    config = Path(subfolder, "config.json")
+    cached = hub.try_to_load_from_cache(name, config.as_posix(), cache_dir=cache, revision=revision)
+    if not isinstance(cached, str):
+        return None
+    snapshot = Path(cached).parents[len(config.parts) - 1]
+    if subfolder or cache is not None or not _COMMIT.fullmatch(snapshot.name):
+        return str((snapshot / subfolder).absolute())
+    return f"hf://{name}@{snapshot.name}"

@@ -19,11 +19,11 @@ from glasslog.custody import STATES, Chain, Counts, Event, EventKind, Level, Roo
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.recorder.digests import Memory, State, batch_digest, content_root, read_state
 from glasslog_lab.recorder.environment import DATASETS, WEIGHTS, describe_claim, describe_environment
+from glasslog_lab.recorder.exit_report import note
 from glasslog_lab.recorder.inputs import RunInputs, add_inputs
 from glasslog_lab.recorder.journal import Journal, JournalFile, read_journal
-from glasslog_lab.recorder.outcome import note
-from glasslog_lab.recorder.states import SavedState, write_state
-from glasslog_lab.recorder.writing import Writer
+from glasslog_lab.recorder.journal_writer import Writer
+from glasslog_lab.recorder.tensor_lists import SavedState, write_state
 
 CLOSE_SECONDS = 10.0
 FLUSH_SECONDS = 2.0

@@ -23,8 +23,7 @@ from typing import Any
 from glasslog.custody import Level, RunStart
 from glasslog_lab.recorder.digests import Memory
 from glasslog_lab.recorder.environment import UNWATCHED, describe_runs
-from glasslog_lab.recorder.inputs import RunInputs
-from glasslog_lab.recorder.loading import find_base
+from glasslog_lab.recorder.inputs import RunInputs, find_base
 from glasslog_lab.recorder.modules import find_model, find_models, list_tensors, rng_digest, skip_in_compiler, unwrap
 from glasslog_lab.recorder.recording import Recorder, warn
 from glasslog_lab.recorder.training import Training, find_ids

@@ -57,7 +57,7 @@ def name_item(item: bytes) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Kept:
+class VaultEntry:
     """A decrypted vault entry. For a period's entry, ``members`` are the commitments that it combines."""
 
     id: str
@@ -129,7 +129,7 @@ class Vault:
         content = seal_period(items, secrets.token_bytes(32))
         return self._store(_PERIOD, content, [*items])
 
-    def read(self, name: str) -> Kept:
+    def read(self, name: str) -> VaultEntry:
         """Decrypt an entry; raises SEAL-21 if unknown, SEAL-22 if erased, SEAL-23 if damaged or from another vault."""
         wrapped = read_private(self._key_path(name), _KEY_BYTES_MAX)
         data = read_private(self.path / "entries" / name, _ENTRY_BYTES_MAX)
@@ -202,7 +202,7 @@ def _advise_restore(path: Path) -> str:
     return f"restore its key: {step}, where SHARES are the shares that its custodians decrypted"
 
 
-def _decode_entry(name: str, data: bytes) -> Kept:
+def _decode_entry(name: str, data: bytes) -> VaultEntry:
     reader = ArrayReader.parse(data, "vault entry", size_max=_ENTRY_BYTES_MAX)
     domain, form = reader.text("domain", most=64), reader.text("form", most=16)
     secret, encoded = reader.bytes("secret", exactly=32), reader.bytes("content", most=_ENTRY_BYTES_MAX)
@@ -212,11 +212,11 @@ def _decode_entry(name: str, data: bytes) -> Kept:
     if form == _PERIOD:
         listed = ArrayReader.parse(encoded, "members", size_max=_ENTRY_BYTES_MAX)
         members = tuple(listed.bytes("member", most=128) for _ in range(listed.left))
-        entry = Kept(name, form, seal_period(members, secret), None, members)
+        entry = VaultEntry(name, form, seal_period(members, secret), None, members)
     else:
         statement = decode_statement(encoded)
         content = WholeContent(secret, encoded) if form == _WHOLE else FieldContent(secret, list_fields(statement))
-        entry = Kept(name, form, content, statement)
+        entry = VaultEntry(name, form, content, statement)
     if name_item(entry.content.item) != name:
         raise ValueError("the content does not match the ID")
     return entry

@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 from glasslog.tensors import Tensor
 from glasslog_host.text_files import quote
+from glasslog_lab.file_names import split_suffix
 from glasslog_lab.locations import Location
-from glasslog_lab.names import split_suffix
 from glasslog_lab.weights.files import HashedFile, list_siblings
 from glasslog_lab.weights.readers.dispatch import (
     UNFINISHED,

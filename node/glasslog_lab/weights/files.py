@@ -21,11 +21,11 @@ from glasslog.tensors import Tensor
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import cannot_read, read_at, read_into
 from glasslog_host.text_files import quote
+from glasslog_lab.file_listing import READ_ONLY, FileKey, Place, walk
+from glasslog_lab.file_listing import find_size as find_size  # noqa: PLC0414  re-exported
+from glasslog_lab.file_names import is_name, locate
 from glasslog_lab.locations import Location, Skip, Where, as_location, is_download_metadata, list_link_targets
-from glasslog_lab.names import is_name, locate
-from glasslog_lab.unfetched import HEAD_BYTES, Readable, recognise, recognise_pointer
-from glasslog_lab.walking import READ_ONLY, FileKey, Place, walk
-from glasslog_lab.walking import find_size as find_size  # noqa: PLC0414  re-exported
+from glasslog_lab.placeholder_files import HEAD_BYTES, Readable, recognise, recognise_pointer
 from glasslog_lab.weights.readers.random_access import Window
 from glasslog_lab.weights.readers.tensor_layout import NO_HINTS, Hints, Owner
 

@@ -21,9 +21,9 @@ from glasslog.tensors import Tensor, content_root, sort_tensors
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.cache import Cache
+from glasslog_lab.file_listing import SMALL_BYTES, FileKey, Place, find_size
+from glasslog_lab.file_names import UnicodeNames
 from glasslog_lab.locations import Location, Skip, Where, as_location
-from glasslog_lab.names import Spellings
-from glasslog_lab.walking import SMALL_BYTES, FileKey, Place, find_size
 from glasslog_lab.weights.completeness import describe_packing
 from glasslog_lab.weights.files import HashedFile, HashedTensor, OpenFile, Progress, check_members, open_file
 from glasslog_lab.weights.hashing.digest_cache import DigestCache
@@ -221,9 +221,9 @@ class _Job:
     unfinished: set[str] = field(default_factory=set[str])  # files that threads have yet to finish
 
     @cached_property
-    def spellings(self) -> Spellings:
+    def spellings(self) -> UnicodeNames:
         """The file names, matched regardless of their spelling."""
-        return Spellings(self.places)
+        return UnicodeNames(self.places)
 
     def run(self, location: Location, threads: int | None) -> tuple[HashedFile, ...]:
         """Digest all files of the model at ``location``; return them in the order of their names."""

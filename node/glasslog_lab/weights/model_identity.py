@@ -15,8 +15,8 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small
 from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab.cache import Cache
+from glasslog_lab.file_names import split_suffix
 from glasslog_lab.locations import Location, Where, as_location
-from glasslog_lab.names import split_suffix
 from glasslog_lab.weights.files import Progress
 from glasslog_lab.weights.measure import ModelMeasurement, measure
 from glasslog_lab.weights.shards import is_index

@@ -13,8 +13,8 @@ from functools import cached_property
 from glasslog.tensors import content_root
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
+from glasslog_lab.file_listing import Place
 from glasslog_lab.locations import Location
-from glasslog_lab.walking import Place
 from glasslog_lab.weights.completeness import Gap, find_parts, list_gaps
 from glasslog_lab.weights.files import HashedFile, HashedTensor, open_file
 from glasslog_lab.weights.readers.dispatch import describe_unread

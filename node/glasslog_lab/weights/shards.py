@@ -19,9 +19,9 @@ from typing import NoReturn, cast
 from glasslog.tensors import Tensor, content_root
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import on_one_line, quote
+from glasslog_lab.file_listing import Place, find_size
+from glasslog_lab.file_names import UnicodeNames
 from glasslog_lab.locations import STANDARD_WEIGHTS, Location, Skip, Where, as_location
-from glasslog_lab.names import Spellings
-from glasslog_lab.walking import Place, find_size
 from glasslog_lab.weights.files import HashedFile, HashedTensor, find_beside, list_files, list_siblings, open_file
 from glasslog_lab.weights.readers.dispatch import is_unread_model, is_weights, read_container
 from glasslog_lab.weights.readers.random_access import Window
@@ -280,7 +280,7 @@ def _join(files: Sequence[HashedFile], index: str | None = None) -> FoundModel:
 
 
 def _join_shards(name: str, index: Mapping[str, str], files: Mapping[str, HashedFile]) -> FoundModel:
-    spellings = Spellings(files)
+    spellings = UnicodeNames(files)
     index = {tensor: spellings.find(shard) for tensor, shard in index.items()}
     shards = sorted(set(index.values()))
     for shard in shards:

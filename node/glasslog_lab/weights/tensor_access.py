@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, NamedTuple
 from glasslog.tensors import Tensor
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
+from glasslog_lab.file_listing import FileKey, Place, find_size
+from glasslog_lab.file_names import UnicodeNames, split_suffix
 from glasslog_lab.locations import Skip, Where, as_location
-from glasslog_lab.names import Spellings, split_suffix
-from glasslog_lab.walking import FileKey, Place, find_size
 from glasslog_lab.weights.files import HashedFile, HashedTensor, open_file
 from glasslog_lab.weights.model_selection import Selection, drop_bookkeeping
 from glasslog_lab.weights.readers.dispatch import read_container, read_tensor_bytes
@@ -64,7 +64,7 @@ def find_tensors(
     """
     location = as_location(path)
     places = list_model(location, follow=follow, skip=skip)
-    spellings = Spellings(places)
+    spellings = UnicodeNames(places)
 
     def find_place(name: str) -> Place:
         return places.get(spellings.find(name)) or refuse("WEIGHTS-52", f"names {quote(name)}, which is not there")

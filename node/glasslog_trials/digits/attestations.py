@@ -18,8 +18,8 @@ from glasslog.predicates.values import HEAD, ORDER, RECORDS, STATEMENT, TENSORS,
 from glasslog.statement import Statement
 from glasslog_lab.datasets.measure import DatasetMeasurement
 from glasslog_lab.datasets.record import NORMAL_FORM
+from glasslog_lab.recorder.attestations import PUBLISHABLE, RunDetails, run_statement, segment_statement
 from glasslog_lab.recorder.journal import Journal
-from glasslog_lab.recorder.statements import PUBLISHABLE, RunDetails, run_statement, segment_statement
 from glasslog_lab.weights.attestation import make_model
 from glasslog_lab.weights.attestation import make_model_attestation as state_weights
 from glasslog_lab.weights.measure import measure

@@ -22,9 +22,9 @@ from glasslog.statement import to_json
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_write
 from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset
+from glasslog_lab.recorder.attestations import replay_statement
 from glasslog_lab.recorder.journal import Journal, read_journal
 from glasslog_lab.recorder.replay import replay_run
-from glasslog_lab.recorder.statements import replay_statement
 from glasslog_trials.digits import attestations
 from glasslog_trials.digits.attestations import Attestation
 from glasslog_trials.digits.data import Digit, draw, load_digits, read_digits, write_digits

@@ -15,8 +15,8 @@ from glasslog.sealing.commitments import seal_item
 from glasslog.statement import from_json
 from glasslog_cli.__main__ import run
 from glasslog_lab.recorder import Memory, Recorder
+from glasslog_lab.recorder.attestations import run_statement
 from glasslog_lab.recorder.journal import read_journal
-from glasslog_lab.recorder.statements import run_statement
 from glasslog_lab.sealing.vault import Vault
 from glasslog_lab.weights.measure import measure
 from support.audit_ledger import World, write_tiles_folder

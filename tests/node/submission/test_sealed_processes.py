@@ -18,8 +18,8 @@ from glasslog.predicates.values import Resource
 from glasslog.sealing.openings import encode_openings
 from glasslog.statement import Statement, decode_statement, to_json
 from glasslog_lab.recorder import Memory, Recorder
+from glasslog_lab.recorder.attestations import PUBLISHABLE, RunDetails, journal_statements
 from glasslog_lab.recorder.journal import read_journal
-from glasslog_lab.recorder.statements import PUBLISHABLE, RunDetails, journal_statements
 from glasslog_lab.sealing.vault import Vault
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets

@@ -23,7 +23,14 @@ from glasslog_lab.datasets.chunks import Job, digest_job
 from glasslog_lab.datasets.index.index_file import DatasetFile, FileTotals, IndexMetadata, RecordsIndex
 from glasslog_lab.datasets.index.keys import RecordRoots
 from glasslog_lab.datasets.options import ReadPlan
-from glasslog_lab.walking import Listing, PlainKey, glance_at_all, list_trusted_devices, look_at, look_at_all
+from glasslog_lab.file_listing import (
+    Listing,
+    PlainKey,
+    list_trusted_devices,
+    lstat_all,
+    stat_all_readable,
+    stat_readable,
+)
 
 KEPT_BYTES_MIN = 4 << 20  # a smaller dataset is read faster than the software can be identified
 _FILE_BYTES = 4 << 10  # the cost of opening a file
@@ -54,7 +61,7 @@ class IndexCache:
         self._started_ns, self._record = time.time_ns(), cache.load(self._name)
         self._keys = list[PlainKey | None]()
         self._trusted = list_trusted_devices()
-        look = glance_at_all if self._record is None else partial(look_at_all, local=self._trusted)
+        look = lstat_all if self._record is None else partial(stat_all_readable, local=self._trusted)
         state = blake3()
         for names, places in files.in_batches():
             self._keys += (keys := look(places))
@@ -79,14 +86,14 @@ class IndexCache:
         with suppress(OperatingError, OSError, KeyError, TypeError):
             if self._record is None or self._record["about"] != self._about:
                 return None
-            before = look_at(self._index)
+            before = stat_readable(self._index)
             if before is None or _digest(self._index) != self._record["index"]:
                 return None
             totals = FileTotals(*self._record["totals"])
             with RecordsIndex(self._index) as opened:
                 about, files, exact = opened.about, opened.own_files(totals.files), opened.exact.roots
                 normal = None if opened.normal is None else opened.normal.roots
-            if about is not None and look_at(self._index) == before:
+            if about is not None and stat_readable(self._index) == before:
                 return IndexContents(about, files, totals, exact, normal, tuple(self._record["notes"]))
         return None
 

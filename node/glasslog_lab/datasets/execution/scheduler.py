@@ -34,7 +34,7 @@ from glasslog_lab.datasets.readers.whole_files import FilesChunk, describe_small
 from glasslog_lab.datasets.record import Record
 from glasslog_lab.datasets.record_schema import ShapeCollector
 from glasslog_lab.datasets.software import has_native_extension
-from glasslog_lab.walking import Place, find_size
+from glasslog_lab.file_listing import Place, find_size
 
 BATCH_KEYS_BYTES_MAX = 128 << 20  # per task: a small file can expand to very many records
 

@@ -10,8 +10,8 @@ import codecs
 import re
 from typing import Literal, NamedTuple
 
-from glasslog_lab.names import split_suffix
-from glasslog_lab.unfetched import recognise
+from glasslog_lab.file_names import split_suffix
+from glasslog_lab.placeholder_files import recognise
 
 HEAD_BYTES = 4_096
 

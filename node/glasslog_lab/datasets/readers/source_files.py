@@ -27,10 +27,10 @@ from glasslog_host.files import cannot_read, cannot_write
 from glasslog_host.text_files import quote
 from glasslog_lab.datasets.readers.file_roles import is_leftover
 from glasslog_lab.datasets.readers.magic_bytes import HEAD_BYTES, identify_error_page, identify_format, is_text
+from glasslog_lab.file_listing import READ_ONLY, Listing, Place, walk
+from glasslog_lab.file_names import is_name
 from glasslog_lab.locations import Where, as_location, list_link_targets
-from glasslog_lab.names import is_name
-from glasslog_lab.unfetched import recognise_pointer
-from glasslog_lab.walking import READ_ONLY, Listing, Place, walk
+from glasslog_lab.placeholder_files import recognise_pointer
 
 if TYPE_CHECKING:
     from glasslog_lab.datasets.croissant import Croissant

@@ -20,7 +20,7 @@ from glasslog_host.text_files import quote
 from glasslog_lab.datasets.options import ReadOptions
 from glasslog_lab.datasets.readers.magic_bytes import HEAD_BYTES, identify_error_page, identify_format
 from glasslog_lab.datasets.readers.source_files import CHUNK_BYTES, EXPANSION_FREE_BYTES, ByteStream, SourceFile
-from glasslog_lab.names import leads_out
+from glasslog_lab.file_names import escapes_folder
 
 _DIRECTORY_BYTES_MAX = 256 << 20  # the central directory is held in memory: about two million names
 _END_BYTES_MAX = (1 << 16) + 200  # a comment may follow the end-of-archive record
@@ -80,7 +80,7 @@ class ZipArchive:
         )  # old Windows tools wrote backslashes
         while name.startswith("./"):
             name = name[2:]
-        if not name or leads_out(name) or re.match(r"[A-Za-z]:", name):
+        if not name or escapes_folder(name) or re.match(r"[A-Za-z]:", name):
             refuse("DATA-19", f"{quote(self._name)} holds {quote(name)}, a name that leads out of it")
         if member.create_system == 3 and (member.external_attr >> 16) & _KIND == _LINK:
             refuse("DATA-19", f"{quote(self._name)} holds {quote(name)}, a symbolic link")

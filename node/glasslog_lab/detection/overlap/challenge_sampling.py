@@ -32,7 +32,7 @@ from glasslog_lab.detection.overlap.record_texts import (
     list_record_texts,
 )
 from glasslog_lab.locations import Location
-from glasslog_lab.progress import Steps, tell_nobody
+from glasslog_lab.progress import Steps, ignore_progress
 
 if TYPE_CHECKING:
     import numpy as np
@@ -48,7 +48,7 @@ class DataFiles:
     blinding: Blinding | None = None
     croissant: Path | None = None
     apart: Sequence[Path] = ()
-    on_steps: Steps = tell_nobody
+    on_steps: Steps = ignore_progress
 
     def measure(self, index: Path, on_records: OnRecords) -> bytes:
         """Read the dataset with its texts, write its record index, and return the records root.

@@ -30,7 +30,7 @@ from glasslog_lab.datasets.record import RECORD_BYTES_MAX
 from glasslog_lab.detection.watermark.model_outputs import Output, Problem, count_problems, read_output, read_outputs
 from glasslog_lab.detection.watermark.plan_settings import Settings
 from glasslog_lab.locations import mask_credentials
-from glasslog_lab.progress import Steps, tell_nobody
+from glasslog_lab.progress import Steps, ignore_progress
 
 Request: TypeAlias = Mapping[str, Any]
 
@@ -253,7 +253,7 @@ def collect_outputs(
     settings: Settings,
     path: Path,
     *,
-    steps: Steps = tell_nobody,
+    steps: Steps = ignore_progress,
     note: Callable[[str], None] = lambda _words: None,
 ) -> None:
     """Save a suspect's responses to ``texts`` if the API returns their log-probabilities, or else to ``prompts``.

@@ -29,7 +29,7 @@ from glasslog_lab.detection.watermark.model_outputs import read_outputs
 from glasslog_lab.detection.watermark.pair_scores import Passage, Scorer, Scores, Tokens, softmax
 from glasslog_lab.detection.watermark.quality_models import apply_chat_template
 from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Vocabulary
-from glasslog_lab.progress import Steps, tell_nobody
+from glasslog_lab.progress import Steps, ignore_progress
 
 TOKENS_MAX = 4_096  # per prompt plus output; later tokens are ignored
 SCORES_AT_ONCE = 1 << 23  # positions times vocabulary size: 64 MB per array
@@ -107,7 +107,7 @@ class KeylessMeasurement:
     reference: Scorer
     suspect: Scorer
     longest: int = TOKENS_MAX
-    steps: Steps = tell_nobody
+    steps: Steps = ignore_progress
     scores_at_once: int = SCORES_AT_ONCE
 
     def measure(

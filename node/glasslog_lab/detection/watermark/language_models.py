@@ -26,9 +26,9 @@ from glasslog_lab.cache import Cache
 from glasslog_lab.detection.watermark.pair_scores import Passage, RankedScores, Scores, Tokens
 from glasslog_lab.detection.watermark.plan_settings import Settings
 from glasslog_lab.detection.watermark.tokenization import PASSAGE_TOKENS, Tokenizer
+from glasslog_lab.file_listing import Place, find_size
 from glasslog_lab.locations import STANDARD_WEIGHTS, is_configuration, is_url, mask_credentials, resolve
 from glasslog_lab.progress import show_transfer
-from glasslog_lab.walking import Place, find_size
 from glasslog_lab.weights.files import Progress, list_files, open_file
 from glasslog_lab.weights.measure import measure
 

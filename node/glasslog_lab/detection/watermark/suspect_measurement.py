@@ -35,7 +35,7 @@ from glasslog_lab.detection.watermark.pair_scores import Passage, Scorer, measur
 from glasslog_lab.detection.watermark.plan import TOKENIZER, Plan, describe_plan, make_table_header
 from glasslog_lab.detection.watermark.tokenization import PASSAGE_TOKENS, Tokenizer, split_outputs, split_texts
 from glasslog_lab.locations import is_url
-from glasslog_lab.progress import Steps, tell_nobody
+from glasslog_lab.progress import Steps, ignore_progress
 from glasslog_lab.weights.readers.dispatch import is_weights
 
 _MODEL_NAME = re.compile(r"\w[\w.-]*(?:/\w[\w.-]*)?")
@@ -50,7 +50,7 @@ class Examination:
     tokenizer: Tokenizer
     reference: LanguageModel
     root: bytes
-    steps: Steps = tell_nobody
+    steps: Steps = ignore_progress
     note: Callable[[str], None] = lambda _words: None
 
     @property
@@ -158,7 +158,7 @@ class SuspectMeasurement:
     cache: Cache | None = None
     root: bytes | None = None
     note: Callable[[str], None] = lambda _words: None
-    steps: Steps = tell_nobody
+    steps: Steps = ignore_progress
 
     def measure(self) -> Table:
         """Measure the suspect and return its score table.

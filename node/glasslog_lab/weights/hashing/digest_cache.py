@@ -11,7 +11,7 @@ from typing import Any, cast
 
 from glasslog.tensors import Tensor
 from glasslog_lab.cache import Cache, flush_writes, is_reusable
-from glasslog_lab.walking import SMALL_BYTES, FileKey, Place, PlainKey, glance_at_all, list_trusted_devices
+from glasslog_lab.file_listing import SMALL_BYTES, FileKey, Place, PlainKey, list_trusted_devices, lstat_all
 from glasslog_lab.weights.files import HashedFile, HashedTensor
 from glasslog_lab.weights.readers.tensor_layout import Hints, Owner
 
@@ -29,7 +29,7 @@ class DigestCache:
     def prepare(self, place: Place) -> None:
         """Flush a file's writes if the file system is trusted, so that every later write changes its key."""
         if self.trusted and isinstance(place, str | Path):
-            now_ns, [key] = time.time_ns(), glance_at_all([place])
+            now_ns, [key] = time.time_ns(), lstat_all([place])
             if key and key not in self._prepared and is_reusable(key, now_ns, self.trusted) and flush_writes([place]):
                 self._prepared.add(key)
 

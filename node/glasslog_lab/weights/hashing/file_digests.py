@@ -19,8 +19,8 @@ from typing import Any, Literal, NamedTuple, TypeAlias
 
 from blake3 import blake3
 
-from glasslog_lab.unfetched import recognise, recognise_pointer
-from glasslog_lab.walking import FileKey, Place, read_small_file
+from glasslog_lab.file_listing import FileKey, Place, read_small_file
+from glasslog_lab.placeholder_files import recognise, recognise_pointer
 from glasslog_lab.weights.files import HashedFile, OpenFile, Progress, is_archive
 from glasslog_lab.weights.readers.dispatch import HEAD_BYTES, is_looked_into, is_weights, recognise_format
 from glasslog_lab.weights.readers.random_access import MemoryWindow

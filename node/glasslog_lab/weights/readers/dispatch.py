@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import on_one_line, quote
-from glasslog_lab.names import split_suffix
+from glasslog_lab.file_names import split_suffix
 from glasslog_lab.weights.readers.random_access import Opener, Window
 from glasslog_lab.weights.readers.tensor_layout import (
     DISTRIBUTED,

@@ -18,7 +18,7 @@ import pytest
 from glasslog.records import record_digest
 from glasslog_cli.__main__ import run as run_command
 from glasslog_lab import cache as cache_module
-from glasslog_lab import walking
+from glasslog_lab import file_listing
 from glasslog_lab.cache import Cache
 from glasslog_lab.datasets.execution import cache
 from glasslog_lab.datasets.index import index_file as index_module
@@ -35,7 +35,7 @@ def data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(cache, "KEPT_BYTES_MIN", 0)
     monkeypatch.setattr(cache, "list_trusted_devices", lambda: {tmp_path.stat().st_dev})
     folder = tmp_path / "data"
-    monkeypatch.setattr(walking, "_BATCH_FILES", 2)
+    monkeypatch.setattr(file_listing, "_BATCH_FILES", 2)
     (folder / "below").mkdir(parents=True)
     for name in ("a.txt", "b.txt", "README", "below/c.txt"):
         (folder / name).write_text(name)

@@ -2,24 +2,28 @@
 
 These functions handle only ordinary files. For anything else the caller falls back to a slower path that reports
 errors.
+
+Python's search for cycles, held back while lists of many files are made.
 """
 
 from __future__ import annotations
 
+import gc
 import os
 import stat
-from collections.abc import Callable, Collection, Container, Iterable, Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Container, Generator, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from itertools import chain
 from operator import attrgetter, itemgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, TypeAlias
 
 from glasslog_host.files import NOFOLLOW, NONBLOCK, PLAIN
-from glasslog_lab.names import is_utf8
+from glasslog_lab.file_names import is_utf8
 
 if TYPE_CHECKING:
     from glasslog_lab.object_stores import StoredObject
+
 
 SMALL_BYTES = 256 << 10  # a smaller file costs more to open and stat than to hash
 READ_ONLY = os.O_RDONLY | NOFOLLOW | NONBLOCK | PLAIN  # links were resolved by the listing; a pipe must not block
@@ -36,6 +40,17 @@ PlainKey: TypeAlias = tuple[int, int, int, int, int]  # equals a `FileKey`, and 
 _read_key: Callable[[os.stat_result], PlainKey] = attrgetter(
     "st_dev", "st_ino", "st_size", "st_mtime_ns", "st_ctime_ns"
 )
+
+
+@contextmanager
+def reduced_gc() -> Generator[None]:
+    """Run the cyclic garbage collector less often: file lists have no cycles, and it costs a tenth of the time."""
+    before = gc.get_threshold()
+    gc.set_threshold(100_000)
+    try:
+        yield
+    finally:
+        gc.set_threshold(*before)
 
 
 class FileKey(NamedTuple):
@@ -180,7 +195,7 @@ def _as_prefix(folder: str) -> str:
     return folder.removesuffix(os.sep) + os.sep
 
 
-def look_at(place: str | Path) -> FileKey | None:
+def stat_readable(place: str | Path) -> FileKey | None:
     """Return the key of a readable regular file, otherwise None.
 
     The file is opened, because only that makes a network file system revalidate its cached attributes.
@@ -196,8 +211,8 @@ def look_at(place: str | Path) -> FileKey | None:
     return FileKey.of(status) if stat.S_ISREG(status.st_mode) else None
 
 
-def look_at_all(places: Iterable[str | Path], local: Collection[int]) -> list[PlainKey | None]:
-    """Return ``look_at`` for each path, without opening clearly readable files on ``local`` devices."""
+def stat_all_readable(places: Iterable[str | Path], local: Collection[int]) -> list[PlainKey | None]:
+    """Return ``stat_readable`` for each path, without opening clearly readable files on ``local`` devices."""
     user, keys = os.geteuid() if local else None, list[PlainKey | None]()
     is_local = False  # assume the previous file's device, to avoid asking a file server twice
     for place in places:
@@ -212,13 +227,13 @@ def look_at_all(places: Iterable[str | Path], local: Collection[int]) -> list[Pl
             if may_read and status.st_dev in local and stat.S_ISREG(mode):
                 keys.append(_read_key(status))
                 continue
-        key = look_at(place)
+        key = stat_readable(place)
         keys.append(None if key is None else key[:])
         is_local = key is not None and key.device in local
     return keys
 
 
-def glance_at_all(places: Iterable[str | Path]) -> list[PlainKey | None]:
+def lstat_all(places: Iterable[str | Path]) -> list[PlainKey | None]:
     """Return each path's key from ``lstat``, or None if missing. Network file systems may return stale keys."""
     keys = list[PlainKey | None]()
     for place in places:

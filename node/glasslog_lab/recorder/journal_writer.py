@@ -15,8 +15,8 @@ from functools import partial
 
 from glasslog.custody import Chain, Counts, Event, EventKind, RunEnd, count_event, end_of
 from glasslog.errors import ProtocolError
+from glasslog_lab.recorder.exit_report import note
 from glasslog_lab.recorder.journal import BOUNDARY, RECORD, JournalFile
-from glasslog_lab.recorder.outcome import note
 
 QUEUE_MAX = 4_096
 SYNC_SECONDS = 1.0

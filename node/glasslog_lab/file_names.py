@@ -30,12 +30,12 @@ def split_suffix(name: str) -> tuple[str, str]:
     return last, dot + suffix.lower() if stem and suffix else ""
 
 
-def leads_out(name: str) -> bool:
+def escapes_folder(name: str) -> bool:
     """Return whether a relative path could escape its folder, on POSIX or Windows."""
     return name.startswith("/") or ".." in re.split(r"[/\\]", name)
 
 
-class Spellings:
+class UnicodeNames:
     """A set of file names with lookup across normalisation forms, since macOS decomposes ``é``."""
 
     def __init__(self, names: Iterable[str]) -> None:
@@ -62,6 +62,6 @@ def locate(folder: Path, name: str) -> Path:
     for part in PurePosixPath(name).parts:
         candidate = place / part
         if not part.isascii() and not candidate.exists() and place.is_dir():
-            candidate = place / Spellings(child.name for child in place.iterdir()).find(part)
+            candidate = place / UnicodeNames(child.name for child in place.iterdir()).find(part)
         place = candidate
     return place

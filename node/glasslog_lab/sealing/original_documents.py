@@ -21,7 +21,7 @@ from typing import NoReturn
 from glasslog.predicates.values import Resource
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import PLAIN, cannot_read, cannot_write, destroy, open_plain, sync_folder
-from glasslog_lab.names import is_name
+from glasslog_lab.file_names import is_name
 
 ORIGINAL_BYTES_MAX = 1 << 30
 _DIGEST = re.compile("[0-9a-f]{64}")

@@ -50,35 +50,35 @@ class Readable(Protocol):
         ...
 
 
-class Unfetched(NamedTuple):
+class Placeholder(NamedTuple):
     """A detected placeholder: a description that completes "the file is ...", and the remedy."""
 
     what: str
     next_step: str
 
 
-def recognise_pointer(data: bytes) -> Unfetched | None:
+def recognise_pointer(data: bytes) -> Placeholder | None:
     """Return a description if a file's complete content is a Git LFS or git-annex pointer, otherwise None."""
     if len(data) > POINTER_BYTES_MAX:
         return None
     data = data.removeprefix(b"\xef\xbb\xbf")
     if _LFS.match(data):
         step = "run `git lfs pull` in its repository, or pass only a file that was downloaded"
-        return Unfetched("a Git LFS pointer, not the real file", step)
+        return Placeholder("a Git LFS pointer, not the real file", step)
     if _ANNEX.fullmatch(data):
         step = "run `git annex get .` in its repository, or pass only a file that was downloaded"
-        return Unfetched("a git-annex pointer, not the real file", step)
+        return Placeholder("a git-annex pointer, not the real file", step)
     return None
 
 
-def recognise(name: str, file: Readable) -> Unfetched | None:
+def recognise(name: str, file: Readable) -> Placeholder | None:
     """Return a description if a file looks like a placeholder for its real content, otherwise None."""
     head = file.read_at(0, HEAD_BYTES)
     if (pointer := recognise_pointer(head)) is not None:
         return pointer
     text = _read_text(head)
     if _STORE.match(text):
-        return Unfetched("an object store's XML response, not the requested file", _FETCH_AGAIN)
+        return Placeholder("an object store's XML response, not the requested file", _FETCH_AGAIN)
     if _PAGE.match(text):
         what = "a web page (HTML)"
     elif file.size <= HEAD_BYTES and _is_message(text, name):
@@ -86,7 +86,7 @@ def recognise(name: str, file: Readable) -> Unfetched | None:
     else:
         return None
     is_meant = PurePosixPath(name).suffix.lower() in _DOCUMENTS
-    return None if is_meant else Unfetched(f"{what}, not the requested file", _FETCH_AGAIN)
+    return None if is_meant else Placeholder(f"{what}, not the requested file", _FETCH_AGAIN)
 
 
 def _read_text(head: bytes) -> str:
