@@ -242,7 +242,7 @@ def test_no_answer_can_be_changed() -> None:
     assert isinstance(nearest, Exclusion)
     without = encode_proof(replace(nearest, neighbour=None))
     for changed, why in (
-        (replace(answers, proofs=proofs[:-1]), "46 answers to 47 questions"),
+        (replace(answers, proofs=proofs[:-1]), "46 proofs for 47 questions"),
         (replace(answers, proofs=(proofs[30], *proofs[1:])), "does not match"),  # there, and denied
         (
             replace(answers, proofs=(*proofs[:-1], proofs[0])),
