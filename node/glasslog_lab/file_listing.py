@@ -2,8 +2,6 @@
 
 These functions handle only ordinary files. For anything else the caller falls back to a slower path that reports
 errors.
-
-Python's search for cycles, held back while lists of many files are made.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Resolve model and dataset locations: local paths, Hugging Face snapshots, ``hf://`` and object-store URLs.
 
 See specs/locations.md. ``huggingface_hub`` and ``fsspec`` are imported only for a location that needs them.
-
-Download ``hf://`` locations into the Hugging Face cache, pinned to one commit.
 """
 
 from __future__ import annotations
@@ -199,7 +197,7 @@ def as_location(where: Where, kind: Kind = "model", *, weights_only: bool = Fals
 
         return _resolve_path(Path(url2pathname(where[url.end() :].removeprefix("localhost"))))
     if scheme == "hf":
-        pin, snapshot, below = download_from_hub(text, kind, weights_only=weights_only)
+        pin, snapshot, below = _download_from_hub(text, kind, weights_only=weights_only)
         path, name = snapshot / below, (below or pin.repository).rpartition("/")[2]
         return Location(text, name, path, path.is_dir(), None if below else pin)
     from glasslog_lab.object_stores import open_tree
@@ -284,7 +282,7 @@ def _resolve_path(path: Path) -> Location:
     return Location(text, path.name or path.resolve().name, path, is_folder, pin)
 
 
-def download_from_hub(url: str, kind: Kind, *, weights_only: bool) -> tuple[HubPin, Path, str]:
+def _download_from_hub(url: str, kind: Kind, *, weights_only: bool) -> tuple[HubPin, Path, str]:
     """Return the commit that a URL resolves to, its snapshot folder, and the path that the URL names inside it.
 
     Raises:

@@ -231,16 +231,16 @@ def test_what_the_node_refuses_for_good_is_moved_aside_with_the_reason(tmp_path:
 @pytest.mark.parametrize(
     ("name", "content", "line"),
     [
-        ("a.json", b"", "SPOOL-04 * holds no statements: STMT-02 not JSON"),
-        ("a.json", b"[" + b"[" * 100_000, "SPOOL-04 * holds no statements: not JSON"),
-        ("a.json", b"[{}", "SPOOL-04 * holds no statements: statement 0: STMT-08 "),
-        ("a.json", b"[{}] x", "SPOOL-04 * holds no statements: "),
-        ("a.json", b"\xff", "SPOOL-04 * holds no statements: not JSON"),
-        ("a.json", b'[{"_type":1,"_type":1}]', "SPOOL-04 * holds no statements: statement 0: STMT-"),
-        ("a.jsonl", b"\n{}\n", "SPOOL-04 * holds no statements: line 2: STMT-08"),
-        ("a.cbor", b"\xa0", "SPOOL-04 * holds no statements: statement 0: STMT-"),
-        ("a.cbor", b"\xff", "SPOOL-04 * holds no statements: statement 0: CBOR-"),
-        ("a.cose", bytes([0xC0 | TAG, 0x80]), "SPOOL-04 * holds no statements: COSE-"),
+        ("a.json", b"", "SPOOL-04 * is not a valid attestation file: STMT-02 not JSON"),
+        ("a.json", b"[" + b"[" * 100_000, "SPOOL-04 * is not a valid attestation file: not JSON"),
+        ("a.json", b"[{}", "SPOOL-04 * is not a valid attestation file: statement 0: STMT-08 "),
+        ("a.json", b"[{}] x", "SPOOL-04 * is not a valid attestation file: "),
+        ("a.json", b"\xff", "SPOOL-04 * is not a valid attestation file: not JSON"),
+        ("a.json", b'[{"_type":1,"_type":1}]', "SPOOL-04 * is not a valid attestation file: statement 0: STMT-"),
+        ("a.jsonl", b"\n{}\n", "SPOOL-04 * is not a valid attestation file: line 2: STMT-08"),
+        ("a.cbor", b"\xa0", "SPOOL-04 * is not a valid attestation file: statement 0: STMT-"),
+        ("a.cbor", b"\xff", "SPOOL-04 * is not a valid attestation file: statement 0: CBOR-"),
+        ("a.cose", bytes([0xC0 | TAG, 0x80]), "SPOOL-04 * is not a valid attestation file: COSE-"),
         ("a.txt", b"", "SPOOL-02 * has an unknown file type"),
     ],
 )
@@ -328,7 +328,7 @@ def test_refused_submission_of_a_spool_is_kept_with_the_command_that_sends_it(tm
         (problem,) = client.send_spool().problems
     kept = tmp_path / "refused" / f"{waiting.key}.cbor"
     assert (problem.code, node.ledger, kept.read_bytes()) == ("GATE-04", [], waiting.body)
-    assert f"glasslog submit {kept} --as-is --key {waiting.key} --config CONFIG" in problem.next_step
+    assert f"glasslog log submit {kept} --as-is --key {waiting.key} --node CONFIG" in problem.next_step
 
 
 def test_what_the_node_has_already_is_not_judged_again(tmp_path: Path) -> None:

@@ -22,7 +22,7 @@ from glasslog_cli.help_format import list_spellings
 from glasslog_host.shell_commands import format_command
 from support.paths import ROOT
 
-SPELLERS = {"format_command": (), "spell_for_node": ("--node",)}
+SPELLERS = {"format_command": (), "format_node_command": ("--node",)}
 SOME = "SOMETHING"  # what only the running program knows
 NAMED = re.compile(r"(?<!a )(`?)glasslog ([a-z][^,;:`()]*)")
 
@@ -132,7 +132,7 @@ def test_every_command_that_is_named_exists_and_lacks_nothing() -> None:
         ("format_command('node', 'run', config=config)", "--config is an old spelling"),
         ("format_command('audit', policy=policy)", "it lacks argument 1"),
         ("format_command('node', 'run', node=config)", None),
-        ("spell_for_node('node', 'run')", None),
+        ("format_node_command('node', 'run')", None),
     ],
 )
 def test_planted_command_is_judged(source: str, fault: str | None) -> None:

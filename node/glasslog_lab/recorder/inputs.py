@@ -1,8 +1,6 @@
 """Store the locations of a run's base model, datasets and outputs beside its journal (specs/custody.md, C12).
 
 The file holds local paths. It is private: nothing in it enters the journal or an attestation.
-
-Where a transformers model says it was loaded from (specs/custody.md, C12). Nothing here uses the network.
 """
 
 from __future__ import annotations

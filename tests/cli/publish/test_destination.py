@@ -150,4 +150,4 @@ def test_what_the_gate_refuses_goes_nowhere_but_as_it_stands(
             emit([misspelt], to)
     assert (capsys.readouterr().out, list(tmp_path.iterdir())) == ("", [])
     emit([misspelt], Destination(output=tmp_path / "s.json", as_is=True))
-    assert f"glasslog log submit {tmp_path / 's.json'} --wait --as-is --config CONFIG" in capsys.readouterr().out
+    assert f"glasslog log submit {tmp_path / 's.json'} --wait --as-is --node CONFIG" in capsys.readouterr().out

@@ -82,7 +82,7 @@ def test_erased_is_gone_and_what_a_link_leads_to_is_not_touched(tmp_path: Path) 
 @pytest.mark.parametrize("digest", ["", "../../etc/passwd", "0" * 63, "G" * 64, "AB" * 32, "00" * 33])
 def test_what_is_no_digest_leads_nowhere(tmp_path: Path, digest: str) -> None:
     store = tmp_path
-    with pytest.raises(OperatingError, match=r"^EVID-03 .* is no SHA-256"):
+    with pytest.raises(OperatingError, match=r"^EVID-03 .* is not a hexadecimal SHA-256"):
         erase_original(store, digest)
 
 

@@ -209,7 +209,7 @@ def test_statement_spooled_before_the_check_was_stricter_is_sent_by_the_printed_
     first = re.findall(r"--waive (\w+)", said)[0]
     status, _, said = run_command(f"submit {tmp_path} --waive {first} --config {config}")
     assert (status, said.count("[--waive ")) == (1, 1)
-    (printed,) = re.findall(r"waive these findings: glasslog (.*?) --config CONFIG", said)
+    (printed,) = re.findall(r"waive these findings: glasslog (.*?) --node CONFIG", said)
     assert run_command(f"{printed} --config {shlex.quote(str(config))}")[0] == 0
     assert list((tmp_path / "refused").iterdir()) == []
     wait_until(lambda: is_in(statement, read_log(network, 0)))
