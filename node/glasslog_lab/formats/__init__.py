@@ -1,1 +1,1 @@
-"""What labs already publish, read into facts and statements, and statements written out again (specs/formats.md)."""
+"""Import third-party ML metadata and signatures as attestations, and export attestations (specs/formats.md)."""

@@ -1,4 +1,7 @@
-"""Statements of ours, sorted by what they say: what the exports are made from (M15)."""
+"""Collect attestations into a bill of materials (BOM), the input of all exporters (M15).
+
+Also check that they describe the same model: true attestations that are combined wrongly make a false document.
+"""
 
 from __future__ import annotations
 
@@ -25,10 +28,10 @@ from glasslog_host.errors import OperatingError
 
 @dataclass(frozen=True, slots=True)
 class Bill:
-    """What statements say together: each predicate with its subjects. ``identity`` depends on all of them.
+    """Attestations grouped by type, each as a pair of subjects and predicate.
 
-    ``known`` has, for each kind and in the same order, the digests that others may mean a statement by: those of its
-    subjects, and its id (V5).
+    ``identity`` is a hash of all attestation IDs. ``known`` lists, by type and in the same order, the digests that can
+    refer to each attestation: those of its subjects, and its ID (V5).
     """
 
     models: tuple[tuple[tuple[Subject, ...], Model], ...]
@@ -41,23 +44,23 @@ class Bill:
     known: Mapping[type[object], Sequence[frozenset[tuple[str, str]]]]
 
     def uuid(self) -> str:
-        """Return a UUID of version 5 made from the identity: the same statements, the same number."""
+        """Return a version 5 UUID that depends only on the set of attestations."""
         return str(uuid5(NAMESPACE_URL, f"urn:glasslog:bill:{self.identity.hex()}"))
 
     def need_model(self) -> tuple[tuple[Subject, ...], Model]:
-        """Return the one model. Raises OperatingError EXPORT-01 where there is none, or several."""
+        """Return the only model, or raise OperatingError EXPORT-01 if there is none or several."""
         if len(self.models) != 1:
-            raise OperatingError("EXPORT-01", f"{len(self.models)} model statements were given, one is needed")
+            raise OperatingError("EXPORT-01", f"exactly one model attestation is needed, got {len(self.models)}")
         return self.models[0]
 
 
 def gather(statements: Iterable[Statement]) -> Bill:
-    """Sort statements by predicate; those of other types are left out.
+    """Group attestations by predicate type, ignoring types that cannot be exported.
 
     Raises:
-        OperatingError: EXPORT-01, a predicate of ours that is not as declared, or none of a type that can be exported.
+        OperatingError: EXPORT-01 if a glasslog predicate is malformed or nothing can be exported.
     """
-    found = defaultdict[type[object], list[Any]](list)  # with the subjects of each
+    found = defaultdict[type[object], list[Any]](list)  # pairs of subjects and predicate
     known = defaultdict[type[object], list[frozenset[tuple[str, str]]]](list)
     identities = list[bytes]()
     for statement in statements:
@@ -65,59 +68,59 @@ def gather(statements: Iterable[Statement]) -> Bill:
             predicate = read_statement(statement)
             identities.append(statement_id(statement))
         except DecodeError as error:
-            fact = f"a statement cannot be read: {error.code} {error.fact}"
+            fact = f"an attestation cannot be read: {error.code} {error.fact}"
             raise OperatingError("EXPORT-01", fact) from error
         if predicate is not None:
             subjects = tuple(list_subjects(statement))
             found[type(predicate)].append((subjects, predicate))
-            digests = {pair for one in subjects for pair in hex_digests(one.digest).items()}
+            digests = {pair for subject in subjects for pair in hex_digests(subject.digest).items()}
             known[type(predicate)].append(frozenset({*digests, (STATEMENT, identities[-1].hex())}))
     identity = sha256(b"".join(sorted(identities))).digest()
-    bill = Bill(
+    bom = Bill(
         models=tuple(found[Model]), datasets=tuple(found[Dataset]), runs=tuple(found[TrainingRun]),
         evaluations=tuple(found[Evaluation]), releases=tuple(found[Release]), segments=tuple(found[TrainingSegment]),
         identity=identity, known=known,
     )  # fmt: skip
-    if not (bill.models or bill.datasets or bill.runs or bill.evaluations or bill.releases):
-        raise OperatingError("EXPORT-01", "no statement of a model, data set, run, evaluation or release was given")
-    return bill
+    if not (bom.models or bom.datasets or bom.runs or bom.evaluations or bom.releases):
+        raise OperatingError("EXPORT-01", "no model, dataset, run, evaluation or release attestation was given")
+    return bom
 
 
 def hex_digests(digests: Mapping[str, bytes | str] | None) -> dict[str, str]:
-    """Return digests as text."""
+    """Return a digest set with hexadecimal values."""
     return {name: value.hex() if isinstance(value, bytes) else value for name, value in (digests or {}).items()}
 
 
-def keep_stated(members: Mapping[str, object | None]) -> dict[str, object]:
-    """Return the members of a document that say something: not None, no empty list and no empty object."""
-    return {name: value for name, value in members.items() if value not in (None, [], {})}
+def keep_stated(fields: Mapping[str, object | None]) -> dict[str, object]:
+    """Return the fields whose value is not None, an empty list or an empty object."""
+    return {name: value for name, value in fields.items() if value not in (None, [], {})}
 
 
 def slug(text: str) -> str:
-    """Return a name as part of an identifier: letters, digits, dots and hyphens."""
+    """Reduce a name to letters, digits, dots and hyphens, for use in an identifier."""
     return re.sub("[^A-Za-z0-9.-]+", "-", text).strip("-.") or "unnamed"
 
 
-def find_dataset(bill: Bill, wanted: Resource) -> int | None:
-    """Return which data set's statement a resource means, by any digest that it is known by."""
-    digests = set(hex_digests(wanted.digest).items())
-    return next((number for number, known in enumerate(bill.known.get(Dataset, ())) if known & digests), None)
+def find_dataset(bom: Bill, resource: Resource) -> int | None:
+    """Return the index of the dataset that shares a digest with the resource, or None."""
+    digests = set(hex_digests(resource.digest).items())
+    return next((number for number, known in enumerate(bom.known.get(Dataset, ())) if known & digests), None)
 
 
-def name_dataset(bill: Bill, wanted: Resource) -> str:
-    """Return what a data set is called: by who refers to it, else by its own statement, else by its address."""
-    number = find_dataset(bill, wanted)
-    own = None if number is None else bill.datasets[number][1].name
-    return wanted.name or own or wanted.uri or "unnamed"
+def name_dataset(bom: Bill, resource: Resource) -> str:
+    """Return a dataset's display name: from the reference, else from its attestation, else its URI."""
+    number = find_dataset(bom, resource)
+    own = None if number is None else bom.datasets[number][1].name
+    return resource.name or own or resource.uri or "unnamed"
 
 
-def list_trained_on(bill: Bill) -> set[int]:
-    """Return which of the data sets the runs say they train on. Without a run nothing says so."""
-    found = (find_dataset(bill, one) for _, run in bill.runs for one in run.datasets)
+def list_trained_on(bom: Bill) -> set[int]:
+    """Return the indexes of the datasets that the training runs use."""
+    found = (find_dataset(bom, dataset) for _, run in bom.runs for dataset in run.datasets)
     return {number for number in found if number is not None}
 
 
-def list_tested_on(bill: Bill) -> set[int]:
-    """Return which of the data sets the evaluations are on."""
-    found = (find_dataset(bill, one.dataset) for _, one in bill.evaluations)
+def list_tested_on(bom: Bill) -> set[int]:
+    """Return the indexes of the datasets that the evaluations use."""
+    found = (find_dataset(bom, evaluation.dataset) for _, evaluation in bom.evaluations)
     return {number for number in found if number is not None}

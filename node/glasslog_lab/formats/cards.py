@@ -1,6 +1,6 @@
-"""Hugging Face cards and LFS pointers: what a repository's README and pointer files declare (M13).
+"""Import Hugging Face model cards, dataset cards and Git LFS pointers, and export model cards (M13).
 
-A card is declared, never checked. A pointer's sha256 is a claim about a file that is compared where the file is here.
+A card is self-reported and never verified. A pointer's SHA-256 is verified if the file is available.
 """
 
 from __future__ import annotations
@@ -38,10 +38,10 @@ _HUB = "https://huggingface.co/"
 
 
 def import_card(data: bytes, where: str) -> Imported:
-    """Import a model or data set card; its own members tell which.
+    """Import a model card or a dataset card, distinguished by its front matter fields.
 
     Raises:
-        OperatingError: IMPORT-02, IMPORT-03, IMPORT-14 its YAML; IMPORT-05 members of another type.
+        OperatingError: IMPORT-02, IMPORT-03 or IMPORT-14 for bad YAML; IMPORT-05 for a field of the wrong type.
     """
     front, _ = split_front_matter(data, where)
     if not front.strip():
@@ -55,19 +55,19 @@ def import_card(data: bytes, where: str) -> Imported:
     if _is_of_dataset(top):
         return replace(imported, datasets=(_read_dataset(top, where),))
     model = _read_model(top, where)
-    evaluations, passed_over = _read_index(top, model)
-    return replace(imported, models=(model,), evaluations=evaluations, notes=(*unknown, *passed_over))
+    evaluations, skipped = _read_index(top, model)
+    return replace(imported, models=(model,), evaluations=evaluations, notes=(*unknown, *skipped))
 
 
 def import_pointer(data: bytes, where: str, files: Where | None = None) -> Imported:
-    """Import an LFS pointer, and look for the file it stands for where that, or a folder that has it, is given.
+    """Import a Git LFS pointer, and verify its target if ``files`` is that file or a folder containing it.
 
     Raises:
-        OperatingError: IMPORT-05 no pointer, IMPORT-13 the file is not there, FILE-01 it cannot be read.
+        OperatingError: IMPORT-05 for an invalid pointer; IMPORT-13 if no file matches; FILE-01 on a read error.
     """
     found = read_pointer(data)
     if found is None:
-        raise refusal("IMPORT-05", where, "is no LFS pointer")
+        raise refusal("IMPORT-05", where, "is not a Git LFS pointer")
     digest, size = found
     if files is not None:
         find_file(files, "sha256", digest, Path(where))
@@ -81,18 +81,13 @@ def import_pointer(data: bytes, where: str, files: Where | None = None) -> Impor
 
 
 def read_pointer(data: bytes) -> tuple[str, int] | None:
-    """Return the sha256 and size an LFS pointer states, or None where the bytes are no pointer."""
+    """Return the SHA-256 and size in a Git LFS pointer, or None if the data is not a pointer."""
     found = _POINTER.fullmatch(data) if len(data) <= _POINTER_BYTES_MAX else None
     return None if found is None else (found[1].decode(), int(found[2]))
 
 
 def write_card(model: Model, metrics: tuple[tuple[str, str, str], ...] = ()) -> bytes:
-    """Return a model card: front matter that the Hub reads, and who can check what.
-
-    Args:
-        model: what the predicate says.
-        metrics: data set, metric, value of evaluations.
-    """
+    """Return a Hugging Face model card; ``metrics`` lists evaluation results as (dataset, metric, value)."""
     shown = hex_digests(model.content_root.digest) if model.content_root is not None else {}
     results = [
         {
@@ -104,11 +99,11 @@ def write_card(model: Model, metrics: tuple[tuple[str, str, str], ...] = ()) -> 
     ]
     front = keep_stated({
         "license": model.license.lower() if model.license is not None else None,
-        "base_model": [one.name for one in model.base_model if one.name is not None],
+        "base_model": [base.name for base in model.base_model if base.name is not None],
         "base_model_relation": model.base_model_relation if model.base_model_relation in _RELATIONS else None,
         "model-index": [{"name": model.name, "results": results}] if results else None,
     })  # fmt: skip
-    # A JSON text is a YAML value, so strings need no rules of their own.
+    # JSON is valid YAML, so strings need no YAML-specific quoting.
     lines = [f"{name}: {json.dumps(value, ensure_ascii=True)}" for name, value in front.items()]
     body = [
         f"# {model.name}",
@@ -121,15 +116,15 @@ def write_card(model: Model, metrics: tuple[tuple[str, str, str], ...] = ()) -> 
 
 
 def _number(value: str) -> float | str:
-    """Return a decimal as the number that says the same in YAML 1.1 and 1.2, as text where no double does."""
+    """Return a decimal as a float if YAML 1.1 and 1.2 both read it back exactly, otherwise as a string."""
     number = float(value)
     return number if show_decimal(number) == show_decimal(value) and "e" not in repr(number) else value
 
 
 def _is_of_dataset(top: Cursor) -> bool:
-    members = top.members().keys()
-    of_models = members & {"base_model", "model-index", "library_name", "pipeline_tag", "base_model_relation"}
-    of_datasets = members & {
+    fields = top.fields().keys()
+    of_models = fields & {"base_model", "model-index", "library_name", "pipeline_tag", "base_model_relation"}
+    of_datasets = fields & {
         "task_categories", "size_categories", "configs", "dataset_info", "annotations_creators", "source_datasets",
         "pretty_name", "multilinguality", "task_ids",
     }  # fmt: skip
@@ -138,25 +133,25 @@ def _is_of_dataset(top: Cursor) -> bool:
 
 def _read_model(top: Cursor, where: str) -> ModelFacts:
     relation = top.get("base_model_relation")
-    said = relation.text() if relation is not None else None
-    if relation is not None and said not in _RELATIONS:
-        raise relation.refuse(f"is none of {', '.join(_RELATIONS)}")
-    names = [one.text() for one in top.each("base_model")]
+    kind = relation.text() if relation is not None else None
+    if relation is not None and kind not in _RELATIONS:
+        raise relation.refuse(f"is not one of {', '.join(_RELATIONS)}")
+    names = [item.text() for item in top.each("base_model")]
     index = next(iter(top.list("model-index")), None)
     name = (index.text_of("name") if index is not None else None) or Path(where).absolute().parent.name or "model"
     return ModelFacts(
-        name=name, license=_read_licence(top)[0], base_models=tuple(_reference(one) for one in names),
-        base_model_relation=said, datasets=tuple(_reference(one.text(), "datasets/") for one in top.each("datasets")),
+        name=name, license=_read_licence(top)[0], base_models=tuple(_reference(item) for item in names),
+        base_model_relation=kind, datasets=tuple(_reference(item.text(), "datasets/") for item in top.each("datasets")),
     )  # fmt: skip
 
 
 def _read_dataset(top: Cursor, where: str) -> DatasetFacts:
-    languages = tuple(one.text() for one in top.each("language"))
-    sources = [one.text() for one in top.each("source_datasets")]
+    languages = tuple(item.text() for item in top.each("language"))
+    sources = [item.text() for item in top.each("source_datasets")]
     name = top.text_of("pretty_name") or Path(where).absolute().parent.name or "dataset"
     return DatasetFacts(
         name=name, license=_read_licence(top)[0], languages=languages,
-        derived_from=tuple(_reference(one, "datasets/") for one in sources if one not in {"original", "extended"}),
+        derived_from=tuple(_reference(item, "datasets/") for item in sources if item not in {"original", "extended"}),
     )  # fmt: skip
 
 
@@ -168,7 +163,7 @@ def _read_index(top: Cursor, model: ModelFacts) -> tuple[tuple[EvaluationFacts, 
             for metric in result.list("metrics"):
                 value = show_decimal(metric.need("value").value)
                 if value is None:
-                    notes.append(f"{metric.path}: its value is not one number")
+                    notes.append(f"{metric.path}: the value is not a single number")
                     continue
                 found.append(
                     EvaluationFacts(
@@ -183,16 +178,13 @@ def _read_index(top: Cursor, model: ModelFacts) -> tuple[tuple[EvaluationFacts, 
 
 
 def _read_licence(top: Cursor) -> tuple[str | None, tuple[str, ...]]:
-    """Return the licence, of which several are a choice, and what it is called where it cannot be said.
-
-    The Hub's ``other`` has its name and address beside it.
-    """
-    said = [one.text() for one in top.each("license")]
-    if said == ["other"]:
+    """Return the card's SPDX expression (several licences are alternatives) and any unrecognised licences."""
+    names = [item.text() for item in top.each("license")]
+    if names == ["other"]:  # the Hub keeps the real name and URL in separate fields
         link, name = top.text_of("license_link"), top.text_of("license_name")
         is_known = link is not None and "://" in link and read_licence(link) is not None
-        said = [one for one in ((link,) if is_known else (name, link)) if one is not None][:1] or said
-    return read_licences(said, " OR ")
+        names = [item for item in ((link,) if is_known else (name, link)) if item is not None][:1] or names
+    return read_licences(names, " OR ")
 
 
 def _reference(name: str, folder: str = "") -> Reference:

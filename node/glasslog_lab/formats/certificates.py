@@ -1,9 +1,8 @@
-"""Certificate chains of signed models, up to roots that the reader gives (M8).
+"""Verify X.509 certificate chains of model signatures against roots that the user trusts (M8).
 
-pyca/cryptography builds and validates the path (RFC 5280): signatures, dates, basic constraints, path lengths, name
-constraints, algorithms, critical extensions. What a leaf may be used for is the one rule of ours. Revocation is not
-looked up, and without a trusted time the chain is judged at the moment the leaf became valid, as model-signing does;
-both are said in the result.
+pyca/cryptography builds and validates the path (RFC 5280); glasslog adds only the key usage checks. Revocation is not
+checked. Without a trusted time, the chain is validated at the start of the leaf's validity period, as model-signing
+does. The import result reports both limits.
 """
 
 from __future__ import annotations
@@ -29,15 +28,11 @@ from glasslog_host.text_files import on_one_line
 from glasslog_lab.formats.reading import refusal
 
 _ROOTS_BYTES_MAX = 16 << 20
-_ISSUERS = ("1.3.6.1.4.1.57264.1.8", "1.3.6.1.4.1.57264.1.1")  # Fulcio: who vouched for the identity, new form first
+_ISSUERS = ("1.3.6.1.4.1.57264.1.8", "1.3.6.1.4.1.57264.1.1")  # Fulcio's OIDC issuer extension, newer OID first
 
 
 def read_certificate(data: bytes, where: str) -> x509.Certificate:
-    """Return a DER certificate whose parts can be read.
-
-    Raises:
-        OperatingError: IMPORT-10.
-    """
+    """Parse a DER certificate, including its lazily parsed parts, or raise OperatingError IMPORT-10."""
     try:
         certificate = x509.load_der_x509_certificate(data)
         _ = (certificate.extensions, certificate.issuer, certificate.subject, certificate.not_valid_before_utc)
@@ -49,29 +44,24 @@ def read_certificate(data: bytes, where: str) -> x509.Certificate:
         x509.DuplicateExtension,
         x509.UnsupportedGeneralNameType,
     ) as error:
-        raise refusal("IMPORT-10", where, "is no certificate that can be read") from error
+        raise refusal("IMPORT-10", where, "is not a valid certificate") from error
     return certificate
 
 
 def read_roots(path: Path) -> list[x509.Certificate]:
-    """Return the certificates of a PEM file.
-
-    Raises:
-        OperatingError: IMPORT-10, there is none or one cannot be read; FILE-nn.
-    """
+    """Read the certificates in a PEM file, or raise OperatingError IMPORT-10 or FILE-nn."""
     try:
         return x509.load_pem_x509_certificates(read_small(path, _ROOTS_BYTES_MAX))
     except (ValueError, TypeError) as error:
-        raise refusal("IMPORT-10", str(path), "holds no certificate in PEM", "give the roots as PEM") from error
+        raise refusal("IMPORT-10", str(path), "contains no PEM certificate", "give the roots as PEM") from error
 
 
 def list_signers(chain: Sequence[x509.Certificate]) -> list[x509.Certificate]:
-    """Return the certificates that go with a signature: the leaf and what issued it, without roots (M10).
+    """Return the certificates to embed in a signature: the leaf and its intermediates, without roots (M10).
 
-    A root in a bundle shows nothing, since whoever verifies has to have it already, and verifiers refuse it. A leaf
-    that is its own root is all there is, and stays.
+    Verifiers must already have the root, and reject a bundle that includes it. A self-signed leaf is kept.
     """
-    return [*chain[:1], *(one for one in chain[1:] if not _signs_itself(one))]
+    return [*chain[:1], *(issuer for issuer in chain[1:] if not _signs_itself(issuer))]
 
 
 def _signs_itself(certificate: x509.Certificate) -> bool:
@@ -85,16 +75,10 @@ def _signs_itself(certificate: x509.Certificate) -> bool:
 def verify_chain(
     chain: Sequence[x509.Certificate], roots: Sequence[x509.Certificate], where: str, at: datetime | None = None
 ) -> None:
-    """Verify that the first certificate leads to a root, and may sign.
-
-    Args:
-        chain: the leaf, then any certificates that may issue it.
-        roots: the certificates that are trusted.
-        where: what the chain is of, for refusals.
-        at: the time at which all have to be valid; the leaf's first moment where none is given.
+    """Verify that the leaf (``chain[0]``) chains to a trusted root and may sign code.
 
     Raises:
-        OperatingError: IMPORT-10.
+        OperatingError: IMPORT-10 if the chain is invalid at time ``at`` (default: the leaf's notBefore).
     """
     leaf = chain[0]
     try:
@@ -107,19 +91,19 @@ def verify_chain(
 
 
 def describe_identity(leaf: x509.Certificate) -> str:
-    """Return whom a certificate names: its alternative names, or its subject, and who vouched, as claimed."""
+    """Return a certificate's subject alternative names (or its subject), with the claimed OIDC issuer."""
     try:
         names = leaf.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-        said = ", ".join(str(name.value) for name in names)
+        identity = ", ".join(str(name.value) for name in names)
     except x509.ExtensionNotFound:
-        said = _name(leaf)
+        identity = _name(leaf)
     for oid in _ISSUERS:
         for extension in leaf.extensions:
             if extension.oid.dotted_string == oid and isinstance(extension.value, x509.UnrecognizedExtension):
                 raw = extension.value.value
                 text = raw[2:] if raw[:2] == bytes((0x0C, max(len(raw) - 2, 0) & 0xFF)) else raw  # a DER UTF8String
-                return on_one_line(f"{said} (according to {text.decode('utf-8', 'replace')})")
-    return on_one_line(said)
+                return on_one_line(f"{identity} (according to {text.decode('utf-8', 'replace')})")
+    return on_one_line(identity)
 
 
 def _leaves() -> ExtensionPolicy:
@@ -137,14 +121,14 @@ def _authorities() -> ExtensionPolicy:
 
 def _check_no_authority(_: Policy, __: x509.Certificate, basic: x509.BasicConstraints | None) -> None:
     if basic is not None and basic.ca:
-        raise ValueError("the leaf is an authority")
+        raise ValueError("the leaf is a CA certificate")
 
 
 def _check_usage(_: Policy, leaf: x509.Certificate, usage: x509.KeyUsage | None) -> None:
     if usage is not None and not usage.digital_signature:
         raise ValueError("the leaf may not sign")
-    if usage is None and not any(isinstance(one.value, x509.ExtendedKeyUsage) for one in leaf.extensions):
-        raise ValueError("the leaf does not say that it may sign")
+    if usage is None and not any(isinstance(field.value, x509.ExtendedKeyUsage) for field in leaf.extensions):
+        raise ValueError("the leaf has no key usage extension")
 
 
 def _check_code_signing(_: Policy, __: x509.Certificate, extended: x509.ExtendedKeyUsage | None) -> None:
@@ -154,12 +138,12 @@ def _check_code_signing(_: Policy, __: x509.Certificate, extended: x509.Extended
 
 def _check_authority(_: Policy, __: x509.Certificate, basic: x509.BasicConstraints) -> None:
     if not basic.ca:
-        raise ValueError("an issuer is no authority")
+        raise ValueError("an issuer is not a CA")
 
 
 def _check_issuing(_: Policy, __: x509.Certificate, usage: x509.KeyUsage | None) -> None:
     if usage is not None and not usage.key_cert_sign:
-        raise ValueError("an issuer may not issue")
+        raise ValueError("an issuer may not sign certificates")
 
 
 def _name(certificate: x509.Certificate) -> str:

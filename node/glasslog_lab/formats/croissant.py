@@ -1,9 +1,8 @@
-"""Croissant descriptions of data sets, read as plain JSON: what they declare, with nothing fetched or believed (M18).
+"""Import Croissant dataset descriptions, and export dataset attestations as Croissant 1.1 (M18).
 
-The one reader of the format. ``read_description`` gives the document; whoever has the files checks them against it. No
-context is fetched: names are taken without their vocabularies, written out or as a prefix. Hashes are often
-placeholders (addresses, strings of other lengths, one digit over and over): such a value is kept as it stands, and is
-never a digest.
+Documents are parsed as plain JSON. No JSON-LD context is fetched; vocabulary URLs and prefixes are stripped from names.
+Published hashes are often placeholders (URLs, wrong lengths, one repeated digit): such a value is kept as text and
+never treated as a digest. An export has each file's real SHA-256, and lineage as PROV.
 """
 
 from __future__ import annotations
@@ -26,18 +25,17 @@ _VOCABULARY = re.compile(
 )
 _PREFIXES = frozenset({"schema", "prov", "cr", "sc"})
 _KNOWN_BY = ("@value", "spdxId", "identifier", "name", "url", "@id")
-_LICENCE_BY = ("@value", "spdxId", "url", "@id", "identifier", "name")  # best what says it in one way alone
+_LICENCE_BY = ("@value", "spdxId", "url", "@id", "identifier", "name")  # least ambiguous first
 _OF_NETWORK = re.compile(r"(?!file:)[A-Za-z][A-Za-z0-9+.-]+:", re.IGNORECASE)
 _BYTES = re.compile(r"([0-9]{1,18}) *B?")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DescribedFile:
-    """A FileObject.
+    """A Croissant FileObject.
 
-    ``path`` is its place below the description, None where it is of the network or inside of another; ``address`` is
-    what stands there, which may write a space as ``%20``. ``stated`` has what stands as sha256 and md5, whatever it is;
-    ``digests`` those of them that are digests.
+    ``path`` is relative to the description, or None for a remote file or one inside an archive. ``address`` is the raw
+    ``contentUrl``. ``stated`` has the sha256 and md5 values as written, and ``digests`` only the valid ones.
     """
 
     identifier: str
@@ -52,7 +50,7 @@ class DescribedFile:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DescribedSet:
-    """A FileSet: patterns of files below the description, or inside of what ``inside`` names. It has no digest."""
+    """A Croissant FileSet: glob patterns relative to the description or to the ``inside`` containers."""
 
     identifier: str
     includes: tuple[str, ...]
@@ -62,7 +60,7 @@ class DescribedSet:
 
 @dataclass(frozen=True, slots=True)
 class Description:
-    """What a Croissant file declares; ``notes`` says what was passed over."""
+    """A parsed Croissant file; ``notes`` lists the values that were ignored."""
 
     facts: DatasetFacts
     files: tuple[DescribedFile, ...]
@@ -71,48 +69,41 @@ class Description:
 
 
 def read_description(data: bytes, where: str) -> Description:
-    """Return what a Croissant file declares.
+    """Parse a Croissant file.
 
     Raises:
-        OperatingError: IMPORT-02, IMPORT-03 not JSON read alike by all; IMPORT-05 no data set; IMPORT-11 a path out of
-            the description's folder; IMPORT-12 an identifier or a member twice; IMPORT-15 files inside one another in
-            a circle.
+        OperatingError: IMPORT-02 or IMPORT-03 for bad JSON; IMPORT-05 if it is not a dataset; IMPORT-11 for a path
+            outside its folder; IMPORT-12 for a duplicate identifier or field; IMPORT-15 for a containment cycle.
     """
     value = load_json(data, where)
     top = Cursor(where, _strip(value, where, _list_prefixes(value)))
     if "Dataset" not in (kinds := _texts(top, "@type")):
-        fact = f"is JSON-LD of type {', '.join(kinds)[:80] or 'none'}; a data set of schema.org is read"
-        raise refusal("IMPORT-05", where, fact, "give the Croissant description of a data set")
+        fact = f"is JSON-LD of type {', '.join(kinds)[:80] or 'none'}, not a schema.org Dataset"
+        raise refusal("IMPORT-05", where, fact, "give the Croissant description of a dataset")
     notes, files, sets = list[str](), list[DescribedFile](), list[DescribedSet]()
-    for number, one in enumerate(top.each("distribution")):
+    for number, node in enumerate(top.each("distribution")):
         if number >= _RESOURCES_MAX:
-            raise one.refuse(f"is one resource more than {_RESOURCES_MAX}", "IMPORT-03")
-        kinds = _texts(one, "@type")
+            raise node.refuse(f"exceeds the limit of {_RESOURCES_MAX} resources", "IMPORT-03")
+        kinds = _texts(node, "@type")
         if "FileObject" in kinds:
-            files.append(_read_file(one, notes))
+            files.append(_read_file(node, notes))
         elif "FileSet" in kinds:
-            sets.append(_read_set(one))
+            sets.append(_read_set(node))
         else:
-            raise one.refuse(f"is of type {', '.join(kinds)[:80] or 'none'}, neither a FileObject nor a FileSet")
+            raise node.refuse(f"is of type {', '.join(kinds)[:80] or 'none'}, neither a FileObject nor a FileSet")
     _check_places(top, [*files, *sets])
     licence, unknown = read_licences(_names(top, "license", _LICENCE_BY))
     facts = DatasetFacts(
         name=top.need("name").text(), version=_text(top, "version"), description=_text(top, "description"),
         license=licence, uri=_text(top, "url"), digests=_read_own_digests(top), languages=_names(top, "inLanguage"),
-        derived_from=tuple(_read_entity(one) for one in top.each("wasDerivedFrom")),
-        files=tuple(
-            FileFact(name=one.path or one.name, digests=one.digests, size=one.size, uri=one.address) for one in files
-        ),
+        derived_from=tuple(_read_entity(node) for node in top.each("wasDerivedFrom")),
+        files=tuple(FileFact(name=f.path or f.name, digests=f.digests, size=f.size, uri=f.address) for f in files),
     )  # fmt: skip
     return Description(facts, tuple(files), tuple(sets), (*notes, *note_unknown(unknown, "license")))
 
 
 def import_croissant(data: bytes, where: str) -> Imported:
-    """Import a Croissant file as declared, unverified facts.
-
-    Raises:
-        OperatingError: as ``read_description``.
-    """
+    """Import a Croissant file as self-reported facts, raising the errors of ``read_description``."""
     read = read_description(data, where)
     unhashed = (f"{len(read.sets)} file sets, which have no hash at all",) if read.sets else ()
     return Imported(
@@ -121,49 +112,51 @@ def import_croissant(data: bytes, where: str) -> Imported:
     )  # fmt: skip
 
 
-def _read_file(one: Cursor, notes: list[str]) -> DescribedFile:
+def _read_file(node: Cursor, notes: list[str]) -> DescribedFile:
     stated, digests = list[tuple[str, str]](), dict[str, str]()
     for algorithm in ("sha256", "md5"):
-        member = one.get(algorithm)
-        if member is None:
+        field = node.get(algorithm)
+        if field is None:
             continue
-        text = member.value if isinstance(member.value, str) else str(member.value)
+        text = field.value if isinstance(field.value, str) else str(field.value)
         stated.append((algorithm, text))
-        if isinstance(member.value, str) and is_digest(algorithm, text.lower()) and len(set(text)) > 1:
+        if isinstance(field.value, str) and is_digest(algorithm, text.lower()) and len(set(text)) > 1:
             digests[algorithm] = text.lower()
         else:
-            notes.append(f"{member.path}: {text[:80]!r} is no {algorithm} digest and was left out")
-    identifier = _identifier(one)
-    address, inside = _text(one, "contentUrl"), _references(one, "containedIn")
-    size = _BYTES.fullmatch(_text(one, "contentSize") or "")
+            notes.append(f"{field.path}: {text[:80]!r} is not a valid {algorithm} digest and was ignored")
+    identifier = _identifier(node)
+    address, inside = _text(node, "contentUrl"), _references(node, "containedIn")
+    size = _BYTES.fullmatch(_text(node, "contentSize") or "")
     return DescribedFile(
-        identifier=identifier, name=_text(one, "name") or identifier, address=address,
-        path=_local_path(one, address) if address is not None and not inside else None, inside=inside,
+        identifier=identifier, name=_text(node, "name") or identifier, address=address,
+        path=_local_path(node, address) if address is not None and not inside else None, inside=inside,
         size=int(size[1]) if size is not None else None, stated=tuple(stated), digests=digests,
     )  # fmt: skip
 
 
-def _read_set(one: Cursor) -> DescribedSet:
-    includes, inside = _texts(one, "includes"), _references(one, "containedIn")
+def _read_set(node: Cursor) -> DescribedSet:
+    includes, inside = _texts(node, "includes"), _references(node, "containedIn")
     for pattern in includes:
         if "\\" in pattern:
-            raise one.refuse(f"the pattern {pattern[:80]!r} has a backslash: separate folders with /", "IMPORT-11")
-        _local_path(one, pattern)
-    return DescribedSet(identifier=_identifier(one), includes=includes, excludes=_texts(one, "excludes"), inside=inside)
+            raise node.refuse(f"the pattern {pattern[:80]!r} has a backslash: separate folders with /", "IMPORT-11")
+        _local_path(node, pattern)
+    return DescribedSet(
+        identifier=_identifier(node), includes=includes, excludes=_texts(node, "excludes"), inside=inside
+    )
 
 
-def _local_path(one: Cursor, address: str) -> str | None:
-    """Return an address as a path below the description, None where it is one of the network."""
+def _local_path(node: Cursor, address: str) -> str | None:
+    """Convert a URL to a path relative to the description; return None for a remote URL."""
     if _OF_NETWORK.match(address):
         return None
-    path = PurePosixPath(_decode(address).replace("\\", "/"))  # tools on Windows write their own separator
+    path = PurePosixPath(_decode(address).replace("\\", "/"))  # Windows tools write backslashes
     if re.match(r"file:|[a-z]:/", path.as_posix(), re.IGNORECASE) or path.is_absolute() or ".." in path.parts:
-        raise one.refuse(f"{address[:80]!r} is not below the description's folder", "IMPORT-11")
+        raise node.refuse(f"{address[:80]!r} is outside the description's folder", "IMPORT-11")
     return path.as_posix()
 
 
 def _decode(address: str) -> str:
-    """Return a relative address as the name it stands for; as it is where it is none that is escaped."""
+    """Percent-decode a relative URL; return it unchanged if the result is not a valid file name."""
     try:
         plain = unquote(address, errors="strict")
     except UnicodeDecodeError:
@@ -172,38 +165,38 @@ def _decode(address: str) -> str:
 
 
 def _check_places(top: Cursor, resources: list[DescribedFile | DescribedSet]) -> None:
-    inside = {one.identifier: one.inside for one in resources}
+    inside = {item.identifier: item.inside for item in resources}
     if len(inside) != len(resources):
-        raise top.refuse("gives two resources one identifier", "IMPORT-12")
+        raise top.refuse("has two resources with the same identifier", "IMPORT-12")
     if circle := find_circle(inside):
         raise top.refuse(f"the resource {circle[:80]!r} contains itself", "IMPORT-15")
 
 
-def _read_entity(one: Cursor) -> Reference:
-    if isinstance(one.value, str):
-        return Reference(uri=one.value)
-    digest = one.get("glasslog:digest")
-    known: Mapping[str, Json] = {} if digest is None else digest.members()
+def _read_entity(node: Cursor) -> Reference:
+    if isinstance(node.value, str):
+        return Reference(uri=node.value)
+    digest = node.get("glasslog:digest")
+    known: Mapping[str, Json] = {} if digest is None else digest.fields()
     digests = {name: value for name, value in known.items() if isinstance(value, str) and is_digest(name, value)}
-    return Reference(name=_text(one, "name"), uri=_text(one, "@id") or _text(one, "url"), digests=digests)
+    return Reference(name=_text(node, "name"), uri=_text(node, "@id") or _text(node, "url"), digests=digests)
 
 
 def _read_own_digests(top: Cursor) -> dict[str, str]:
-    pairs = (one.partition(":")[::2] for one in _names(top, "identifier"))
+    pairs = (text.partition(":")[::2] for text in _names(top, "identifier"))
     return {name: value for name, value in pairs if name.startswith("glasslog") and is_digest("sha256", value)}
 
 
-def _identifier(one: Cursor) -> str:
-    found = _text(one, "@id") or _text(one, "name")
+def _identifier(node: Cursor) -> str:
+    found = _text(node, "@id") or _text(node, "name")
     if found is None:
-        raise one.refuse("has neither @id nor name")
+        raise node.refuse("has neither @id nor name")
     return found
 
 
-def _references(one: Cursor, member: str) -> tuple[str, ...]:
+def _references(node: Cursor, name: str) -> tuple[str, ...]:
     return tuple(
         found
-        for item in one.each(member)
+        for item in node.each(name)
         if (found := item.value if isinstance(item.value, str) else _text(item, "@id")) is not None
     )
 
@@ -213,36 +206,36 @@ def _text(cursor: Cursor, name: str) -> str | None:
 
 
 def _texts(cursor: Cursor, name: str) -> tuple[str, ...]:
-    return tuple(one.value for one in cursor.each(name) if isinstance(one.value, str))
+    return tuple(item.value for item in cursor.each(name) if isinstance(item.value, str))
 
 
 def _names(cursor: Cursor, name: str, known_by: tuple[str, ...] = _KNOWN_BY) -> tuple[str, ...]:
-    """Return a member's texts; JSON-LD lets it be a text, a number, an object known by one of these, or a list."""
+    """Return a JSON-LD field's values as strings; an object is represented by its first ``known_by`` key."""
     found = list[str]()
-    for one in cursor.each(name):
-        value = one.value
+    for item in cursor.each(name):
+        value = item.value
         if isinstance(value, dict):
-            value = next((value[member] for member in known_by if isinstance(value.get(member), str)), None)
+            value = next((value[key] for key in known_by if isinstance(value.get(key), str)), None)
         if isinstance(value, str | int | float) and not isinstance(value, bool) and value != "":
             found.append(str(value))
     return tuple(found)
 
 
 def _list_prefixes(value: Json) -> frozenset[str]:
-    """Return the prefixes that stand for a vocabulary: the usual ones, and those that the document itself gives."""
+    """Return the standard vocabulary prefixes and those that the document's ``@context`` defines."""
     contexts = value.get("@context") if isinstance(value, dict) else None
     given = {
         name
-        for one in (contexts if isinstance(contexts, list) else [contexts])
-        if isinstance(one, dict)
-        for name, meant in one.items()
-        if isinstance(meant, str) and _VOCABULARY.fullmatch(meant)
+        for context in (contexts if isinstance(contexts, list) else [contexts])
+        if isinstance(context, dict)
+        for name, url in context.items()
+        if isinstance(url, str) and _VOCABULARY.fullmatch(url)
     }
     return _PREFIXES | given
 
 
 def _strip(value: Json, where: str, prefixes: frozenset[str]) -> Json:
-    """Return a value whose members and types are named without their vocabularies."""
+    """Remove vocabulary URLs and prefixes from all field names and types, recursively."""
     if isinstance(value, list):
         return [_strip(item, where, prefixes) for item in value]
     if not isinstance(value, dict):
@@ -254,7 +247,7 @@ def _strip(value: Json, where: str, prefixes: frozenset[str]) -> Json:
             raise refusal("IMPORT-12", where, f"names {bare[:60]!r} twice in one object, once with a prefix")
         if bare == "@type":
             kinds = item if isinstance(item, list) else [item]
-            found[bare] = [_bare(one, prefixes) for one in kinds if isinstance(one, str)]
+            found[bare] = [_bare(kind, prefixes) for kind in kinds if isinstance(kind, str)]
         elif bare != "@context":
             found[bare] = _strip(item, where, prefixes)
     return found

@@ -36,16 +36,12 @@ _CONTEXT: dict[str, Json] = {
 
 
 def write_croissant(subjects: tuple[Subject, ...], dataset: Dataset) -> bytes:
-    """Return a data set's Croissant file.
-
-    Raises:
-        OperatingError: EXPORT-03, a file has no sha256, which Croissant wants.
-    """
+    """Export a dataset as Croissant, or raise OperatingError EXPORT-03 if a file has no SHA-256."""
     distribution: list[dict[str, object]] = []
     for number, file in enumerate(dataset.files):
         digests = hex_digests(file.digest)
         if "sha256" not in digests:
-            fact = f"{file.name} has no sha256, which Croissant wants"
+            fact = f"{file.name} has no sha256, which Croissant requires"
             raise OperatingError("EXPORT-03", fact, "attest it with sha256")
         distribution.append(
             {
@@ -63,14 +59,14 @@ def write_croissant(subjects: tuple[Subject, ...], dataset: Dataset) -> bytes:
         "description": dataset.description or dataset.name, "url": dataset.identifier or _UNPUBLISHED,
         "license": _point_to_licence(dataset.license), "citeAs": _cite(dataset),
     }  # fmt: skip
-    own = [one for subject in subjects[:1] for one in hex_digests(subject.digest).items()]
-    derived = [_entity(one.name, one.uri, hex_digests(one.digest)) for one in dataset.derived_from]
+    own = [pair for subject in subjects[:1] for pair in hex_digests(subject.digest).items()]
+    derived = [_entity(source.name, source.uri, hex_digests(source.digest)) for source in dataset.derived_from]
     value |= keep_stated({
         "version": dataset.version,
         "datePublished": dataset.issued,
         "inLanguage": list(dataset.languages),
         "creator": {"@type": "sc:Organization", "name": dataset.issuer.name} if dataset.issuer is not None else None,
-        "identifier": [f"{name}:{one}" for name, one in own],
+        "identifier": [f"{name}:{value}" for name, value in own],
         "prov:wasDerivedFrom": derived,
         "prov:wasGeneratedBy": _activity(dataset),
     })  # fmt: skip
@@ -79,20 +75,19 @@ def write_croissant(subjects: tuple[Subject, ...], dataset: Dataset) -> bytes:
 
 
 def _point_to_licence(expression: str | None) -> str | list[str]:
-    """Return the addresses of SPDX's licences, all of which hold; an expression that says more stays as it is."""
+    """Return SPDX URLs for licences joined by AND; return any other expression unchanged."""
     parts = (expression or "NOASSERTION").split(" AND ")
     if expression is None or not LICENCES.issuperset(parts):
         return " AND ".join(parts)
-    found = [f"https://spdx.org/licenses/{one}.html" for one in parts]
+    found = [f"https://spdx.org/licenses/{part}.html" for part in parts]
     return found[0] if len(found) == 1 else found
 
 
 def _cite(dataset: Dataset) -> str:
-    """Return how the data set is cited, of what its statement says."""
     issuer = dataset.issuer.name if dataset.issuer is not None else None
     version = f"version {dataset.version}" if dataset.version is not None else None
-    said = (issuer, dataset.name, version, dataset.issued, dataset.identifier)
-    return ", ".join(one for one in said if one is not None)
+    parts = (issuer, dataset.name, version, dataset.issued, dataset.identifier)
+    return ", ".join(part for part in parts if part is not None)
 
 
 def _entity(name: str | None, uri: str | None, digests: dict[str, str]) -> dict[str, object]:

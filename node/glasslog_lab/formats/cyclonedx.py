@@ -1,4 +1,9 @@
-"""CycloneDX ML-BOM 1.5 to 1.7, read as declared facts (M16)."""
+"""Import CycloneDX ML-BOM 1.5 to 1.7 as self-reported facts, and export versions 1.6 and 1.7 (M16).
+
+An export omits training steps, territories and obligations, and has glasslog's digests and keys only as properties; the
+attestations remain authoritative. cyclonedx-python-lib 11 has no model cards, so the JSON is built directly, and tests
+validate it against the official schemas.
+"""
 
 from __future__ import annotations
 
@@ -17,27 +22,34 @@ from glasslog_lab.formats.facts import (
     Reference,
 )
 from glasslog_lab.formats.licences import note_unknown, read_licence, read_licences
-from glasslog_lab.formats.reading import Cursor, find_circle, is_digest, load_json, refusal, show_decimal
+from glasslog_lab.formats.reading import (
+    Cursor,
+    find_circle,
+    is_digest,
+    keep_valid_digests,
+    load_json,
+    refusal,
+    show_decimal,
+)
 
 VERSIONS = ("1.5", "1.6", "1.7")
 _MEDIA_TYPE = "application/vnd.cyclonedx+json"
 CONVERT = "convert it with CycloneDX's own tool: cyclonedx convert --input-file FILE --output-file bom.json"
 _COMPONENTS_MAX = 100_000
-_NAMES = {shown: name for name, shown in ALGORITHMS.items()}
 
 
 def import_bom(data: bytes, where: str) -> Imported:
-    """Import an ML-BOM: models and data sets anywhere in it, with their lineage.
+    """Import all models and datasets in an ML-BOM, with their lineage. Dependency cycles are allowed.
 
     Raises:
-        OperatingError: IMPORT-02, IMPORT-03; IMPORT-04 another version; IMPORT-05; IMPORT-12 a reference that stands
-            twice; IMPORT-15 a model that is its own ancestor. Components may depend on one another in a circle.
+        OperatingError: IMPORT-02, IMPORT-03 or IMPORT-05 if it is malformed; IMPORT-04 for an unsupported version;
+            IMPORT-12 for a duplicate bom-ref; IMPORT-15 for a model that is its own ancestor.
     """
     top = Cursor(where, load_json(data, where))
     if top.need("bomFormat").text() != "CycloneDX":
         raise top.need("bomFormat").refuse("is not CycloneDX")
     if (version := top.need("specVersion").text()) not in VERSIONS:
-        fact = f"is CycloneDX {version[:20]} as JSON; {VERSIONS[0]} to {VERSIONS[-1]} are read"
+        fact = f"is CycloneDX {version[:20]} as JSON; {VERSIONS[0]} to {VERSIONS[-1]} are supported"
         raise refusal("IMPORT-04", where, fact, CONVERT)
     main = top.get("metadata", "component")
     components = _walk([*([main] if main is not None else []), *top.list("components")])
@@ -78,19 +90,19 @@ def _index(components: list[Cursor]) -> dict[str, Cursor]:
         if reference is None:
             continue
         if reference in found:
-            raise component.refuse(f"bom-ref {reference[:60]!r} stands twice", "IMPORT-12")
+            raise component.refuse(f"bom-ref {reference[:60]!r} occurs twice", "IMPORT-12")
         found[reference] = component
     return found
 
 
 def _check_ancestors(top: Cursor, components: list[Cursor]) -> None:
-    """Refuse a thing that descends from itself; each is known by its package URL or its strongest hash."""
+    """Reject an ancestry cycle; components are identified by package URL or by their longest hash."""
     edges, waiting = dict[str, list[str]](), list(components)
     while waiting:
         component = waiting.pop()
         ancestors = list(component.list("pedigree", "ancestors"))
         waiting += ancestors
-        named = [name for one in ancestors if (name := _identify(one)) is not None]
+        named = [name for parent in ancestors if (name := _identify(parent)) is not None]
         if named and (itself := _identify(component)) is not None:
             edges.setdefault(itself, []).extend(named)
     if circle := find_circle(edges):
@@ -103,20 +115,20 @@ def _identify(component: Cursor) -> str | None:
 
 def _read_model(component: Cursor, by_reference: dict[str, Cursor], unknown: list[str]) -> ModelFacts:
     ancestors = list(component.list("pedigree", "ancestors"))
-    relations = [value for one in ancestors if (value := _property(one, "base_model_relation")) is not None]
+    relations = [value for item in ancestors if (value := _property(item, "base_model_relation")) is not None]
     return ModelFacts(
         name=component.need("name").text(), version=component.text_of("version"),
         description=component.text_of("description"), license=_read_license(component, unknown),
         architecture=component.text_of("modelCard", "modelParameters", "modelArchitecture"),
-        base_models=tuple(_read_reference(one) for one in ancestors),
+        base_models=tuple(_read_reference(item) for item in ancestors),
         base_model_relation=relations[0] if relations and relations[0] != "base" else None,
-        datasets=tuple(_read_used(one, by_reference) for one in _list_datasets(component)),
+        datasets=tuple(_read_used(item, by_reference) for item in _list_datasets(component)),
         files=_read_files(component), digests=_read_digests(component),
     )  # fmt: skip
 
 
 def _read_data(component: Cursor, unknown: list[str]) -> DatasetFacts:
-    addresses = (one.text_of("contents", "url") for one in component.list("data"))
+    addresses = (item.text_of("contents", "url") for item in component.list("data"))
     return DatasetFacts(
         name=component.need("name").text(), version=component.text_of("version"),
         description=component.text_of("description"), license=_read_license(component, unknown),
@@ -129,14 +141,14 @@ def _list_datasets(component: Cursor) -> Iterator[Cursor]:
 
 
 def _read_described(component: Cursor) -> list[DatasetFacts]:
-    """Return the data sets that a model card describes in place, and not by a reference to a component."""
+    """Return the datasets that a model card describes inline rather than by reference."""
     return [
         DatasetFacts(
-            name=one.text_of("name") or "unnamed", description=one.text_of("description"),
-            uri=one.text_of("contents", "url"),
+            name=item.text_of("name") or "unnamed", description=item.text_of("description"),
+            uri=item.text_of("contents", "url"),
         )
-        for one in _list_datasets(component)
-        if one.text_of("ref") is None
+        for item in _list_datasets(component)
+        if item.text_of("ref") is None
     ]  # fmt: skip
 
 
@@ -151,56 +163,52 @@ def _read_metrics(component: Cursor, model: ModelFacts) -> Iterator[EvaluationFa
             )  # fmt: skip
 
 
-def _read_used(one: Cursor, by_reference: dict[str, Cursor]) -> Reference:
-    reference = one.text_of("ref")
+def _read_used(dataset: Cursor, by_reference: dict[str, Cursor]) -> Reference:
+    reference = dataset.text_of("ref")
     if reference is None:
-        return Reference(name=one.text_of("name") or "unnamed")
+        return Reference(name=dataset.text_of("name") or "unnamed")
     target = by_reference.get(reference)
     return Reference(name=target.need("name").text() if target is not None else reference)
 
 
 def _read_reference(component: Cursor) -> Reference:
-    addresses = (one.text_of("url") for one in component.list("externalReferences"))
+    addresses = (link.text_of("url") for link in component.list("externalReferences"))
     uri = component.text_of("purl") or next(filter(None, addresses), None)
     return Reference(name=component.need("name").text(), uri=uri, digests=_read_hashes(component))
 
 
 def _read_files(component: Cursor) -> tuple[FileFact, ...]:
     found = list[FileFact]()
-    for one in component.list("components"):
-        if one.text_of("type") == "file":
-            said = _property(one, "bytes") or ""
-            size = int(said) if said.isascii() and said.isdecimal() and len(said) < 20 else None
-            found.append(FileFact(name=one.need("name").text(), digests=_read_hashes(one), size=size))
+    for file in component.list("components"):
+        if file.text_of("type") == "file":
+            text = _property(file, "bytes") or ""
+            size = int(text) if text.isascii() and text.isdecimal() and len(text) < 20 else None
+            found.append(FileFact(name=file.need("name").text(), digests=_read_hashes(file), size=size))
     return tuple(found)
 
 
 def _read_hashes(component: Cursor) -> Digests:
-    found = dict[str, str]()
-    for one in component.list("hashes"):
-        name, value = _NAMES.get(one.need("alg").text()), one.need("content").text().lower()
-        if name is not None and is_digest(name, value):
-            found[name] = value
-    return found
+    pairs = ((item.need("alg").text(), item.need("content").text()) for item in component.list("hashes"))
+    return keep_valid_digests(pairs, ALGORITHMS)
 
 
 def _read_digests(component: Cursor) -> Digests:
-    """Return a component's hashes and the digests of glasslog among its properties."""
+    """Return a component's hashes and the glasslog digests in its properties."""
     own = {name: value for name in (TENSORS, RECORDS, ORDER) if (value := _property(component, name)) is not None}
     return {**_read_hashes(component), **{name: value for name, value in own.items() if is_digest("sha256", value)}}
 
 
 def _read_license(component: Cursor, unknown: list[str]) -> str | None:
-    said = list[str]()
-    for one in component.list("licenses"):
-        texts = (one.text_of("expression"), *(one.text_of("license", name) for name in ("id", "url", "name")))
+    names = list[str]()
+    for item in component.list("licenses"):
+        texts = (item.text_of("expression"), *(item.text_of("license", name) for name in ("id", "url", "name")))
         stated = [text for text in texts if text is not None]
-        said += next(([text] for text in stated if read_licence(text) is not None), stated[-1:])
-    licence, others = read_licences(said)
+        names += next(([text] for text in stated if read_licence(text) is not None), stated[-1:])
+    licence, others = read_licences(names)
     unknown += others
     return licence
 
 
 def _property(component: Cursor, name: str) -> str | None:
-    named = (one for one in component.list("properties") if one.text_of("name") == PROPERTY_PREFIX + name)
-    return next((one.text_of("value") for one in named), None)
+    named = (item for item in component.list("properties") if item.text_of("name") == PROPERTY_PREFIX + name)
+    return next((item.text_of("value") for item in named), None)

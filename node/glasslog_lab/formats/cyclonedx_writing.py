@@ -35,82 +35,82 @@ ALGORITHMS = {
 }  # fmt: skip
 
 
-def write_bom(bill: Bill, version: Version = "1.6") -> bytes:
-    """Return the ML-BOM of one model, its data sets and evaluations; the same statements, the same bytes.
+def write_bom(bom: Bill, version: Version = "1.6") -> bytes:
+    """Export one model with its datasets and evaluations as an ML-BOM, deterministically.
 
     Raises:
-        OperatingError: EXPORT-01, not one model; EXPORT-03, not a version that is written.
+        OperatingError: EXPORT-01 unless there is exactly one model; EXPORT-03 for an unsupported version.
     """
     if version not in ("1.6", "1.7"):
-        raise OperatingError("EXPORT-03", f"CycloneDX {version} is not written", "choose 1.6 or 1.7")
-    subjects, model = bill.need_model()
-    names = [f"data-{number + 1}-{slug(one.name)}" for number, (_, one) in enumerate(bill.datasets)]
-    data = [_data(name, subjects, one) for name, (subjects, one) in zip(names, bill.datasets, strict=True)]
-    component = _model(bill, subjects, model, names)
+        raise OperatingError("EXPORT-03", f"CycloneDX {version} cannot be exported", "choose 1.6 or 1.7")
+    subjects, model = bom.need_model()
+    names = [f"data-{number + 1}-{slug(dataset.name)}" for number, (_, dataset) in enumerate(bom.datasets)]
+    data = [_data(name, subjects, dataset) for name, (subjects, dataset) in zip(names, bom.datasets, strict=True)]
+    component = _model(bom, subjects, model, names)
     return dump_json(
         {
             "$schema": f"http://cyclonedx.org/schema/bom-{version}.schema.json",
             "bomFormat": "CycloneDX",
             "specVersion": version,
-            "serialNumber": f"urn:uuid:{bill.uuid()}",
+            "serialNumber": f"urn:uuid:{bom.uuid()}",
             "version": 1,
             "metadata": {"component": component},
             "components": data,
-            "dependencies": [{"ref": "model", "dependsOn": _used(bill, names)}, *({"ref": name} for name in names)],
+            "dependencies": [{"ref": "model", "dependsOn": _used(bom, names)}, *({"ref": name} for name in names)],
         }
     )
 
 
-def _used(bill: Bill, names: list[str]) -> list[str]:
-    """Return the data sets that a run trains on or an evaluation is on, the only ones said to be used."""
-    return [names[number] for number in sorted(list_trained_on(bill) | list_tested_on(bill))]
+def _used(bom: Bill, names: list[str]) -> list[str]:
+    """Return the references of the datasets that a training run or an evaluation uses."""
+    return [names[number] for number in sorted(list_trained_on(bom) | list_tested_on(bom))]
 
 
-def _model(bill: Bill, subjects: tuple[Subject, ...], model: Model, names: list[str]) -> dict[str, object]:
+def _model(bom: Bill, subjects: tuple[Subject, ...], model: Model, names: list[str]) -> dict[str, object]:
     metrics = [
-        {"type": one.metric, "value": one.value, "slice": name_dataset(bill, one.dataset)}
-        for _, one in bill.evaluations
+        {"type": result.metric, "value": result.value, "slice": name_dataset(bom, result.dataset)}
+        for _, result in bom.evaluations
     ]
     relation = model.base_model_relation or "base"
     card = {
         "modelParameters": {
-            "datasets": [{"ref": name} for name in _used(bill, names)],
+            "datasets": [{"ref": name} for name in _used(bom, names)],
             **keep_stated({"modelArchitecture": model.architecture}),
         },
         **({"quantitativeAnalysis": {"performanceMetrics": metrics}} if metrics else {}),
     }
     return _component(
         "machine-learning-model", "model", model,
-        purl=bill.releases[0][1].purl if bill.releases else None,
-        pedigree={"ancestors": [_ancestor(one, relation) for one in model.base_model]} if model.base_model else None,
+        purl=bom.releases[0][1].purl if bom.releases else None,
+        pedigree={"ancestors": [_ancestor(base, relation) for base in model.base_model]} if model.base_model else None,
         modelCard=card, properties=_properties(_own_digests(subjects)),
     )  # fmt: skip
 
 
-def _component(kind: str, reference: str, stated: Model | Dataset, **members: object) -> dict[str, object]:
-    """Return a component: what models and data sets have alike, before and after the members of the one kind."""
-    members = {
-        "version": stated.version, "description": stated.description,
-        "licenses": [{"expression": stated.license}] if stated.license is not None else None, **members,
-        "components": [_file(reference, one) for one in stated.files],
+def _component(kind: str, reference: str, asset: Model | Dataset, **fields: object) -> dict[str, object]:
+    """Return a component with the fields that models and datasets share, plus the given fields."""
+    fields = {
+        "version": asset.version, "description": asset.description,
+        "licenses": [{"expression": asset.license}] if asset.license is not None else None, **fields,
+        "components": [_file(reference, file) for file in asset.files],
     }  # fmt: skip
-    return {"type": kind, "bom-ref": reference, "name": stated.name, **keep_stated(members)}
+    return {"type": kind, "bom-ref": reference, "name": asset.name, **keep_stated(fields)}
 
 
-def _properties(members: Digests) -> list[dict[str, str]]:
-    return [{"name": PROPERTY_PREFIX + name, "value": value} for name, value in members.items()]
+def _properties(values: Digests) -> list[dict[str, str]]:
+    return [{"name": PROPERTY_PREFIX + name, "value": value} for name, value in values.items()]
 
 
 def _ancestor(base: Resource, relation: str) -> dict[str, object]:
     digests, uri = hex_digests(base.digest), base.uri
     own = {name: value for name, value in digests.items() if name not in ALGORITHMS}
     is_package = uri is not None and uri.startswith("pkg:")
-    members = {
+    fields = {
         "hashes": _hashes(digests), "purl": uri if is_package else None,
         "externalReferences": [{"type": "distribution", "url": uri}] if uri is not None and not is_package else None,
         "properties": _properties({**own, "base_model_relation": relation}),
     }  # fmt: skip
-    return {"type": "machine-learning-model", "name": base.name or uri or "unnamed", **keep_stated(members)}
+    return {"type": "machine-learning-model", "name": base.name or uri or "unnamed", **keep_stated(fields)}
 
 
 def _data(reference: str, subjects: tuple[Subject, ...], dataset: Dataset) -> dict[str, object]:

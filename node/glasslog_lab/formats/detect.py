@@ -1,4 +1,8 @@
-"""Which format a document is, told by its content and never by its name alone, and its import (M1)."""
+"""Detect a document's format from its content, never from its name alone, and run the matching importer (M1).
+
+``KNOWN`` lists the supported formats, and common unsupported ones with advice. A row matches by leading bytes or by
+top-level JSON or YAML fields; the first match wins.
+"""
 
 from __future__ import annotations
 
@@ -34,20 +38,17 @@ from glasslog_lab.placeholder_files import recognise
 from glasslog_lab.weights.readers.random_access import MemoryWindow
 
 _COMPARE_THEMSELVES = ("oms", "lfs", "sigstore")
-_BILLS = ("cyclonedx", "spdx")
-_INSIDE = {"slsa", "vsa"}  # these stand in those around
+_BOM_FORMATS = ("cyclonedx", "spdx")
+_INSIDE = {"slsa", "vsa"}  # predicates that can be nested in the formats below
 _AROUND = {"intoto", "dsse", "sigstore"}
 _LINES_MAX = 10_000
-_MEMBERS = re.compile(rb"^([A-Za-z_-]+):", re.MULTILINE)  # at the top of what was meant as YAML
+_YAML_KEYS = re.compile(rb"^([A-Za-z_-]+):", re.MULTILINE)  # top-level keys of malformed YAML
 _STORE = "mlflow-store"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImportOptions:
-    """What an import may use besides the document: whom to trust, the files it is about, which of several runs.
-
-    ``rules`` are those of the log that it is to enter.
-    """
+    """Import settings: trusted signers, files to compare, the run to select and the target log's ``rules``."""
 
     trust: TrustedSigners
     folder: Where | None = None
@@ -58,97 +59,96 @@ class ImportOptions:
 
 
 def import_path(path: Path, options: ImportOptions, name: str | None = None) -> Imported:
-    """Import a file, or the folder of a run.
+    """Import a file or a run folder; ``name`` forces a format.
 
     Raises:
-        OperatingError: FILE-nn not readable, IMPORT-04 of no known format or not of the one named, IMPORT-nn.
+        OperatingError: FILE-nn on a read error; IMPORT-04 for an unknown or mismatched format; IMPORT-nn.
     """
     if path.is_dir():
         return _import_folder(path, options, name)
-    if name in (None, "mlflow") and path.is_file():  # a pipe can be read but once, and is no store
+    if name in (None, "mlflow") and path.is_file():  # a pipe can be read only once, and is not a database
         with path.open("rb") as stream:
-            told = tell_by_head(stream.read(HEAD_BYTES))
-        if told is not None and told.what == _STORE:
+            match = tell_by_head(stream.read(HEAD_BYTES))
+        if match is not None and match.what == _STORE:
             return import_store(path, options.run_id)
     data = read_small(path, DOCUMENT_BYTES_MAX)
     documents = _split(data, str(path))
     if len(documents) == 1:
         return import_data(data, str(path), options, name)
-    parts = [import_data(one, f"{path} {number}", options, name) for number, one in documents.items()]
+    parts = [import_data(text, f"{path} {number}", options, name) for number, text in documents.items()]
     return combine(parts, Original.of(data, "application/jsonl", str(path)))
 
 
 def import_data(data: bytes, where: str, options: ImportOptions, name: str | None = None) -> Imported:
-    """Import a document of the format that is named, or that its content tells.
+    """Import a document as the format ``name``, or as the detected format.
 
     Raises:
-        OperatingError: IMPORT-04 there is no such format, or the document is of another; IMPORT-nn.
+        OperatingError: IMPORT-04 for an unknown or mismatched format; IMPORT-nn.
     """
     if name is not None and name not in FORMATS:
         raise refusal("IMPORT-04", where, f"there is no format {name!r}", _FORCE)
     if name is None:
         name = detect(data, where)
-    elif (told := _tell(data, where)) is not None and not _fits(name, told.what):
-        known = "mlflow" if told.what == _STORE else told.what
-        shown = known if told.next_step else f"of the format {known}"
-        raise refusal("IMPORT-04", where, f"is {shown}, not {name}", told.next_step or f"say --as {known}")
+    elif (match := _identify(data, where)) is not None and not _fits(name, match.what):
+        known = "mlflow" if match.what == _STORE else match.what
+        shown = known if match.next_step else f"in the format {known}"
+        raise refusal("IMPORT-04", where, f"is {shown}, not {name}", match.next_step or f"use --as {known}")
     imported = FORMATS[name](data, where, options)
-    if name in _BILLS and not imported.models and not imported.datasets:
+    if name in _BOM_FORMATS and not imported.models and not imported.datasets:
         note = "it describes no model and no dataset, so only the document's digest is attested"
         imported = replace(imported, notes=(*imported.notes, note))
     return imported if name in _COMPARE_THEMSELVES else check_folder(imported, options.folder)
 
 
 def detect(data: bytes, where: str = "the document") -> str:
-    """Return the format of a document, told by its content alone.
+    """Return the name of a document's format, based only on its content.
 
     Raises:
-        OperatingError: IMPORT-02, IMPORT-03, IMPORT-14 not readable as what it seems, IMPORT-04 of a format that is not
-            read, which is named, or of none that is known.
+        OperatingError: IMPORT-02, IMPORT-03 or IMPORT-14 if it is malformed; IMPORT-04 if it is unsupported.
     """
-    told = _tell(data, where)
-    if told is None:
+    match = _identify(data, where)
+    if match is None:
         raise refusal("IMPORT-04", where, f"is {_describe(data, where)}", _FORCE)
-    if told.next_step:
-        raise refusal("IMPORT-04", where, f"is {told.what}", told.next_step)
-    return told.what
+    if match.next_step:
+        raise refusal("IMPORT-04", where, f"is {match.what}", match.next_step)
+    return match.what
 
 
-def _tell(data: bytes, where: str) -> Known | None:
-    """Return what the table of formats says of a document, None where it is in no row."""
+def _identify(data: bytes, where: str) -> Known | None:
+    """Return the row of ``KNOWN`` that matches a document, or None."""
     if read_pointer(data) is not None:
         return Known(frozenset(), "lfs")
     head = in_utf8(data)[:HEAD_BYTES]
     if (unfetched := recognise("document.json", MemoryWindow(head))) is not None:
         return Known(frozenset(), *unfetched)
-    if (told := tell_by_head(end_lines(head) if head.startswith(b"---") else head)) is not None:
-        return told
+    if (match := tell_by_head(end_lines(head) if head.startswith(b"---") else head)) is not None:
+        return match
     value = load_json(data, where) if _is_json(head) else _load_yaml(data, where)
-    told = tell_by_members(value) if isinstance(value, dict) else None
-    if told is not None and told.what == "sigstore" and _is_signed_model(Cursor(where, value)):
-        return told._replace(what="oms")
-    return told
+    match = tell_by_members(value) if isinstance(value, dict) else None
+    if match is not None and match.what == "sigstore" and _is_signed_model(Cursor(where, value)):
+        return match._replace(what="oms")
+    return match
 
 
 def _is_signed_model(bundle: Cursor) -> bool:
-    """Whether a bundle signs the files of a model: that stands in the type of the predicate it is around."""
+    """Return whether a Sigstore bundle contains an OpenSSF Model Signing predicate."""
     envelope = bundle.get("dsseEnvelope")
     payload = None if envelope is None else read_payload(read_envelope(envelope)).value
     return isinstance(payload, dict) and payload.get("predicateType") in (OMS_TYPE, OMS_TYPE_OLD)
 
 
 def _describe(data: bytes, where: str) -> str:
-    """Return what a document of no known format is, as far as that can be seen."""
+    """Describe a document of unknown format for an error message."""
     head = data[:HEAD_BYTES]
     if b"\0" in head:
-        return "a binary file of no format that is known here"
+        return "a binary file of unknown format"
     if not _is_json(head):
-        return "text of no format that is known here"
+        return "text of unknown format"
     value = load_json(data, where)
     if not isinstance(value, dict):
-        return "a list as JSON, in which no known format begins"
+        return "a JSON list, which is not a known format"
     names = ", ".join(list(value)[:5])
-    return f"JSON of no format that is known here{f': its members are {names}' if names else ''}"
+    return f"JSON of unknown format{f': its fields are {names}' if names else ''}"
 
 
 def _is_json(head: bytes) -> bool:
@@ -159,24 +159,26 @@ def _load_yaml(data: bytes, where: str) -> Json:
     try:
         return load_yaml(data, where)
     except OperatingError as error:
-        names = (name.decode() for name in _MEMBERS.findall(data[:HEAD_BYTES]))
+        names = (name.decode() for name in _YAML_KEYS.findall(data[:HEAD_BYTES]))
         if error.code in ("IMPORT-14", "IMPORT-03") or tell_by_members(dict.fromkeys(names)) is not None:
             raise
         return None
 
 
-def _fits(name: str, told: str) -> bool:
-    """Whether a document may be named so: what it is told to be, or what stands inside of that."""
-    return name == told or (name in _INSIDE and told in _AROUND)
+def _fits(name: str, detected: str) -> bool:
+    """Return whether the requested format is the detected one, or can be nested in it."""
+    return name == detected or (name in _INSIDE and detected in _AROUND)
 
 
 def _split(data: bytes, where: str) -> dict[str, bytes]:
-    """Return a file's documents by their places: one a line, as in-toto's bundles and ``gh`` have them, or a list."""
+    """Split JSON Lines (in-toto bundles, ``gh`` output) or a JSON list into documents, keyed by position."""
     text = in_utf8(data).strip()
     if text.startswith(b"["):
         value = load_json(data, where)
         listed = value if isinstance(value, list) else []
-        return {f"[{number}]": json.dumps(one).encode() for number, one in enumerate(listed)} if listed else {"": data}
+        return (
+            {f"[{number}]": json.dumps(item).encode() for number, item in enumerate(listed)} if listed else {"": data}
+        )
     first = text.partition(b"\n")[0].strip()
     if not (first.startswith(b"{") and first.endswith(b"}")):
         return {"": data}
@@ -184,7 +186,7 @@ def _split(data: bytes, where: str) -> dict[str, bytes]:
     if len(lines) < 2 or not all(line.lstrip().startswith(b"{") for line in lines.values()):
         return {"": data}
     if len(lines) > _LINES_MAX:
-        raise refusal("IMPORT-03", where, f"has over {_LINES_MAX} documents, one a line", "split it")
+        raise refusal("IMPORT-03", where, f"has over {_LINES_MAX} documents, one per line", "split it")
     return lines
 
 
@@ -192,27 +194,27 @@ def _import_folder(path: Path, options: ImportOptions, name: str | None) -> Impo
     of_wandb = name in (None, "wandb") and bool(wandb.find_runs(path))
     of_mlflow = name in (None, "mlflow") and bool(mlflow.find_runs(path))
     if of_wandb and of_mlflow:
-        raise refusal("IMPORT-17", str(path), "has runs of MLflow and of W&B", "say which: --as mlflow, or --as wandb")
+        raise refusal("IMPORT-17", str(path), "has both MLflow and W&B runs", "use --as mlflow or --as wandb")
     if of_wandb:
         return wandb.import_wandb_folder(path, options.run_id)
     if of_mlflow:
         return mlflow.import_run_folder(path, options.run_id)
-    inside = next((one for one in ("mlflow.db", "README.md", "croissant.json") if (path / one).is_file()), None)
+    inside = next((file for file in ("mlflow.db", "README.md", "croissant.json") if (path / file).is_file()), None)
     step = "give the document itself" if inside is None else f"give the document itself, such as {path / inside}"
-    raise refusal("IMPORT-04", str(path), "is a folder, and holds no run of MLflow or W&B", step)
+    raise refusal("IMPORT-04", str(path), "is a folder that contains no MLflow or W&B run", step)
 
 
 def _import_slsa(data: bytes, where: str, options: ImportOptions) -> Imported:
     imported = import_data(data, where, replace(options, folder=None))
     if not imported.runs:
-        raise refusal("IMPORT-04", where, "is no SLSA provenance", _FORCE)
+        raise refusal("IMPORT-04", where, "is not SLSA provenance", _FORCE)
     return imported
 
 
 def _import_summary(data: bytes, where: str, options: ImportOptions) -> Imported:
     imported = import_data(data, where, replace(options, folder=None))
     top = Cursor(where, load_json(data, where))
-    envelope = top.get("dsseEnvelope") or (top if "payloadType" in top.members() else None)
+    envelope = top.get("dsseEnvelope") or (top if "payloadType" in top.fields() else None)
     check_summary(top if envelope is None else read_payload(read_envelope(envelope)))
     return imported
 
@@ -222,14 +224,10 @@ def _import_signed_model(data: bytes, where: str, options: ImportOptions) -> Imp
     return import_bundle(data, where, trust=trust, folder=options.folder, excluded=[Path(where)], allow_extra=extra)
 
 
-def _import_envelope(data: bytes, where: str, options: ImportOptions) -> Imported:
-    return import_envelope(data, where, options.trust.keys, options.threshold, options.rules)
-
-
 FORMATS: Mapping[str, Callable[[bytes, str, ImportOptions], Imported]] = {
     "oms": _import_signed_model,
     "sigstore": lambda data, where, options: import_sigstore(data, where, options.trust, options.folder, options.rules),
-    "dsse": _import_envelope,
+    "dsse": lambda data, where, opts: import_envelope(data, where, opts.trust.keys, opts.threshold, opts.rules),
     "intoto": lambda data, where, _: import_statement(data, where),
     "slsa": _import_slsa,
     "vsa": _import_summary,
@@ -242,5 +240,5 @@ FORMATS: Mapping[str, Callable[[bytes, str, ImportOptions], Imported]] = {
     "cyclonedx": lambda data, where, _: import_bom(data, where),
     "spdx": lambda data, where, _: import_document(data, where),
 }
-"""The formats that are read, by their names, and what reads each."""
-_FORCE = "say which it is: --as " + ", ".join(FORMATS)
+"""The importer of each supported format, by name."""
+_FORCE = "name the format: --as " + ", ".join(FORMATS)

@@ -1,7 +1,7 @@
-"""DSSE envelopes (secure-systems-lab/dsse 1.0.2): payload, its type, signatures over both (M6).
+"""Parse, verify and sign DSSE envelopes (Dead Simple Signing Envelope 1.0.2) (M6).
 
-What is signed is PAE: ``DSSEv1 <length> <type> <length> <payload>`` over the payload's raw bytes, so the payload is
-never re-encoded before it is verified. ``keyid`` is a hint that nobody signed; it decides nothing.
+Signatures cover the pre-authentication encoding (PAE) of the raw payload, so the payload is never re-encoded before
+verification. ``keyid`` is an unsigned hint and is ignored.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from glasslog_lab.formats.keys import PrivateKey, VerifyingKey, sign
 from glasslog_lab.formats.reading import Cursor, decode_base64, load_json, refusal
 
 INTOTO_PAYLOAD = "application/vnd.in-toto+json"
-_INTOTO_PAYLOADS = re.compile(r"application/vnd\.in-toto(\.[A-Za-z0-9_.-]+)?\+json")  # the second names the predicate
+_INTOTO_PAYLOADS = re.compile(r"application/vnd\.in-toto(\.[A-Za-z0-9_.-]+)?\+json")  # may name the predicate
 ENVELOPE_MEDIA_TYPE = "application/vnd.dsse.envelope.v1+json"
 _SIGNATURES_MAX = 64
 _SIGNATURE_BYTES_MAX = 4_096
@@ -26,7 +26,7 @@ _SIGNATURE_BYTES_MAX = 4_096
 
 @dataclass(frozen=True, slots=True)
 class DsseEnvelope:
-    """An envelope as it was read. ``signatures`` are the raw signatures, in order."""
+    """A parsed, unverified DSSE envelope with its raw signatures in order."""
 
     file: str
     payload: bytes
@@ -45,17 +45,17 @@ def pae(payload_type: str, payload: bytes) -> bytes:
 
 
 def read_envelope(cursor: Cursor) -> DsseEnvelope:
-    """Return the envelope that an object holds.
+    """Parse a DSSE envelope.
 
     Raises:
-        OperatingError: IMPORT-05 not an envelope, IMPORT-06 base64, IMPORT-08 no signature or one twice.
+        OperatingError: IMPORT-05 if malformed; IMPORT-06 for bad base64; IMPORT-08 for missing or duplicate signatures.
     """
     payload = cursor.need("payload")
     kind = cursor.need("payloadType").text()
     found = list[bytes]()
     for item in cursor.need("signatures").items():
         if len(found) >= _SIGNATURES_MAX:
-            raise item.refuse(f"is one signature more than {_SIGNATURES_MAX}", "IMPORT-08")
+            raise item.refuse(f"exceeds the limit of {_SIGNATURES_MAX} signatures", "IMPORT-08")
         keyid = item.get("keyid")
         if keyid is not None:
             keyid.text()
@@ -63,7 +63,7 @@ def read_envelope(cursor: Cursor) -> DsseEnvelope:
         if not 0 < len(signature) <= _SIGNATURE_BYTES_MAX:
             raise item.refuse(f"is a signature of {len(signature)} bytes", "IMPORT-08")
         if signature in found:
-            raise item.refuse("is a signature that stands twice", "IMPORT-08")
+            raise item.refuse("is a duplicate signature", "IMPORT-08")
         found.append(signature)
     if not found:
         raise cursor.refuse("is not signed: no signature in the envelope", "IMPORT-08")
@@ -71,21 +71,17 @@ def read_envelope(cursor: Cursor) -> DsseEnvelope:
 
 
 def require_intoto(envelope: DsseEnvelope) -> None:
-    """Check that the payload is an in-toto statement by its type, which is signed with it.
-
-    Raises:
-        OperatingError: IMPORT-07.
-    """
+    """Raise OperatingError IMPORT-07 unless the signed payload type is that of an in-toto statement."""
     if not _INTOTO_PAYLOADS.fullmatch(envelope.payload_type):
         fact = f"its payload is of type {envelope.payload_type[:80]!r}, not {INTOTO_PAYLOAD}"
         raise refusal("IMPORT-07", envelope.file, fact, "sign an in-toto statement, or import the payload by itself")
 
 
 def verify_envelope(envelope: DsseEnvelope, keys: Sequence[VerifyingKey], threshold: int = 1) -> Signing:
-    """Return what the keys verify: at least ``threshold`` distinct ones have to have signed. Without keys, nothing.
+    """Verify that at least ``threshold`` distinct keys signed the envelope; without keys, verify nothing.
 
     Raises:
-        OperatingError: IMPORT-08, fewer of the keys than that verify a signature.
+        OperatingError: IMPORT-08 if too few of the keys verify a signature.
     """
     if not keys:
         return Signing(unchecked=("the signatures: no key was given",))
@@ -102,16 +98,16 @@ def verify_envelope(envelope: DsseEnvelope, keys: Sequence[VerifyingKey], thresh
 def make_envelope(
     payload: bytes, keys: Sequence[PrivateKey], payload_type: str = INTOTO_PAYLOAD, keyids: Sequence[str] = ()
 ) -> dict[str, object]:
-    """Return an envelope's JSON value, signed by each key; ``keyids`` name them where the reader's tool wants names.
+    """Sign a payload with each key and return the DSSE envelope as a JSON value.
 
-    Verifiers pass over a signature whose ``keyid`` is not the name that they have for a key, and every tool names keys
-    in its own way. An empty one, which DSSE allows, has them try it.
+    Verifiers skip a signature whose ``keyid`` differs from their own name for the key, and tools name keys differently.
+    The default, an empty ID, makes them try every signature.
 
     Raises:
-        OperatingError: EXPORT-04, not as many names as keys.
+        OperatingError: EXPORT-04 if ``keyids`` is given and its length differs from that of ``keys``.
     """
     if keyids and len(keyids) != len(keys):
-        fact = f"{len(keys)} keys sign, and {len(keyids)} of them have a name"
+        fact = f"got {len(keyids)} key IDs for {len(keys)} keys"
         raise OperatingError("EXPORT-04", fact, "give --keyid once for each key, in their order, or not at all")
     message = pae(payload_type, payload)
     signatures = [
@@ -122,11 +118,11 @@ def make_envelope(
 
 
 def read_payload(envelope: DsseEnvelope) -> Cursor:
-    """Return the payload's JSON value. Raises OperatingError IMPORT-02, IMPORT-03."""
+    """Parse the payload as JSON, or raise OperatingError IMPORT-02 or IMPORT-03."""
     where = f"{envelope.file} payload"
     return Cursor(where, load_json(envelope.payload, where))
 
 
 def dump_json(value: object) -> bytes:
-    """Return JSON the same bytes every time: members in their order, two spaces, a line end."""
+    """Serialize JSON deterministically: fields in insertion order, two-space indent, final newline."""
     return (json.dumps(value, indent=2, ensure_ascii=False, allow_nan=False) + "\n").encode()

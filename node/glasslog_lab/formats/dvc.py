@@ -1,4 +1,4 @@
-"""DVC's files: data and stages, with MD5 digests that are kept as claims (M14)."""
+"""Import DVC data files and pipeline stages; their MD5 digests stay unverified claims (M14)."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def import_dvc(data: bytes, where: str) -> Imported:
     """Import a ``.dvc`` file or a ``dvc.lock``.
 
     Raises:
-        OperatingError: IMPORT-02, IMPORT-03, IMPORT-04 a dvc.yaml, IMPORT-05, IMPORT-11, IMPORT-14.
+        OperatingError: IMPORT-04 for a dvc.yaml; IMPORT-02, IMPORT-03, IMPORT-05, IMPORT-11 or IMPORT-14 if malformed.
     """
     top = Cursor(where, load_yaml(data, where))
     imported = Imported(
@@ -26,12 +26,12 @@ def import_dvc(data: bytes, where: str) -> Imported:
     )
     stages = top.get("stages")
     if stages is None:
-        files = tuple(_read_file(one) for one in top.need("outs").items())
+        files = tuple(_read_file(item) for item in top.need("outs").items())
         return replace(imported, datasets=(DatasetFacts(name=Path(where).stem, files=files),))
     if top.get("schema") is None:
-        fact = "is a dvc.yaml, which says what shall run and gives no digest"
+        fact = "is a dvc.yaml, which defines a pipeline and has no digests"
         raise refusal("IMPORT-04", where, fact, "give the dvc.lock beside it, which `dvc repro` writes")
-    return replace(imported, runs=tuple(_read_stage(name, stages.need(name)) for name in stages.members()))
+    return replace(imported, runs=tuple(_read_stage(name, stages.need(name)) for name in stages.fields()))
 
 
 def _read_stage(name: str, stage: Cursor) -> RunFacts:
@@ -39,18 +39,18 @@ def _read_stage(name: str, stage: Cursor) -> RunFacts:
     return RunFacts(
         name=name, build_type=_BUILD_TYPE, parameters=_read_parameters(stage),
         internal={} if command is None else {"cmd": command.value},
-        dependencies=tuple(Reference(name=_read_file(one).name) for one in stage.list("deps")),
-        outputs=tuple(Reference(name=_read_file(one).name) for one in stage.list("outs")),
+        dependencies=tuple(Reference(name=_read_file(item).name) for item in stage.list("deps")),
+        outputs=tuple(Reference(name=_read_file(item).name) for item in stage.list("outs")),
     )  # fmt: skip
 
 
 def _read_parameters(stage: Cursor) -> dict[str, Json]:
-    """Return the parameters of all files; as DVC does, ``params.yaml:lr`` where two files have one of a name."""
+    """Return a stage's parameters; like DVC, prefix a repeated name with its file (``params.yaml:lr``)."""
     found = dict[str, Json]()
     params = stage.get("params")
     if params is not None:
-        for file in params.members():
-            for name, value in params.need(file).members().items():
+        for file in params.fields():
+            for name, value in params.need(file).fields().items():
                 found[f"{file}:{name}" if name in found else name] = value
     return found
 
@@ -58,9 +58,9 @@ def _read_parameters(stage: Cursor) -> dict[str, Json]:
 def _read_file(cursor: Cursor) -> FileFact:
     path, digest, size = cursor.need("path"), cursor.text_of("md5"), cursor.get("size")
     if digest is not None and not _DIGEST.fullmatch(digest):
-        raise cursor.need("md5").refuse("is no MD5 as DVC writes it")
+        raise cursor.need("md5").refuse("is not a valid DVC MD5 digest")
     plain = digest if digest is not None and len(digest) == 32 else None
     return FileFact(
         name=check_name(path.text(), path.where), digests={"md5": plain} if plain else {},
-        size=size.whole() if size is not None else None,
+        size=size.integer() if size is not None else None,
     )  # fmt: skip

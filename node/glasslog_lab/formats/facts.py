@@ -1,8 +1,8 @@
-"""What imports yield: facts, the document that has them, and how far it was checked.
+"""Define the format-independent result of an import: extracted facts, source document and verification level.
 
-A document is *declared* until more is known: *signed* where a signature over it verified under a key that was given,
-*enclosed* where only under a key the document itself brings, *rehashed* where the bytes it names were hashed here.
-Nothing else may be called checked (specs/formats.md, M3).
+A document is *declared* by default, *enclosed* if its signature verifies only under a key that it embeds, *signed* if
+it verifies under a trusted key, and *rehashed* if the files that it names were also hashed locally. Nothing else counts
+as verified (specs/formats.md, M3).
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from glasslog.statement import Statement
 from glasslog_lab.formats.reading import Json
 
 WEAK_CLAIMS = "digests in it are MD5 or shorter: claims that name nothing; hash the files and attest those"
-Digests = Mapping[str, str]  # algorithm to lowercase hexadecimal, each of the length its algorithm has
+Digests = Mapping[str, str]  # algorithm name to lowercase hex digest of the correct length
 
 
 class Checked(StrEnum):
-    """How much was checked, from nothing on."""
+    """The verification level of an import, weakest first."""
 
     DECLARED = "declared"
     ENCLOSED = "enclosed-key"
@@ -31,17 +31,17 @@ class Checked(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Signing:
-    """What the signatures of a document showed: how far they reach, whose they are, and what nobody checked."""
+    """The result of verifying a document's signatures: level, signers and what remains unverified."""
 
     checked: Checked = Checked.DECLARED
-    signers: tuple[str, ...] = ()  # fingerprints of keys
+    signers: tuple[str, ...] = ()  # key fingerprints
     identities: tuple[str, ...] = ()
     unchecked: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class Original:
-    """A document as it came, byte for byte, kept by digest outside the log."""
+    """An imported document's exact bytes, stored by digest outside the log."""
 
     digest: bytes
     media_type: str
@@ -50,16 +50,13 @@ class Original:
 
     @classmethod
     def of(cls, data: bytes, media_type: str, name: str) -> Original:
-        """Return the evidence that these bytes are; ``digest`` is their SHA-256."""
+        """Wrap a document's bytes and compute their SHA-256."""
         return cls(sha256(data).digest(), media_type, data, name)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FileFact:
-    """A file by name, its digests as far as they are known, its size in bytes.
-
-    ``is_rehashed``: it is here, and is what was stated.
-    """
+    """A file named in a document; ``is_rehashed`` is set if a local copy matched its digests."""
 
     name: str
     digests: Digests = field(default_factory=dict[str, str])
@@ -70,7 +67,7 @@ class FileFact:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reference:
-    """Another thing that is meant: by name, address or digest."""
+    """A reference to a model, dataset or other artifact by name, URI or digest."""
 
     name: str | None = None
     uri: str | None = None
@@ -79,7 +76,7 @@ class Reference:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ModelFacts:
-    """What a document says about a model."""
+    """Model metadata extracted from a document."""
 
     name: str
     version: str | None = None
@@ -95,7 +92,7 @@ class ModelFacts:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DatasetFacts:
-    """What a document says about a data set."""
+    """Dataset metadata extracted from a document."""
 
     name: str
     version: str | None = None
@@ -110,9 +107,9 @@ class DatasetFacts:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunFacts:
-    """What a document says about a run: a training, a build, a stage of a pipeline. Times are RFC 3339.
+    """Metadata of a training run, build or pipeline stage, with RFC 3339 times.
 
-    ``internal`` is what it ran in and how it was started: tags, arguments, paths, names of hosts and users.
+    ``internal`` describes the environment: tags, arguments, paths, host names and user names.
     """
 
     name: str
@@ -130,7 +127,7 @@ class RunFacts:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EvaluationFacts:
-    """What a document says a model scored. ``value`` is a decimal without exponent."""
+    """An evaluation result extracted from a document; ``value`` is a decimal without exponent."""
 
     model: Reference
     metric: str
@@ -141,10 +138,9 @@ class EvaluationFacts:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Imported:
-    """All that one document gave. ``unchecked`` says in words what nobody checked, ``notes`` what was passed over.
+    """Everything extracted from one document; ``unchecked`` lists what is unverified, ``notes`` what was ignored.
 
-    ``identities`` are what certificates call their holders, for whoever imports: they may name persons, so they are
-    never entered (V4).
+    Certificate ``identities`` may name people, so they are shown to the user but never published (V4).
     """
 
     format: str
@@ -154,15 +150,15 @@ class Imported:
     datasets: tuple[DatasetFacts, ...] = ()
     runs: tuple[RunFacts, ...] = ()
     evaluations: tuple[EvaluationFacts, ...] = ()
-    subjects: tuple[Reference, ...] = ()  # what a statement of another's says it is about
+    subjects: tuple[Reference, ...] = ()  # subjects of a third-party in-toto statement
     statements: tuple[Statement, ...] = ()
-    signers: tuple[str, ...] = ()  # fingerprints of keys
+    signers: tuple[str, ...] = ()  # key fingerprints
     identities: tuple[str, ...] = ()
     unchecked: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
 
     def verdict(self) -> str:
-        """Return in words what the result may be called."""
+        """Describe the verification level in words."""
         if self.checked is Checked.REHASHED:
             return "signed by a key you gave, and every file hashed here"
         if self.checked is Checked.SIGNED:
@@ -173,16 +169,16 @@ class Imported:
 
 
 def combine(parts: Sequence[Imported], evidence: Original) -> Imported:
-    """Return several documents of one file as one import, which is checked as far as the least checked of them."""
-    order, formats = list(Checked), {one.format for one in parts}
+    """Merge the imports of a multi-document file; the result has the weakest verification level among them."""
+    order, formats = list(Checked), {part.format for part in parts}
 
-    def join(member: str) -> tuple[Any, ...]:
-        return tuple(one for part in parts for one in getattr(part, member))
+    def join(name: str) -> tuple[Any, ...]:
+        return tuple(item for part in parts for item in getattr(part, name))
 
     facts = ("models", "datasets", "runs", "evaluations", "subjects", "statements")
-    said = ("signers", "identities", "unchecked", "notes")  # the same of many documents once
+    labels = ("signers", "identities", "unchecked", "notes")  # deduplicated
     return Imported(
         format=formats.pop() if len(formats) == 1 else "several", evidence=(evidence,),
-        checked=min((one.checked for one in parts), key=order.index), **{member: join(member) for member in facts},
-        **{member: tuple(dict.fromkeys(join(member))) for member in said},
+        checked=min((part.checked for part in parts), key=order.index), **{name: join(name) for name in facts},
+        **{name: tuple(dict.fromkeys(join(name))) for name in labels},
     )  # fmt: skip

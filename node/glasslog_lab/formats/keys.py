@@ -1,7 +1,7 @@
-"""Public keys that sign DSSE envelopes, what verifies under them, and private keys to sign with (M5).
+"""Load, generate and use the keys that sign and verify DSSE envelopes (M5).
 
-ECDSA over P-256, P-384 and P-521 with SHA-256, SHA-384 and SHA-512; Ed25519; RSA-PSS and RSA PKCS #1 v1.5 with
-SHA-256 of at least 2,048 bits. A key is named by SHA-256 of its SubjectPublicKeyInfo.
+Supported are ECDSA (P-256, P-384 and P-521 with SHA-256, SHA-384 and SHA-512), Ed25519, and RSA of at least 2,048 bits
+(PSS or PKCS #1 v1.5, with SHA-256).
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ _CURVE_HASHES: dict[str, hashes.HashAlgorithm] = {
 
 @dataclass(frozen=True, slots=True)
 class VerifyingKey:
-    """A public key and what names it."""
+    """A public key of a supported type, with its fingerprints."""
 
     public: PublicKey
 
@@ -63,7 +63,7 @@ class VerifyingKey:
         return sha256(_write_public(self.public, serialization.Encoding.PEM)).hexdigest()
 
     def verifies(self, signature: bytes, message: bytes, hashed_by: hashes.HashAlgorithm | None = None) -> bool:
-        """Whether a signature is by this key: over a message, or over one of which the digest by a hash is given."""
+        """Return whether the signature is valid; with ``hashed_by``, ``message`` is already a digest."""
         public = self.public
         if isinstance(public, ed25519.Ed25519PublicKey):
             return _passes(public.verify, signature, message)
@@ -89,11 +89,7 @@ def _write_public(public: PublicKey, encoding: serialization.Encoding) -> bytes:
 
 
 def check_public(public: object, where: str) -> VerifyingKey:
-    """Return a key of a supported type.
-
-    Raises:
-        OperatingError: IMPORT-09 of another type, curve or size.
-    """
+    """Wrap a public key, or raise OperatingError IMPORT-09 for an unsupported type, curve or size."""
     if isinstance(public, ec.EllipticCurvePublicKey):
         if public.curve.name not in _CURVE_HASHES:
             raise refusal("IMPORT-09", where, f"is a key on {public.curve.name}", "use P-256, P-384 or P-521")
@@ -104,14 +100,14 @@ def check_public(public: object, where: str) -> VerifyingKey:
         return VerifyingKey(public)
     if isinstance(public, ed25519.Ed25519PublicKey):
         return VerifyingKey(public)
-    raise refusal("IMPORT-09", where, "is a key of a type that signs no envelope", "use ECDSA, Ed25519 or RSA")
+    raise refusal("IMPORT-09", where, "is a key of an unsupported type", "use ECDSA, Ed25519 or RSA")
 
 
 def read_public_key(path: Path) -> VerifyingKey:
-    """Return the public key of a file, PEM, DER or a line of OpenSSH, or of a certificate in it.
+    """Read a public key from a PEM, DER or OpenSSH file, or from a certificate.
 
     Raises:
-        OperatingError: FILE-01 not readable, IMPORT-09 no key that can be used.
+        OperatingError: FILE-01 on a read error; IMPORT-09 if the file has no usable public key.
     """
     data = read_small(path, _KEY_BYTES_MAX)
     for read in _PUBLIC_READERS:
@@ -120,33 +116,36 @@ def read_public_key(path: Path) -> VerifyingKey:
     described = describe_key(data, path)
     if _load_private(data) is not None:
         write = "ssh-keygen -y -f" if b"OPENSSH" in data else "openssl pkey -pubout -in"
-        fact, step = "is a private key, and verifying takes its public one", f"{write} {quote(str(path))} > public.pem"
+        fact, step = (
+            "is a private key, but verification needs the public key",
+            f"{write} {quote(str(path))} > public.pem",
+        )
     elif described is not None:
-        fact, step = f"is {described[0]}, and verifying takes a public key", "give the public key that belongs to it"
+        fact, step = f"is {described[0]}, but verification needs a public key", "give the public key that belongs to it"
     else:
-        fact, step = "is no public key in PEM or DER", "export it with openssl pkey"
+        fact, step = "is not a public key in PEM or DER", "export it with openssl pkey"
     raise refusal("IMPORT-09", str(path), fact, step)
 
 
 def read_private_key(path: Path) -> PrivateKey:
-    """Return the private key of a file: PEM, DER or OpenSSH's own form, without a password.
+    """Read an unencrypted private key from a PEM, DER or OpenSSH file.
 
     Raises:
-        OperatingError: FILE-01 not readable, EXPORT-04 under a password, or no key that signs envelopes.
+        OperatingError: FILE-01 on a read error; EXPORT-04 if the key is encrypted or unsupported.
     """
     data = read_small(path, _KEY_BYTES_MAX)
     key = _load_private(data)
     if key is None:
-        what, step = describe_key(data, path) or ("no private key in PEM or DER", None)
+        what, step = describe_key(data, path) or ("not a private key in PEM or DER", None)
         raise OperatingError("EXPORT-04", f"{path} is {what}", step)
     if isinstance(key, ec.EllipticCurvePrivateKey | ed25519.Ed25519PrivateKey | rsa.RSAPrivateKey):
         check_public(key.public_key(), str(path))
         return key
-    raise OperatingError("EXPORT-04", f"{path} is a key of a type that signs no envelope")
+    raise OperatingError("EXPORT-04", f"{path} is a key of an unsupported type")
 
 
 def _load_private(data: bytes) -> object:
-    """Return the private key that bytes hold, None where they hold none that can be read without a password."""
+    """Parse an unencrypted private key, or return None."""
     for read in _PRIVATE_READERS:
         with suppress(ValueError, TypeError, UnsupportedAlgorithm):
             return read(data, None)
@@ -154,10 +153,10 @@ def _load_private(data: bytes) -> object:
 
 
 def make_signing_key(path: Path) -> VerifyingKey:
-    """Make a P-256 key, write it as PEM, PKCS #8, mode 0600, and beside it ``<path>.pub``; return the public one.
+    """Generate a P-256 key pair, write it to ``path`` (PKCS #8, mode 0600) and ``<path>.pub``; return the public key.
 
     Raises:
-        OperatingError: FILE-08 a file cannot be written, FILE-10 it is there already: keys are not replaced.
+        OperatingError: FILE-08 on a write error; FILE-10 if the key file already exists.
     """
     private = ec.generate_private_key(ec.SECP256R1())
     pem = serialization.Encoding.PEM

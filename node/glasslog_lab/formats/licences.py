@@ -1,7 +1,7 @@
-"""Licences as documents write them, as SPDX expressions: identifiers in any spelling, and addresses of their texts.
+"""Normalise licence names and URLs to SPDX expressions.
 
-Croissant and the Hub want an address, CycloneDX and SPDX an identifier. What is neither is told to whoever imports, and
-never entered as a licence (M13).
+Croissant and Hugging Face use URLs; CycloneDX and SPDX use identifiers. Any other value is reported to the user and
+never published as a licence (M13).
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ _ENDING = re.compile(r"(\.[a-z]{2}(-[a-z]{2})?)?(\.(html?|txt|json|jsonld|rdf|md
 _DEED = re.compile(r"/(?:deed|legalcode)[^/]*$")
 _COMMONS = re.compile(r"/licenses/(by(?:-nc)?(?:-sa|-nd)?)/([1-4]\.[05])(?:/([a-z]{2}|igo))?")
 _GNU = re.compile(r"/licenses/(?:old-licenses/)?(a?gpl|lgpl|fdl)-([123]\.[0-3])(?:-standalone)?")
-# Where the last part of the path is the identifier, in one spelling or another.
+# Hosts whose last path segment is a licence identifier.
 _NAMED_LAST = {
     "spdx.org": "/licenses/", "choosealicense.com": "/licenses/", "opensource.org": "/licenses?/",
     "licenses.nuget.org": "/",
 }  # fmt: skip
 _SAYS_NOTHING = {"other", "unknown", "none", "noassertion", "custom", "license"}
-_NAME = re.compile("[A-Za-z0-9.-]{2,60}")  # of a licence that SPDX does not list, as the Hub has them: llama3.1
+_NAME = re.compile("[A-Za-z0-9.-]{2,60}")  # a Hugging Face licence name that SPDX does not list, such as llama3.1
 _HUB_NAMES = {
     "openrail": "OpenRAIL", "creativeml-openrail-m": "CreativeML-OpenRAIL-M",
     "bigscience-bloom-rail-1.0": "BigScience-RAIL-1.0",
@@ -42,35 +42,35 @@ _TEXTS = {
 }  # fmt: skip
 
 
-def read_licence(said: str) -> str | None:
-    """Return a licence as an SPDX expression, None where it cannot be said as one."""
-    said = said.strip()
-    address = _ADDRESS.fullmatch(said)
-    if address is not None and "/" in said:
+def read_licence(text: str) -> str | None:
+    """Convert a licence name or URL to an SPDX expression, or return None."""
+    text = text.strip()
+    address = _ADDRESS.fullmatch(text)
+    if address is not None and "/" in text:
         return _read_address(address[1].lower(), re.split("[?#]", address[2] or "")[0].lower())
-    known = correct_licence(said)
-    if known is not None or said.lower() in _SAYS_NOTHING or not _NAME.fullmatch(said):
+    known = correct_licence(text)
+    if known is not None or text.lower() in _SAYS_NOTHING or not _NAME.fullmatch(text):
         return known
-    return f"LicenseRef-{_HUB_NAMES.get(said.lower(), said)}"
+    return f"LicenseRef-{_HUB_NAMES.get(text.lower(), text)}"
 
 
-def read_licences(said: Iterable[str], joint: str = " AND ") -> tuple[str | None, tuple[str, ...]]:
-    """Return several licences as one expression, and those that cannot be said in it.
+def read_licences(texts: Iterable[str], joint: str = " AND ") -> tuple[str | None, tuple[str, ...]]:
+    """Combine licences into one SPDX expression, and also return the unrecognised ones.
 
-    Where one cannot, there is no expression: the others alone would say too little.
+    The expression is None if any licence is unrecognised, because the rest would understate the terms.
     """
-    listed = list(dict.fromkeys(said))
-    found = [read_licence(one) for one in listed]
-    unknown = tuple(one for one, known in zip(listed, found, strict=True) if known is None)
-    known = [one for one in dict.fromkeys(found) if one is not None]
+    listed = list(dict.fromkeys(texts))
+    found = [read_licence(text) for text in listed]
+    unknown = tuple(text for text, known in zip(listed, found, strict=True) if known is None)
+    known = [text for text in dict.fromkeys(found) if text is not None]
     if unknown or not known:
         return None, unknown
-    return joint.join(one if len(known) == 1 or " " not in one else f"({one})" for one in known), ()
+    return joint.join(text if len(known) == 1 or " " not in text else f"({text})" for text in known), ()
 
 
 def note_unknown(unknown: Iterable[str], where: str) -> tuple[str, ...]:
-    """Return what whoever imports is told of licences that are not entered."""
-    return tuple(f"{where}: the licence {one[:120]!r} is none that SPDX lists, and is not entered" for one in unknown)
+    """Return a warning for each unrecognised licence."""
+    return tuple(f"{where}: the licence {name[:120]!r} is not on the SPDX list and was omitted" for name in unknown)
 
 
 def _read_address(host: str, path: str) -> str | None:

@@ -1,4 +1,4 @@
-"""Statements out of a log, verified against a policy before anything is written from them (M20)."""
+"""Read attestations from proof bundles, verifying them against a trust policy before they are used (M20)."""
 
 from __future__ import annotations
 
@@ -18,31 +18,31 @@ from glasslog_host.text_files import plain_lines
 
 @dataclass(frozen=True, slots=True)
 class LoggedStatement:
-    """A statement as a verified bundle has it."""
+    """An attestation with the result of verifying its proof bundle."""
 
     statement: Statement
     verified: Verified
 
     def describe_signature(self, fingerprints: Sequence[str]) -> str:
-        """Return what the signature of an envelope around this is, and what it is not."""
-        said, keys = self.verified, ", ".join(fingerprints)
-        day = day_of(said.no_later_than * 1_000)
-        when = f"no later than {day}" if said.date is None else f"in the log at {said.date}"
+        """Explain that an exported envelope is signed by the exporter's keys, not by the attestation's author."""
+        proof, keys = self.verified, ", ".join(fingerprints)
+        day = day_of(proof.no_later_than * 1_000)
+        when = f"no later than {day}" if proof.date is None else f"in the log at {proof.date}"
         return (
-            f"the envelope is signed by key {keys}, whose holder vouches for it, and not by {said.author}, who signed "
-            f"block {said.block} of {said.origin}: that it stated this, {when}, only a bundle of leaf "
-            f"{said.index} shows"
+            f"the envelope is signed by key {keys}, whose holder vouches for it, and not by {proof.author}, who signed "
+            f"block {proof.block} of {proof.origin}: only a proof bundle for entry {proof.index} shows that the author "
+            f"attested this, {when}"
         )
 
 
 def read_trusted(path: Path | None) -> Policy:
-    """Return the policy that logged statements are verified against.
+    """Read the trust policy for verifying logged attestations.
 
     Raises:
-        OperatingError: EXPORT-05, there is none, or it is not one; FILE-01 or FILE-09, it cannot be read.
+        OperatingError: EXPORT-05 if it is missing or invalid; FILE-01 or FILE-09 on a read error.
     """
     if path is None:
-        raise OperatingError("EXPORT-05", "what a log says is verified first, and no policy is given", "give --policy")
+        raise OperatingError("EXPORT-05", "no trust policy was given to verify the log with", "give --policy")
     try:
         return read_policy(plain_lines(read_small(path, POLICY_BYTES_MAX), POLICY_BYTES_MAX))
     except ProtocolError as error:
@@ -50,17 +50,17 @@ def read_trusted(path: Path | None) -> Policy:
 
 
 def read_logged(bundle: bytes, where: str, policy: Policy) -> LoggedStatement:
-    """Return the statement that a bundle proves, or that its opening opens.
+    """Verify a proof bundle and return its public or revealed attestation.
 
     Raises:
-        OperatingError: EXPORT-05, it does not verify; EXPORT-01, what it proves is no public or opened statement.
+        OperatingError: EXPORT-05 if it does not verify; EXPORT-01 if it has no readable attestation.
     """
     try:
         verified = verify_bundle(bundle, policy)
     except ProtocolError as error:
-        step = "check the policy, or fetch the bundle again from where it came from"
+        step = "check the trust policy, or download the bundle again"
         raise OperatingError("EXPORT-05", f"{where} does not verify: {error}", step) from error
     if verified.statement is None:
-        fact = f"{where} shows an entry of {verified.author} that is no statement to be read"
-        raise OperatingError("EXPORT-01", fact, "of a sealed one, ask its author for the opening")
+        fact = f"{where} proves an entry by {verified.author} that is not a readable attestation"
+        raise OperatingError("EXPORT-01", fact, "if it is sealed, ask its author to reveal it")
     return LoggedStatement(verified.statement, verified)

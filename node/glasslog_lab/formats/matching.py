@@ -1,4 +1,4 @@
-"""Whether a document is about the model that was measured here: by digests, else by its name, else not at all (M19)."""
+"""Decide whether an imported document describes the locally hashed model, by digest or else by name (M19)."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from glasslog_lab.formats.bill import hex_digests
 from glasslog_lab.formats.facts import Imported, ModelFacts, Reference
 from glasslog_lab.formats.reading import WEAK_DIGESTS, refusal
 
-_FIND_OUT = "find out which is wrong before anything is attested; another model's document says nothing of this one"
+_FIND_OUT = "find out which is wrong before attesting; the document may describe another model"
 _WEIGHTS = (".safetensors", ".gguf", ".bin", ".pt", ".pth", ".onnx", ".ckpt", ".keras", ".h5", ".msgpack", ".npz")
 
 
 class Tie(Enum):
-    """What ties a document's model to the measured one."""
+    """The evidence that links a document's model to the local model."""
 
     DIGEST = "a digest"
     NAME = "its name alone"
@@ -27,7 +27,7 @@ class Tie(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Match:
-    """Which of a document's models is the measured one, and by what; ``why`` says why nothing ties it."""
+    """The document's model that corresponds to the local one; ``why`` explains a missing link."""
 
     facts: ModelFacts
     tie: Tie
@@ -35,19 +35,18 @@ class Match:
 
 
 def find_model(imported: Imported, measured: Model) -> Match:
-    """Return which model of a document is the measured one.
+    """Find the local model among the models that a document describes.
 
     Raises:
-        OperatingError: IMPORT-13, a digest that it gives is another than was measured; IMPORT-16, it describes no
-            model, or several of which none is it.
+        OperatingError: IMPORT-13 if a digest differs; IMPORT-16 if there is no model, or several and none matches.
     """
     models, where = imported.models, imported.evidence[0].name
-    tied = next((one for one in models if _agrees(one, measured)), None)
-    named = [one for one in models if _plain(one.name) == _plain(measured.name)] or list(models)
+    tied = next((model for model in models if _agrees(model, measured)), None)
+    named = [model for model in models if _plain(model.name) == _plain(measured.name)] or list(models)
     chosen = tied or (named[0] if len(named) == 1 else None)
     if chosen is None:
         fact = f"describes {len(named)} models, none called {measured.name!r}" if named else "describes no model"
-        raise refusal("IMPORT-16", where, fact, "leave the model's statement out, or give the document of this model")
+        raise refusal("IMPORT-16", where, fact, "omit the model attestation, or give this model's document")
     if wrong := find_contradiction(measured, chosen):
         raise refusal("IMPORT-13", where, wrong, _FIND_OUT)
     if tied is not None or _is_part(imported, measured):
@@ -57,44 +56,44 @@ def find_model(imported: Imported, measured: Model) -> Match:
 
 
 def _find_difference(measured: Model, facts: ModelFacts) -> str | None:
-    """Return why a document that contradicts nothing may be about another model; None where the names are the same."""
+    """Return why a document may describe another model although no digest conflicts, or None."""
     own = {pair for file in measured.files for pair in _list_pairs(hex_digests(file.digest))}
     algorithms = sorted({name for name, _ in own})
     if stated := _list_pairs(facts.digests):
         algorithm, value = min(stated)
         if any(name in algorithms for name, _ in stated):
-            return f"the {algorithm} it gives, {value}, is of nothing that was measured"
-        return f"it gives a {algorithm}, and {' and '.join(algorithms) or 'no file'} was measured"
+            return f"its {algorithm}, {value}, matches no local file"
+        return f"it gives a {algorithm}, but {' and '.join(algorithms) or 'no file'} was hashed locally"
     listed = {pair for file in facts.files for pair in _list_pairs(file.digests)}
     if listed and not listed & own:
-        return "of the files whose hashes it gives, none was measured"
+        return "none of its file hashes matches a local file"
     if _plain(facts.name) != _plain(measured.name):
         return f"it gives no hash to compare, and calls its model {facts.name!r}"
     return None
 
 
 def _is_part(imported: Imported, measured: Model) -> bool:
-    """Whether the document is itself a file of the measured model, as a card is that lies in its folder."""
-    return any(file.digest.get("sha256") == one.digest for file in measured.files for one in imported.evidence)
+    """Return whether the document is one of the model's own files, such as its model card."""
+    return any(file.digest.get("sha256") == doc.digest for file in measured.files for doc in imported.evidence)
 
 
 def is_about(reference: Reference, facts: ModelFacts) -> bool:
-    """Whether a document means this one of its models."""
+    """Return whether a reference within a document points to the given model."""
     return (reference.name, dict(reference.digests)) == (facts.name, dict(facts.digests))
 
 
 def find_contradiction(measured: Model, facts: ModelFacts) -> str | None:
-    """Return in words what a document gives another digest of than was measured, None where nothing contradicts."""
+    """Describe a digest in the document that conflicts with the local model, or return None."""
     root = hex_digests(measured.content_root.digest) if measured.content_root is not None else {}
     if facts.digests.get(TENSORS) not in (None, root.get(TENSORS)):
-        return f"the content root was measured otherwise than it states: {root.get(TENSORS, 'none could be read')}"
+        return f"its content root differs from the model's: {root.get(TENSORS, 'none could be read')}"
     files = {file.name: hex_digests(file.digest) for file in measured.files}
     wrong = sorted(file.name for file in facts.files if file.name in files and _differ(file.digests, files[file.name]))
     if wrong:
-        return f"{wrong[0]} was measured otherwise than it states, {len(wrong)} in all"
+        return f"{wrong[0]} differs from the digest in the document, {len(wrong)} in all"
     if len(files) != 1:
         return None
-    # The model is one file: what the document calls the model's own hash can only be that file's.
+    # For a single-file model, the document's model hash must be that file's hash.
     [(name, own)] = files.items()
     if algorithm := _differ(facts.digests, own):
         return f"its {algorithm} of the model is {facts.digests[algorithm]}, and that of {name} is {own[algorithm]}"
@@ -102,9 +101,9 @@ def find_contradiction(measured: Model, facts: ModelFacts) -> str | None:
 
 
 def _agrees(facts: ModelFacts, measured: Model) -> bool:
-    """Whether a digest says that it is this model: its content root, its weights' or those of most of its bytes.
+    """Return whether the document's digests match the content root, a weights file or most of the model's bytes.
 
-    A licence or a tokenizer that two models share ties neither to the other.
+    A shared licence or tokenizer file is not enough to link two models.
     """
     files = [(file, _list_pairs(hex_digests(file.digest))) for file in measured.files]
     weights = {
@@ -119,7 +118,7 @@ def _agrees(facts: ModelFacts, measured: Model) -> bool:
 
 
 def _differ(stated: Mapping[str, str], own: Mapping[str, str]) -> str | None:
-    """Return an algorithm by which two sets of digests are of different bytes."""
+    """Return an algorithm for which two digest sets differ, or None."""
     return next((name for name, value in sorted(_list_pairs(stated)) if own.get(name, value) != value), None)
 
 
@@ -128,6 +127,6 @@ def _list_pairs(digests: Mapping[str, str]) -> set[tuple[str, str]]:
 
 
 def _plain(name: str) -> str:
-    """Return a name without whom it belongs to, the ending of a file, or case: ``org/Tiny`` is ``tiny.safetensors``."""
+    """Strip a model name's owner, file extension and case, so that ``org/Tiny`` equals ``tiny.safetensors``."""
     last = name.rstrip("/").rpartition("/")[2].casefold()
-    return next((last.removesuffix(one) for one in _WEIGHTS if last.endswith(one)), last)
+    return next((last.removesuffix(suffix) for suffix in _WEIGHTS if last.endswith(suffix)), last)

@@ -1,6 +1,9 @@
-"""OpenSSF Model Signing bundles, v1.0: verified, imported, and made (M7 to M10).
+"""Verify, import and create OpenSSF Model Signing (OMS) v1.0 bundles (M7, M8, M9, M10).
 
-A bundle is a sigstore bundle v0.3 (``sigstore``) around a DSSE envelope around a statement that lists files.
+A bundle is a Sigstore bundle v0.3 containing a DSSE envelope, whose in-toto statement is a manifest of whole files or
+shards. Following sections 5.2 and 6 of the specification, names are relative POSIX paths in code point order, four
+top-level Git paths are always ignored, other paths are ignored only by exact match, symlinks are rejected unless
+allowed, and an empty file counts as a file but never as a shard.
 """
 
 from __future__ import annotations
@@ -38,7 +41,7 @@ _SIGNED = (Checked.SIGNED, Checked.REHASHED)
 
 @dataclass(frozen=True, slots=True)
 class SignedModel:
-    """A bundle as it was read, nothing verified yet."""
+    """A parsed, unverified OMS bundle."""
 
     material: Material
     envelope: DsseEnvelope
@@ -46,30 +49,26 @@ class SignedModel:
     is_old: bool
 
     def is_signed_by(self, key: VerifyingKey) -> bool:
-        """Whether the signature is by a key."""
+        """Return whether the bundle's signature verifies under the key."""
         signature = self.envelope.signatures[0]
         if not isinstance(key.public, ec.EllipticCurvePublicKey):
             if self.material.method == "key":
                 return False
-            fact = "its certificate is not of an ECDSA key"
+            fact = "its certificate does not have an ECDSA key"
             raise refusal("IMPORT-09", self.envelope.file, fact, "trust nothing in it")
         if key.verifies(signature, self.envelope.message()):
             return True
         if not self.is_old:
             return False
-        # Release 0.2 signed the text that Python prints of the payload, and by certificate always with SHA-256.
+        # model-signing 0.2 signed the payload's Python repr, and always used SHA-256 with certificates.
         kind, payload = self.envelope.payload_type, self.envelope.payload
         message = f"DSSEV1 {len(kind)} {kind} {len(payload)} {payload!r}".encode()
         algorithms = (hashes.SHA256(), hashes.SHA384(), hashes.SHA512())
-        return any(key.verifies(signature, hashlib.new(one.name, message).digest(), one) for one in algorithms)
+        return any(key.verifies(signature, hashlib.new(algo.name, message).digest(), algo) for algo in algorithms)
 
 
 def read_bundle(data: bytes, where: str) -> SignedModel:
-    """Return what a bundle holds.
-
-    Raises:
-        OperatingError: IMPORT-02 to IMPORT-12.
-    """
+    """Parse an OMS bundle without verifying it, or raise OperatingError IMPORT-02 to IMPORT-12."""
     top, material = read_top(data, where)
     envelope = read_envelope(top.need("dsseEnvelope"))
     if len(envelope.signatures) != 1:
@@ -89,10 +88,10 @@ def import_bundle(
     excluded: Sequence[Path] = (),
     allow_extra: bool = False,
 ) -> Imported:
-    """Import a bundle: verified where keys or roots are given, compared with files where a folder is given.
+    """Import an OMS bundle; verify its signature if signers are trusted, and its files if a folder is given.
 
     Raises:
-        OperatingError: IMPORT-nn; FILE-nn where the folder cannot be read.
+        OperatingError: IMPORT-nn; FILE-nn if the folder cannot be read.
     """
     bundle = read_bundle(data, where)
     signing = verify(bundle.material, trust or TrustedSigners(), where, bundle.is_signed_by)
@@ -107,7 +106,7 @@ def import_bundle(
         FileFact(name=name, size=size, digests=digests, is_rehashed=folder is not None)
         for name, (size, digests) in bundle.manifest.files().items()
     )
-    model = ModelFacts(name=bundle.manifest.name, files=files)  # the subject's digest names nothing
+    model = ModelFacts(name=bundle.manifest.name, files=files)  # the subject's digest does not identify a model
     kept, notes = keep(bundle.envelope.payload) if checked in _SIGNED else ((), ())
     return Imported(
         format="oms", checked=checked, evidence=(Original.of(data, BUNDLE_MEDIA_TYPE, where),), models=(model,),
@@ -125,17 +124,16 @@ def sign_folder(
     output: Path | None = None,
     certificates: Sequence[bytes] = (),
 ) -> bytes:
-    """Return a bundle over a folder or file that ``model_signing verify`` accepts.
+    """Sign a model folder or file, and return a bundle that ``model_signing verify`` accepts.
 
-    The statement inside is the same bytes every time; an ECDSA signature is not. ``output``, where it lies inside the
-    folder, is left out and recorded as ignored. ``certificates`` (DER, leaf first) make it one of the certificate
-    method.
+    The statement is deterministic; the ECDSA signature is not. An ``output`` path inside the folder is recorded as
+    ignored. Passing ``certificates`` (DER, leaf first) selects the certificate signing method.
 
     Raises:
-        OperatingError: EXPORT-04 a key that OMS does not have, FILE-nn, IMPORT-11, IMPORT-05 as ``measure_folder``.
+        OperatingError: EXPORT-04 for a key that OMS does not support; the errors of ``measure_folder``.
     """
     if not isinstance(private, ec.EllipticCurvePrivateKey):
-        raise OperatingError("EXPORT-04", "OMS has ECDSA keys on P-256, P-384 and P-521 only")
+        raise OperatingError("EXPORT-04", "OMS supports only ECDSA keys on P-256, P-384 and P-521")
     options = serialization or Serialization()
     folder = as_location(folder)
     path = folder.path if folder.is_folder else None
@@ -147,23 +145,23 @@ def sign_folder(
 
 
 def make_bundle(manifest: Manifest, private: ec.EllipticCurvePrivateKey, certificates: Sequence[bytes] = ()) -> bytes:
-    """Return the bundle of a manifest.
+    """Sign a manifest and return the OMS bundle.
 
     Raises:
-        OperatingError: EXPORT-04, IMPORT-10, a curve OMS does not have or a certificate of another key.
+        OperatingError: EXPORT-04 or IMPORT-10 for an unsupported curve or a certificate for another key.
     """
     key = check_public(private.public_key(), "the signing key")
     material: dict[str, object] = {"publicKey": {"hint": key.pem_fingerprint}}
     if certificates:
         leaf = read_certificate(certificates[0], "the signing certificate")
         if check_public(leaf.public_key(), "the signing certificate").fingerprint != key.fingerprint:
-            raise OperatingError("EXPORT-04", "the certificate is of another key", "give the certificate of this key")
-        chain = [{"rawBytes": b64encode(one).decode()} for one in certificates]
+            raise OperatingError("EXPORT-04", "the certificate is for another key", "give this key's certificate")
+        chain = [{"rawBytes": b64encode(der).decode()} for der in certificates]
         material = {"x509CertificateChain": {"certificates": chain}}
     return dump_json(
         {
             "mediaType": BUNDLE_MEDIA_TYPE,
             "verificationMaterial": {**material, "tlogEntries": []},
-            "dsseEnvelope": make_envelope(write_statement(manifest), [private]),  # the material names the key
+            "dsseEnvelope": make_envelope(write_statement(manifest), [private]),  # no key ID: the material has it
         }
     )

@@ -25,12 +25,12 @@ SHARD_BYTES = 1_000_000_000
 IGNORED_ALWAYS = (".git", ".gitattributes", ".github", ".gitignore")
 HashType = Literal["sha256", "blake2b", "blake3"]
 _HASH_TYPES: tuple[HashType, ...] = ("sha256", "blake2b", "blake3")
-ITSELF = "."  # what release 1.1.1 and older ones call the one file that a model is
+ITSELF = "."  # the name of a single-file model in model-signing 1.1.1 and older
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Serialization:
-    """How files became resources."""
+    """The OMS options that determine how a model's files are listed, sharded and hashed."""
 
     method: Literal["files", "shards"] = "files"
     hash_type: HashType = "sha256"
@@ -41,22 +41,22 @@ class Serialization:
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
-    """A model's name and its resources, name to digest, in the order they are signed in."""
+    """A model's name and the digest of each file or shard, in signing order."""
 
     name: str
     serialization: Serialization
     resources: Mapping[str, bytes] = field(default_factory=dict[str, bytes])
 
     def root(self) -> bytes:
-        """Return SHA-256 of the digests in their order. It commits to no name: never an identity by itself."""
+        """Return the SHA-256 of the concatenated digests. It covers no file names, so it cannot identify a model."""
         return sha256(b"".join(self.resources.values())).digest()
 
     def files(self) -> dict[str, tuple[int | None, dict[str, str]]]:
-        """Return each file's size, where shards tell it, and its digest, where it is one of the whole file."""
+        """Return each file's size (known only for shards) and digests (known only for whole files)."""
         if self.serialization.method == "files":
             return {
-                self.name if name == ITSELF else name: (None, {self.serialization.hash_type: one.hex()})
-                for name, one in self.resources.items()
+                self.name if name == ITSELF else name: (None, {self.serialization.hash_type: digest.hex()})
+                for name, digest in self.resources.items()
             }
         sizes = dict[str, int]()
         for name in self.resources:
@@ -69,18 +69,11 @@ class Manifest:
 def measure_folder(
     root: Where, serialization: Serialization, *, name: str | None = None, excluded: Iterable[Path] = ()
 ) -> Manifest:
-    """Hash what a signature over ``root`` covers.
-
-    Args:
-        root: a folder, or one file.
-        serialization: how; its ``ignore_paths`` are left out besides the four of git.
-        name: what the model is called; the path's name where none is given.
-        excluded: files that are left out wherever they are: the bundle itself.
+    """Hash a model folder or file into a manifest, skipping ignored paths and ``excluded`` files (the bundle).
 
     Raises:
-        OperatingError: FILE-nn not readable, IMPORT-11 a link or a name that may not be in a manifest, IMPORT-05 no
-            file is left.
-        OSError: a file or folder is not there, or closed to this user.
+        OperatingError: FILE-nn on a read error; IMPORT-11 for a forbidden link or name; IMPORT-05 if no file remains.
+        OSError: A file or folder is missing or inaccessible.
     """
     root, out = as_location(root), {Path(os.path.realpath(path)) for path in excluded}
     parts = {
@@ -92,15 +85,14 @@ def measure_folder(
     digests = hash_files([parts[label] for label in labels], [algorithm])
     resources = {label: bytes.fromhex(found[algorithm]) for label, found in zip(labels, digests, strict=True)}
     if not resources:
-        raise refusal("IMPORT-05", str(root), "holds no file that a signature would cover", "give the model's folder")
+        raise refusal("IMPORT-05", str(root), "contains no file to sign", "give the model's folder")
     return Manifest(name or root.name, serialization, resources)
 
 
 def measure_signed(folder: Where, signed: Manifest, *, excluded: Iterable[Path] = ()) -> Manifest:
-    """Hash what a manifest covers; the one file that a model is may have any name, and lie in the folder given.
+    """Hash local files with a signed manifest's options, raising the errors of ``measure_folder``.
 
-    Raises:
-        OperatingError: as ``measure_folder``.
+    For a single-file model, ``folder`` is either the file, under any name, or the folder that contains it.
     """
     names = {name if signed.serialization.method == "files" else split_shard(name)[0] for name in signed.resources}
     if names != {ITSELF}:
@@ -108,30 +100,28 @@ def measure_signed(folder: Where, signed: Manifest, *, excluded: Iterable[Path] 
     file = as_location(folder)
     if file.is_folder and not escapes_folder(signed.name):
         file = file.find_file(signed.name)
-    here = measure_folder(file, signed.serialization, name=signed.name)
-    return replace(here, resources={ITSELF + name[len(file.name) :]: one for name, one in here.resources.items()})
+    local = measure_folder(file, signed.serialization, name=signed.name)
+    return replace(
+        local, resources={ITSELF + name[len(file.name) :]: digest for name, digest in local.resources.items()}
+    )
 
 
 def compare(signed: Manifest, here: Manifest, *, allow_extra: bool = False) -> None:
-    """Check that what is here is what was signed.
-
-    Raises:
-        OperatingError: IMPORT-13, with the first file that is missing, changed or not signed.
-    """
+    """Raise OperatingError IMPORT-13 for the first local file that is missing, changed or unsigned."""
     spellings = UnicodeNames(signed.resources)
-    found = {spellings.find(name): one for name, one in here.resources.items()}
+    found = {spellings.find(name): digest for name, digest in here.resources.items()}
     where = signed.name
     if missing := sorted(signed.resources.keys() - found.keys()):
-        raise refusal("IMPORT-13", where, f"{missing[0]} was signed and is not here, {len(missing)} in all")
-    if changed := sorted(name for name, one in signed.resources.items() if found[name] != one):
+        raise refusal("IMPORT-13", where, f"{missing[0]} was signed but is missing, {len(missing)} in all")
+    if changed := sorted(name for name, digest in signed.resources.items() if found[name] != digest):
         raise refusal("IMPORT-13", where, f"{changed[0]} is not what was signed, {len(changed)} in all")
     if not allow_extra and (extra := sorted(found.keys() - signed.resources.keys())):
-        fact = f"{extra[0]} is here and was not signed, {len(extra)} in all"
-        raise refusal("IMPORT-13", where, fact, "take it away, or say --ignore-unsigned-files")
+        fact = f"{extra[0]} is present but was not signed, {len(extra)} in all"
+        raise refusal("IMPORT-13", where, fact, "remove it, or use --ignore-unsigned-files")
 
 
 def check_ignored(path: str, where: str) -> str:
-    """Return an ignored path: exact, without globs. Raises OperatingError IMPORT-11."""
+    """Normalise an ignored path, or raise OperatingError IMPORT-11 if it is a glob or is unsafe."""
     clean = path.rstrip("/")
     if any(letter in clean for letter in "*?["):
         raise refusal("IMPORT-11", where, f"the ignored path {path[:80]!r} is a pattern")
@@ -139,11 +129,7 @@ def check_ignored(path: str, where: str) -> str:
 
 
 def split_shard(name: str) -> tuple[str, int, int]:
-    """Cut ``path:start:end`` at its last two colons.
-
-    Raises:
-        ValueError: it is not that.
-    """
+    """Split a shard name ``path:start:end`` at its last two colons, or raise ValueError."""
     path, start, end = name.rsplit(":", 2)
     if not (path and start.isdecimal() and end.isdecimal() and start.isascii() and end.isascii()):
         raise ValueError(name)
@@ -180,10 +166,10 @@ def _list(location: Location, serialization: Serialization, out: set[Path]) -> l
 
 def _follow(path: Path, base: Path, serialization: Serialization) -> Path:
     if path.is_symlink() and not serialization.allow_symlinks and not is_blob_link(base, path):
-        raise refusal("IMPORT-11", str(path), "is a link", "copy the file in, or say --allow-symlinks")
+        raise refusal("IMPORT-11", str(path), "is a link", "copy the file in, or use --allow-symlinks")
     real = find_inside(base, path)
     if not stat.S_ISREG(real.stat().st_mode):
-        raise refusal("IMPORT-11", str(path), "is neither a file nor a folder", "take it out, or copy what it leads to")
+        raise refusal("IMPORT-11", str(path), "is neither a file nor a folder", "remove it, or copy its target")
     return real
 
 
@@ -197,9 +183,9 @@ def _cut(name: str, place: Place, serialization: Serialization) -> Iterable[tupl
 
 
 def hash_type_of(name: str) -> HashType | None:
-    """Return the hash that a name means; ``blake2`` is what the reference implementation calls ``blake2b``."""
+    """Return the hash type for a name, or None; the reference implementation calls ``blake2b`` ``blake2``."""
     name = "blake2b" if name == "blake2" else name
-    return next((one for one in _HASH_TYPES if one == name), None)
+    return next((kind for kind in _HASH_TYPES if kind == name), None)
 
 
 def _refuse(error: OSError) -> None:

@@ -24,7 +24,7 @@ _RESOURCES_MAX = 1_000_000
 
 
 def write_statement(manifest: Manifest) -> bytes:
-    """Return the statement's bytes: the same for the same files, name and options."""
+    """Serialize a manifest as a deterministic in-toto statement."""
     options = manifest.serialization
     serialization: dict[str, object] = {
         "method": options.method,
@@ -50,11 +50,11 @@ def write_statement(manifest: Manifest) -> bytes:
 
 
 def read_manifest(statement: Cursor) -> Manifest:
-    """Return what a statement says was signed.
+    """Parse the manifest in an OMS statement, strictly.
 
     Raises:
-        OperatingError: IMPORT-05 not an OMS statement, IMPORT-11 a path out of the folder, IMPORT-12 resources out of
-            order, twice, or not those of the subject.
+        OperatingError: IMPORT-05 if it is malformed; IMPORT-11 for a path outside the folder; IMPORT-12 if resources
+            are unsorted, duplicated or inconsistent with the subject.
     """
     if statement.need("_type").text() != STATEMENT_TYPE:
         raise statement.need("_type").refuse(f"is not {STATEMENT_TYPE}")
@@ -63,59 +63,57 @@ def read_manifest(statement: Cursor) -> Manifest:
         return _read_old(statement)
     if kind != OMS_TYPE:
         raise statement.need("predicateType").refuse(f"is not {OMS_TYPE}")
-    _check_members(statement, {"_type", "subject", "predicateType", "predicate"})
+    _check_fields(statement, {"_type", "subject", "predicateType", "predicate"})
     subjects = list(statement.need("subject").items())
     if len(subjects) != 1:
         raise statement.refuse(f"has {len(subjects)} subjects, one is allowed", "IMPORT-12")
     predicate = statement.need("predicate")
-    _check_members(predicate, {"resources", "serialization"})
+    _check_fields(predicate, {"resources", "serialization"})
     serialization = _read_serialization(predicate.need("serialization"))
     resources = _read_resources(predicate.need("resources"), serialization)
     _check_order(list(resources), predicate, serialization)
     manifest = Manifest(subjects[0].need("name").text(), serialization, resources)
     stated = subjects[0].need("digest").need("sha256")
     if stated.text() != manifest.root().hex():
-        raise stated.refuse(
-            "is not the digest of the resources: subject and resources do not belong together", "IMPORT-12"
-        )
+        raise stated.refuse("is not the digest of the listed resources", "IMPORT-12")
     return manifest
 
 
 def _read_serialization(cursor: Cursor) -> Serialization:
-    _check_members(cursor, {"method", "hash_type", "shard_size", "allow_symlinks", "ignore_paths"})
+    _check_fields(cursor, {"method", "hash_type", "shard_size", "allow_symlinks", "ignore_paths"})
     method = cursor.need("method").text()
     hash_type = hash_type_of(cursor.need("hash_type").text())
     links = cursor.need("allow_symlinks").value
     size = cursor.get("shard_size")
-    ignored = tuple(check_ignored(one.text(), one.where) for one in cursor.list("ignore_paths"))
+    ignored = tuple(check_ignored(path.text(), path.where) for path in cursor.list("ignore_paths"))
     if hash_type is None or not isinstance(links, bool):
         raise cursor.refuse("names an unknown hash, or does not say whether links were followed")
     if method == "files":
-        # The reference implementation writes no shard_size here; the specification forbids one.
+        # The specification forbids shard_size here, and the reference implementation writes none.
         if size is not None:
-            raise size.refuse("stands in a manifest of whole files")
+            raise size.refuse("is not allowed in a manifest of whole files")
         return Serialization(hash_type=hash_type, allow_symlinks=links, ignore_paths=ignored)
-    if method != "shards" or size is None or size.whole() == 0:
-        raise cursor.refuse("is neither of files nor of shards of a stated size")
+    if method != "shards" or size is None or size.integer() == 0:
+        raise cursor.refuse("has neither the method files nor the method shards with a shard size")
     return Serialization(
-        method="shards", hash_type=hash_type, shard_size=size.whole(), allow_symlinks=links, ignore_paths=ignored
+        method="shards", hash_type=hash_type, shard_size=size.integer(), allow_symlinks=links, ignore_paths=ignored
     )
 
 
 def _read_resources(cursor: Cursor, serialization: Serialization) -> dict[str, bytes]:
-    # Release 1.1.1 calls a shard's hash so; the specification has the hash alone.
+    # model-signing 1.1.1 adds this suffix to a shard's algorithm; the specification does not.
     label = f"-sharded-{serialization.shard_size}" if serialization.method == "shards" else ""
     resources = dict[str, bytes]()
     for item in cursor.items():
         name, algorithm, digest = item.need("name").text(), item.need("algorithm").text(), item.need("digest").text()
         if len(resources) >= _RESOURCES_MAX:
-            raise item.refuse(f"is one resource more than {_RESOURCES_MAX}", "IMPORT-03")
+            raise item.refuse(f"exceeds the limit of {_RESOURCES_MAX} resources", "IMPORT-03")
         algorithm = algorithm.removesuffix(label)
         if hash_type_of(algorithm) != serialization.hash_type or not is_digest(serialization.hash_type, digest):
-            raise item.refuse(f"is no {serialization.hash_type} digest in lowercase hexadecimal", "IMPORT-12")
+            raise item.refuse(f"is not a {serialization.hash_type} digest in lowercase hexadecimal", "IMPORT-12")
         _check_resource(name, item, serialization)
         if name in resources:
-            raise item.refuse(f"{name[:80]!r} stands twice", "IMPORT-12")
+            raise item.refuse(f"{name[:80]!r} occurs twice", "IMPORT-12")
         resources[name] = bytes.fromhex(digest)
     if not resources:
         raise cursor.refuse("lists no file", "IMPORT-12")
@@ -132,10 +130,10 @@ def _check_resource(name: str, item: Cursor, serialization: Serialization) -> No
     try:
         path, start, end = split_shard(name)
     except ValueError as error:
-        raise item.refuse(f"{name[:80]!r} is no path:start:end", "IMPORT-12") from error
+        raise item.refuse(f"{name[:80]!r} is not of the form path:start:end", "IMPORT-12") from error
     _check_path(path, item)
     if start % step or not start < end <= start + step:
-        raise item.refuse(f"{name[:80]!r} is no shard of {step} bytes", "IMPORT-12")
+        raise item.refuse(f"{name[:80]!r} is not a shard of {step} bytes", "IMPORT-12")
 
 
 def _check_path(path: str, item: Cursor) -> None:
@@ -144,7 +142,7 @@ def _check_path(path: str, item: Cursor) -> None:
 
 
 def _check_order(names: list[str], predicate: Cursor, serialization: Serialization) -> None:
-    """Require the specification's order, or the one by path components that the reference implementation writes."""
+    """Require the specification's sort order, or the reference implementation's order by path components."""
     if names == sorted(names):
         return
 
@@ -157,18 +155,18 @@ def _check_order(names: list[str], predicate: Cursor, serialization: Serializati
 
 
 def _read_old(statement: Cursor) -> Manifest:
-    """Read ``Digests/v0.1`` of release 0.2, where the subjects are the files, and nothing says what was left out."""
+    """Parse the ``Digests/v0.1`` format of model-signing 0.2, which lists files as subjects and no ignored paths."""
     resources = dict[str, bytes]()
     for subject in statement.need("subject").items():
         name, digest = check_name(subject.need("name").text(), subject.where), subject.need("digest").need("sha256")
         if not is_digest("sha256", digest.value) or name in resources:
-            raise digest.refuse("is no sha256 digest, or its file stands twice", "IMPORT-12")
+            raise digest.refuse("is not a sha256 digest, or its file occurs twice", "IMPORT-12")
         resources[name] = bytes.fromhex(digest.text())
     if not resources:
         raise statement.refuse("lists no file", "IMPORT-12")
     return Manifest("model of Digests/v0.1", Serialization(), resources)
 
 
-def _check_members(cursor: Cursor, allowed: set[str]) -> None:
-    if unknown := min(cursor.members().keys() - allowed, default=None):
-        raise cursor.refuse(f"has the member {unknown[:60]!r}, which the format does not allow")
+def _check_fields(cursor: Cursor, allowed: set[str]) -> None:
+    if unknown := min(cursor.fields().keys() - allowed, default=None):
+        raise cursor.refuse(f"has the field {unknown[:60]!r}, which the format does not allow")

@@ -1,8 +1,7 @@
-"""What of an imported run is published: by allow-list, as of a run that was recorded here (M14).
+"""Select the parameters, metrics and environment values of an imported run that may be published (M14).
 
-The log forgets nothing, and a run's parameters, tags, arguments and paths hold what nobody meant to show: tokens,
-names of hosts and people, a customer's bucket. So names and values are published that whoever imports lists, and
-metrics whose names are common words alone; the rest is counted.
+The log is permanent, and run metadata often contains tokens, host names, people's names or private paths. So only
+allowlisted names, and metrics named with common words, are published; the rest are only counted.
 """
 
 from __future__ import annotations
@@ -25,53 +24,53 @@ _COMMON_WORDS = (
 _COMMON = frozenset(_COMMON_WORDS.split())
 _JOINTS = re.compile(r"[\s/._@:-]+")
 _SEED = re.compile(r"(.*[._/-])?(seed|random_state)", re.IGNORECASE)
-# What may name a person, whom the log does not name (V4), or open a door: no group has it, only its own name.
+# Names that may identify a person (V4) or hold a credential: published only if listed individually.
 _PRIVATE = re.compile(
     r"(.*[\W_])?(user|username|user_id|e?mail|author|account|auth|login)"
     r"|.*(secret|password|passwd|passphrase|credentials?|(api|access|private)_?key|token)",
     re.IGNORECASE,
 )
-_SPECIAL_TOKEN = re.compile(r"(.*[\W_])?(bos|cls|eos|image|mask|pad|sep|unk)_token", re.IGNORECASE)  # of a tokenizer
+_SPECIAL_TOKEN = re.compile(r"(.*[\W_])?(bos|cls|eos|image|mask|pad|sep|unk)_token", re.IGNORECASE)  # tokenizer
 
 
 @dataclass(frozen=True, slots=True)
 class Selected:
-    """What is published of an import's runs and of the data sets they name; ``withheld`` are the names of the rest."""
+    """The publishable parts of an import's runs and datasets; ``withheld`` names the rest."""
 
-    runs: tuple[tuple[RunFacts, int], ...]  # each with how many of its names are withheld
+    runs: tuple[tuple[RunFacts, int], ...]  # each run with its number of withheld values
     datasets: tuple[DatasetFacts, ...]
     withheld: tuple[str, ...]
 
 
 def select(imported: Imported, publish: Collection[str] = ()) -> Selected:
-    """Return what is published where ``publish`` lists groups (``GROUPS``) or single names.
+    """Filter an import by an allowlist of ``GROUPS`` and individual names.
 
     Raises:
-        OperatingError: IMPORT-17, nothing in it has a name that is listed.
+        OperatingError: IMPORT-17 if a listed name does not occur in the import.
     """
-    runs, withheld, there = list[tuple[RunFacts, int]](), list[str](), {one.name for one in imported.datasets}
+    runs, withheld, names = list[tuple[RunFacts, int]](), list[str](), {data.name for data in imported.datasets}
     for run in imported.runs:
-        said: dict[str, Mapping[str, Any]] = {
+        groups: dict[str, Mapping[str, Any]] = {
             "hyperparameters": dict(flatten(run.parameters)), "metrics": run.metrics,
             "environment": dict(flatten(run.internal)),
         }  # fmt: skip
         kept = {
             group: {name: value for name, value in values.items() if _is_published(name, group, publish)}
-            for group, values in said.items()
+            for group, values in groups.items()
         }
-        left = [name for group, values in said.items() for name in values if name not in kept[group]]
+        left = [name for group, values in groups.items() for name in values if name not in kept[group]]
         shown = replace(run, parameters=kept["hyperparameters"], metrics=kept["metrics"], internal=kept["environment"])
         runs.append((shown, len(left)))
         withheld += left
-        there.update(*said.values())
-    datasets = tuple(one for one in imported.datasets if not runs or "datasets" in publish or one.name in publish)
-    withheld += [one.name for one in imported.datasets if one not in datasets]
-    _check_names(publish, there, imported)
+        names.update(*groups.values())
+    datasets = tuple(data for data in imported.datasets if not runs or "datasets" in publish or data.name in publish)
+    withheld += [data.name for data in imported.datasets if data not in datasets]
+    _check_names(publish, names, imported)
     return Selected(tuple(runs), datasets, tuple(withheld))
 
 
 def _is_published(name: str, group: str, publish: Collection[str]) -> bool:
-    """Whether a name is listed, or its group is and it names no person or key, or it is safe by itself."""
+    """Return whether a value is listed, is a non-sensitive value of a listed group, or is a common metric."""
     if _is_listed(name, publish) or (group in publish and not _is_private(name)):
         return True
     if group == "hyperparameters":
@@ -80,16 +79,18 @@ def _is_published(name: str, group: str, publish: Collection[str]) -> bool:
 
 
 def _is_listed(name: str, publish: Collection[str]) -> bool:
-    """Whether a name is listed, or one that it is below: ``net`` lists ``net.depth``."""
-    return any(name == one or name.startswith(f"{one}.") for one in publish)
+    """Return whether a name or one of its dotted parents is listed: ``net`` covers ``net.depth``."""
+    return any(name == listed or name.startswith(f"{listed}.") for listed in publish)
 
 
 def _is_private(name: str) -> bool:
     return _PRIVATE.fullmatch(name) is not None and _SPECIAL_TOKEN.fullmatch(name) is None
 
 
-def _check_names(publish: Iterable[str], there: Collection[str], imported: Imported) -> None:
-    absent = [one for one in publish if one not in GROUPS and not any(_is_listed(name, [one]) for name in there)]
+def _check_names(publish: Iterable[str], names: Collection[str], imported: Imported) -> None:
+    absent = [
+        listed for listed in publish if listed not in GROUPS and not any(_is_listed(name, [listed]) for name in names)
+    ]
     if absent:
         what = "has nothing" if imported.runs else "has no run, and nothing"
         fact = f"{what} called {absent[0]!r} to publish"

@@ -1,6 +1,7 @@
-"""Files that a document names, hashed here: what agrees is *rehashed*, what does not is refused, the rest is said (M3).
+"""Hash local files and compare them with the digests in an imported document (M3).
 
-Names are a stranger's: one that leads out of the folder, also by a link, is refused before anything is opened.
+A matching file is marked *rehashed*, a mismatch is an error, and files that cannot be compared are reported. File names
+are untrusted: a name or link that leads out of the folder is rejected before anything is opened.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ class _Hash(Protocol):
 
 
 class FileRange(NamedTuple):
-    """The bytes of a file from ``start`` up to ``end``; None is its end."""
+    """A byte range of a file; an ``end`` of None means the end of the file."""
 
     place: Place
     start: int = 0
@@ -46,11 +47,10 @@ class FileRange(NamedTuple):
 
 
 def check_folder(imported: Imported, folder: Where | None) -> Imported:
-    """Compare the files an import names with those of a folder; say what was not compared.
+    """Compare the files that an import names with those in a folder, and record which were not compared.
 
     Raises:
-        OperatingError: IMPORT-13 a file is another than stated, IMPORT-11 a name or link out of the folder, FILE-01
-            not readable.
+        OperatingError: IMPORT-13 on a mismatch; IMPORT-11 for a path out of the folder; FILE-01 on a read error.
     """
     described: list[ModelFacts | DatasetFacts] = [*imported.models, *imported.datasets]
     if folder is None:
@@ -60,22 +60,22 @@ def check_folder(imported: Imported, folder: Where | None) -> Imported:
         return replace(imported, notes=(*imported.notes, "the folder was not used: no file is named"))
     folder = as_location(folder)
     if not folder.is_folder and any(facts.files for facts in described):
-        raise refusal("FILE-01", str(folder), "is no folder", "give the folder of the files it describes")
+        raise refusal("FILE-01", str(folder), "is not a folder", "give the folder of the files it describes")
     algorithms = {name for facts in described if not facts.files for name in _strong(facts.digests)}
     present = _describe_files(folder, algorithms) if algorithms else []
     left = list[str]()
-    models = tuple(_check_files(one, folder, present, left) for one in imported.models)
-    datasets = tuple(_check_files(one, folder, present, left) for one in imported.datasets)
+    models = tuple(_check_files(facts, folder, present, left) for facts in imported.models)
+    datasets = tuple(_check_files(facts, folder, present, left) for facts in imported.datasets)
     unchecked, notes = imported.unchecked, imported.notes
     if left:
-        # What was not checked is entered; names that nothing ties to a file are not.
+        # The count is published; the unverified file names are only shown to the user.
         unchecked = (*unchecked, f"{len(left)} files that are not here or have no strong digest")
         notes = (*notes, f"not compared: {', '.join(repr(name[:80]) for name in left[:_LEFT_SHOWN])}")
     return replace(imported, models=models, datasets=datasets, unchecked=unchecked, notes=notes)
 
 
 def _check_files(facts: _F, folder: Location, present: Sequence[FileFact], left: list[str]) -> _F:
-    """Compare the named files. A model or dataset with a digest and no file names is looked for by that digest."""
+    """Verify a model's or dataset's files; if it has a digest but no file names, search for that digest."""
     if facts.files or not (stated := _strong(facts.digests)):
         return replace(facts, files=tuple(_check_file(file, folder, left) for file in facts.files))
     found = [file for file in present if stated.items() <= file.digests.items()]
@@ -107,7 +107,7 @@ def _check_file(fact: FileFact, folder: Location, left: list[str]) -> FileFact:
         return fact
     size, [found] = find_size(place), hash_files([FileRange(place)], {*stated, "sha256"})
     if any(found[name] != value for name, value in stated.items()) or fact.size not in (None, size):
-        raise refusal("IMPORT-13", fact.name, "is here and is not what the document states")
+        raise refusal("IMPORT-13", fact.name, "does not match the digest or size in the document")
     return replace(fact, size=size, digests={**fact.digests, "sha256": found["sha256"]}, is_rehashed=True)
 
 
@@ -121,10 +121,10 @@ def _find_named(folder: Location, name: str) -> Place | None:
 
 
 def find_file(files: Where, algorithm: str, digest: str, document: Path) -> Path | StoredObject:
-    """Return the file of a digest, among those in a folder or the one that is given; the document itself is none.
+    """Return the file in ``files`` (a folder or one file) that has the digest, skipping the document itself.
 
     Raises:
-        OperatingError: IMPORT-13 it is not there, IMPORT-03 there are too many to look at, FILE-01 not readable.
+        OperatingError: IMPORT-13 if none matches; IMPORT-03 if there are too many files; FILE-01 on a read error.
     """
     files = as_location(files)
     for _, file in _list_files(files):
@@ -136,7 +136,7 @@ def find_file(files: Where, algorithm: str, digest: str, document: Path) -> Path
 
 
 def _list_files(files: Location) -> Iterator[tuple[str, Path | StoredObject]]:
-    """Yield the regular files at a location by relative name. Of links, only those of the Hugging Face cache count."""
+    """Yield a location's regular files by relative name, following only Hugging Face cache links."""
     found: Iterable[tuple[str, Path | StoredObject]]
     if not isinstance(storage := files.storage, Path):
         found = ((name, stored) for name, stored in storage.list_objects().items() if stored.is_regular)
@@ -157,15 +157,15 @@ def _whole(file: Path | StoredObject) -> FileRange:
 
 
 def is_blob_link(folder: Path, link: Path) -> bool:
-    """Whether a link below a folder is how the Hugging Face cache stores a file."""
+    """Return whether a symlink points into the blob folder of the Hugging Face cache."""
     return any(map(Path(os.path.realpath(link)).is_relative_to, list_link_targets(Path(os.path.realpath(folder)))[1:]))
 
 
 def hash_files(ranges: Sequence[FileRange], algorithms: Collection[str]) -> list[dict[str, str]]:
-    """Return the digests of ranges of files, which must not be links by now. Objects are read in parallel.
+    """Hash byte ranges of files, whose links must already be resolved. Remote objects are read in parallel.
 
     Raises:
-        OperatingError: FILE-01 one cannot be read, FILE-05 it changed meanwhile; LOCATION-nn.
+        OperatingError: FILE-01 on a read error; FILE-05 if a file changed while it was read; LOCATION-nn.
     """
     if not ranges or isinstance(first := ranges[0].place, str | Path):
         return [_hash_range(algorithms, lambda _count: None, part) for part in ranges]

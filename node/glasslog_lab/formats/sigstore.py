@@ -1,9 +1,8 @@
-"""Sigstore's bundles: what one brings to verify with, and those that are no signed model (M8, M11).
+"""Verify Sigstore bundles, and import those that sign an in-toto statement or a single file (M8, M11).
 
-A bundle signs a DSSE envelope, around a model's files (``oms``) or any other statement, or a file's digest, as
-``cosign sign-blob`` does. Three methods: a key the reader has; a certificate that leads to a root the reader gives;
-keyless, of which only the signature under the enclosed certificate is verified here, and the result says so: neither
-Fulcio's root nor Rekor's log is consulted.
+A signature is verified with a trusted key, with a certificate that chains to a trusted root, or keyless. A keyless
+signature is checked only against its embedded certificate, and the result says so: neither Fulcio's root nor the Rekor
+log is consulted.
 """
 
 from __future__ import annotations
@@ -51,7 +50,7 @@ _KEYLESS = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TrustedSigners:
-    """Whom the reader trusts: keys, roots, and the time to judge certificates at."""
+    """The keys and root certificates that the user trusts, and the time at which to validate certificates."""
 
     keys: Sequence[VerifyingKey] = ()
     roots: Sequence[x509.Certificate] = ()
@@ -60,7 +59,7 @@ class TrustedSigners:
 
 @dataclass(frozen=True, slots=True)
 class Material:
-    """What a bundle brings to verify with; ``hint`` is what its signer calls the key."""
+    """A bundle's verification material; ``hint`` is the signer's identifier for the key."""
 
     method: Literal["key", "certificate", "sigstore"]
     hint: str | None
@@ -68,7 +67,7 @@ class Material:
 
 
 def read_top(data: bytes, where: str) -> tuple[Cursor, Material]:
-    """Return a bundle, nothing verified yet, and what it brings to verify with.
+    """Parse a Sigstore bundle and its verification material, without verifying anything.
 
     Raises:
         OperatingError: IMPORT-02 to IMPORT-06, IMPORT-10.
@@ -76,21 +75,15 @@ def read_top(data: bytes, where: str) -> tuple[Cursor, Material]:
     top = Cursor(where, load_json(data, where))
     kind = top.need("mediaType")
     if kind.text() not in _MEDIA_TYPES:
-        raise kind.refuse(f"is {kind.text()[:80]!r}; bundles of version 0.1 to 0.3 are read")
+        raise kind.refuse(f"is {kind.text()[:80]!r}; bundle versions 0.1 to 0.3 are supported")
     return top, _read_material(top.need("verificationMaterial"))
 
 
 def verify(material: Material, trust: TrustedSigners, where: str, verifies: Callable[[VerifyingKey], bool]) -> Signing:
-    """Verify a signature as far as what is trusted reaches.
-
-    Args:
-        material: what the bundle brings.
-        trust: what the reader gives.
-        where: the bundle, for refusals.
-        verifies: whether the signature is by a key.
+    """Verify a bundle as far as the trusted keys and roots allow; ``verifies`` tests the signature under a key.
 
     Raises:
-        OperatingError: IMPORT-08 it does not verify, IMPORT-09 no such key, IMPORT-10 no chain to a root.
+        OperatingError: IMPORT-08 for a bad signature; IMPORT-09 if no key matches; IMPORT-10 for an untrusted chain.
     """
     if not trust.keys and not trust.roots and material.method != "sigstore":
         return Signing(unchecked=("the signature: neither key nor root was given",))
@@ -116,17 +109,9 @@ def verify(material: Material, trust: TrustedSigners, where: str, verifies: Call
 def import_sigstore(
     data: bytes, where: str, trust: TrustedSigners, files: Where | None = None, rules: Rules = FIRST
 ) -> Imported:
-    """Import a bundle around a statement of any predicate, or around a file's digest.
+    """Import a Sigstore bundle, or raise OperatingError IMPORT-nn.
 
-    Args:
-        data: the bundle.
-        where: what it is called.
-        trust: whom the reader trusts.
-        files: the file that was signed, or the folder that it is in.
-        rules: those of the log that it is to enter.
-
-    Raises:
-        OperatingError: IMPORT-nn.
+    ``files`` is the signed file or its folder, and ``rules`` is the rule version of the target log.
     """
     top, material = read_top(data, where)
     evidence = Original.of(data, BUNDLE_MEDIA_TYPE, where)
@@ -137,7 +122,7 @@ def import_sigstore(
     message = envelope.message()
     signing = verify(
         replace(material, hint=None), trust, where,
-        lambda key: any(key.verifies(one, message) for one in envelope.signatures),
+        lambda key: any(key.verifies(signature, message) for signature in envelope.signatures),
     )  # fmt: skip
     imported = import_payload(envelope.payload, read_payload(envelope), evidence, signing, rules)
     return replace(imported, format="sigstore")
@@ -146,7 +131,7 @@ def import_sigstore(
 def _import_blob(
     message: Cursor, material: Material, evidence: Original, trust: TrustedSigners, files: Where | None
 ) -> Imported:
-    """Import the signature over a file, of which a bundle has the digest and no name."""
+    """Import a ``cosign sign-blob`` signature, which has the file's digest but not its name."""
     stated = message.need("messageDigest")
     algorithm = stated.need("algorithm")
     if algorithm.text() not in _HASHES:
@@ -154,7 +139,7 @@ def _import_blob(
     hash_type = _HASHES[algorithm.text()]
     digest = decode_base64(stated.need("digest").text(), stated.where)
     if len(digest) != hash_type.digest_size:
-        raise stated.refuse(f"has {len(digest)} bytes, which is no {hash_type.name}")
+        raise stated.refuse(f"has {len(digest)} bytes, the wrong length for {hash_type.name}")
     signature = decode_base64(message.need("signature").text(), message.where)
     found = None if files is None else find_file(files, hash_type.name, digest.hex(), Path(evidence.name))
     signing = verify(
@@ -165,20 +150,20 @@ def _import_blob(
     called = found.name.rpartition("/")[2] if found is not None else Path(evidence.name).name
     size = None if found is None else find_size(found)
     file = FileFact(name=called, digests=digests, size=size, is_rehashed=found is not None)
-    is_whole = signing.checked is Checked.SIGNED and found is not None
+    is_verified = signing.checked is Checked.SIGNED and found is not None
     return Imported(
-        format="sigstore", checked=Checked.REHASHED if is_whole else signing.checked, evidence=(evidence,),
+        format="sigstore", checked=Checked.REHASHED if is_verified else signing.checked, evidence=(evidence,),
         models=(ModelFacts(name=called, digests=digests, files=(file,)),),
         signers=signing.signers, identities=signing.identities,
         unchecked=(*signing.unchecked, *(("the file itself: it was not given",) if found is None else ())),
-        notes=("it is the signature of one file, as `cosign sign-blob` makes it, and states nothing",),
+        notes=("it is a `cosign sign-blob` signature of one file, and makes no claim about the file",),
     )  # fmt: skip
 
 
 def _verifies_digest(
     key: VerifyingKey, signature: bytes, digest: bytes, algorithm: hashes.HashAlgorithm, file: Place | None
 ) -> bool:
-    """Whether a signature is over what has this digest; Ed25519 signs the file itself, which has to be here."""
+    """Return whether the signature covers the digest; Ed25519 signs the content, so it needs the file."""
     if not isinstance(key.public, ed25519.Ed25519PublicKey):
         return key.verifies(signature, digest, algorithm)
     if file is None:
@@ -194,7 +179,7 @@ def _verifies_digest(
 def _read_material(material: Cursor) -> Material:
     kinds = [name for name in ("publicKey", "x509CertificateChain", "certificate") if material.get(name) is not None]
     if len(kinds) != 1:
-        raise material.refuse("has not exactly one of publicKey, x509CertificateChain and certificate")
+        raise material.refuse("does not have exactly one of publicKey, x509CertificateChain and certificate")
     entries = list(material.list("tlogEntries"))
     if kinds[0] == "publicKey":
         public = material.need("publicKey")
@@ -205,14 +190,14 @@ def _read_material(material: Cursor) -> Material:
     if kinds[0] == "certificate":
         if not entries and material.get("timestampVerificationData") is None:
             raise material.refuse("is keyless and has neither an entry of a transparency log nor a timestamp")
-        return Material("sigstore", None, (_read_one(material.need("certificate")),))
+        return Material("sigstore", None, (_read_der(material.need("certificate")),))
     chain = list(material.need("x509CertificateChain").need("certificates").items())
     if not 0 < len(chain) <= _CHAIN_MAX:
         raise material.refuse(f"has a chain of {len(chain)} certificates, 1 to {_CHAIN_MAX} are allowed", "IMPORT-10")
-    return Material("sigstore" if entries else "certificate", None, tuple(_read_one(one) for one in chain))
+    return Material("sigstore" if entries else "certificate", None, tuple(_read_der(item) for item in chain))
 
 
-def _read_one(cursor: Cursor) -> x509.Certificate:
+def _read_der(cursor: Cursor) -> x509.Certificate:
     return read_certificate(decode_base64(cursor.need("rawBytes").text(), cursor.where), cursor.where)
 
 
@@ -231,5 +216,5 @@ def _verify_key(
 
 
 def _list_hints(key: VerifyingKey) -> tuple[str, ...]:
-    """Return what signers call a key: model-signing, we, and cosign."""
+    """Return the key hints that model-signing, glasslog and cosign use."""
     return key.pem_fingerprint, key.fingerprint, b64encode(bytes.fromhex(key.fingerprint)).decode()

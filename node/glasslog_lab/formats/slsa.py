@@ -24,31 +24,28 @@ from glasslog_lab.formats.reading import is_uri
 def write_provenance(
     subjects: Sequence[Subject], run: TrainingRun, *, builder: str, outputs: Sequence[Subject]
 ) -> Statement:
-    """Return a run as SLSA provenance v1.
+    """Export a training run as SLSA provenance v1, with glasslog's training build type.
 
-    Args:
-        subjects: what the run's own statement is about.
-        run: what that says.
-        builder: who ran it, a URI.
-        outputs: the models that came out of it.
+    Code, data and initial weights become dependencies, and hyperparameters become external parameters. ``subjects`` are
+    those of the run's attestation, ``builder`` is the URI of its operator, and ``outputs`` are its models.
 
     Raises:
-        OperatingError: EXPORT-03, the builder is no URI, there is no output, or the statement is over a limit.
+        OperatingError: EXPORT-03 if the builder is not a URI, there is no output, or the statement exceeds a limit.
     """
     if not is_uri(builder):
-        raise OperatingError("EXPORT-03", f"the builder {builder[:80]!r} is no URI", "name who ran it by a URI")
+        raise OperatingError("EXPORT-03", f"the builder {builder[:80]!r} is not a URI", "name the builder by a URI")
     if not outputs:
         fact = f"the run {run.name} names no output by digest"
-        raise OperatingError("EXPORT-03", fact, "give the statement of the model it made")
+        raise OperatingError("EXPORT-03", fact, "give the attestation of the model that it produced")
     definition = run.build_definition
     named = [*definition.resolved_dependencies, *run.datasets, *([run.parent] if run.parent else [])]
-    dependencies = [_describe(one.name, one.uri or one.download_location, one.digest) for one in named]
+    dependencies = [_describe(item.name, item.uri or item.download_location, item.digest) for item in named]
     if run.initial_weights is not None:
         dependencies.append(_describe("initial weights", None, run.initial_weights.digest))
-    # SLSA demands external parameters: without published ones it is said what was chosen for the run.
+    # SLSA requires external parameters, so fall back to the run's size if none were published.
     planned = {} if run.planned_steps is None else {"plannedSteps": run.planned_steps}
     chosen = {"worldSize": run.world_size, **planned}
-    invocation = next((value for one in subjects for value in hex_digests(one.digest).values()), None)
+    invocation = next((value for item in subjects for value in hex_digests(item.digest).values()), None)
     metadata = {"invocationId": invocation, "startedOn": run.started}
     predicate: dict[str, object] = {
         "buildDefinition": {
@@ -62,24 +59,24 @@ def write_provenance(
             "metadata": keep_stated(metadata),
         },
     }
-    models = [_describe(one.name, None, one.digest) for one in outputs]
+    models = [_describe(item.name, None, item.digest) for item in outputs]
     value = {"_type": STATEMENT_TYPE, "subject": models, "predicateType": PROVENANCE_TYPE, "predicate": predicate}
     try:
         return from_json(dump_json(value))
     except DecodeError as error:
-        fact = f"it makes no statement: {error.code} {error.fact}"
+        fact = f"the result is not a valid statement: {error.code} {error.fact}"
         raise OperatingError("EXPORT-03", fact, "shorten or split it") from error
 
 
 def _describe(name: str | None, uri: str | None, digest: DigestSet | None) -> dict[str, object]:
-    """Return a ResourceDescriptor."""
+    """Build an in-toto ResourceDescriptor."""
     return keep_stated({"name": name, "uri": uri, "digest": hex_digests(digest)})
 
 
 def _write_value(value: object) -> object:
-    """Return a value of a statement as JSON has it."""
+    """Convert byte strings to hex, recursively, so that the value can be written as JSON."""
     if isinstance(value, bytes):
         return value.hex()
     if isinstance(value, dict):
-        return {name: _write_value(one) for name, one in cast("dict[str, object]", value).items()}
-    return [_write_value(one) for one in cast("list[object]", value)] if isinstance(value, list) else value
+        return {name: _write_value(item) for name, item in cast("dict[str, object]", value).items()}
+    return [_write_value(item) for item in cast("list[object]", value)] if isinstance(value, list) else value

@@ -1,7 +1,8 @@
-"""SPDX 3.0 JSON-LD with the AI and Dataset profiles, read as declared facts (M17).
+"""Import and export SPDX 3.0 JSON-LD with the AI and Dataset profiles (M17).
 
-Only documents of SPDX's own context are read, ``@graph`` flat and references by identifier, as SPDX's schema has it: no
-context is fetched and no other JSON-LD is expanded.
+Only flat ``@graph`` documents in SPDX's own context are imported, as self-reported facts; no context is fetched or
+expanded. Exports are SPDX 3.0.1, built directly because the spdx-python-model bindings would only set the same fields
+one by one. Tests validate them with those bindings and the official JSON schema.
 """
 
 from __future__ import annotations
@@ -20,27 +21,34 @@ from glasslog_lab.formats.facts import (
     Reference,
 )
 from glasslog_lab.formats.licences import note_unknown, read_licences
-from glasslog_lab.formats.reading import Cursor, find_circle, is_digest, load_json, refusal, show_decimal
+from glasslog_lab.formats.reading import (
+    Cursor,
+    find_circle,
+    is_digest,
+    keep_valid_digests,
+    load_json,
+    refusal,
+    show_decimal,
+)
 from glasslog_lab.formats.spdx_writing import ALGORITHMS
 
 _MEDIA_TYPE = "application/spdx+json"
 _ELEMENTS_MAX = 200_000
-_NAMES = {shown: name for name, shown in ALGORITHMS.items()}
 
 
 def import_document(data: bytes, where: str) -> Imported:
-    """Import an SPDX 3.0 document: AI packages, data set packages and what relates them.
+    """Import the AI packages, dataset packages and relationships of an SPDX 3.0 document.
 
     Raises:
-        OperatingError: IMPORT-02, IMPORT-03, IMPORT-05; IMPORT-12 an identifier twice or one that leads nowhere;
-            IMPORT-15 a model that descends from itself.
+        OperatingError: IMPORT-02, IMPORT-03 or IMPORT-05 if it is malformed; IMPORT-12 for a duplicate or dangling
+            identifier; IMPORT-15 for a lineage or containment cycle.
     """
     top = Cursor(where, load_json(data, where))
     context = top.need("@context")
     if not isinstance(context.value, str) or not context.value.startswith("https://spdx.org/rdf/3.0"):
-        shown = context.value[:80] if isinstance(context.value, str) else "its own context"
-        fact = f"is JSON-LD in the words of {shown}; that of SPDX 3.0 is read, and no context is fetched"
-        raise refusal("IMPORT-05", where, fact, "give an SPDX 3.0 document, or keep it with `glasslog evidence add`")
+        shown = context.value[:80] if isinstance(context.value, str) else "an inline context"
+        fact = f"is JSON-LD that uses {shown}; only the SPDX 3.0 context is supported"
+        raise refusal("IMPORT-05", where, fact, "give an SPDX 3.0 file, or use `glasslog vault originals add`")
     graph = _Elements(top)
     models, datasets, evaluations = list[ModelFacts](), list[DatasetFacts](), list[EvaluationFacts]()
     for identifier, element in graph.elements.items():
@@ -58,7 +66,7 @@ def import_document(data: bytes, where: str) -> Imported:
 
 
 class _Elements:
-    """A document's elements by identifier, and their relations by where they begin: type and target."""
+    """An SPDX document's elements by identifier, and its relationships by source element."""
 
     def __init__(self, top: Cursor) -> None:
         self.elements = _index(top)
@@ -77,8 +85,8 @@ class _Elements:
             name=element.need("name").text(), version=element.text_of("software_packageVersion"),
             description=element.text_of("description"), license=self._read_licence(identifier),
             architecture=kinds[0].text() if kinds else None,
-            base_models=tuple(self._refer(one) for one in self._list_related(identifier, "descendantOf")),
-            datasets=tuple(self._refer(one) for one in trained), files=self._read_files(identifier),
+            base_models=tuple(self._refer(target) for target in self._list_related(identifier, "descendantOf")),
+            datasets=tuple(self._refer(target) for target in trained), files=self._read_files(identifier),
             digests=_read_digests(element),
         )  # fmt: skip
 
@@ -92,13 +100,13 @@ class _Elements:
         )  # fmt: skip
 
     def _follow(self, kind: str, inverse: str | None = None) -> dict[str, list[str]]:
-        """Return where relations of a kind lead, those of its inverse followed backwards."""
+        """Return the graph of one relationship type, including reversed edges of its inverse type."""
         edges = defaultdict[str, list[str]](list)
-        listed = ((source, said, target) for source, found in self.relations.items() for said, target in found)
-        for source, said, target in listed:
-            if said == kind:
+        listed = ((source, relation, target) for source, found in self.relations.items() for relation, target in found)
+        for source, relation, target in listed:
+            if relation == kind:
                 edges[source].append(target)
-            elif said == inverse:
+            elif relation == inverse:
                 edges[target].append(source)
         return edges
 
@@ -106,22 +114,22 @@ class _Elements:
         return [target for kind, target in self.relations.get(identifier, ()) if kind in kinds]
 
     def _read_licence(self, identifier: str) -> str | None:
-        """Return the declared licence: an expression in the document, or one of SPDX's list by its address."""
-        said = list[str]()
+        """Return an element's declared licence, given as an expression or as an SPDX licence URL."""
+        names = list[str]()
         for target in self._list_related(identifier, "hasDeclaredLicense"):
             element = self.elements.get(target)
             expression = None if element is None else element.text_of("simplelicensing_licenseExpression")
-            said.append(expression or target)
-        licence, unknown = read_licences(said)
+            names.append(expression or target)
+        licence, unknown = read_licences(names)
         self.unknown_licences += unknown
         return licence
 
     def _read_files(self, identifier: str) -> tuple[FileFact, ...]:
-        related = (self.elements.get(one) for one in self._list_related(identifier, "contains", "hasDataFile"))
+        related = (self.elements.get(target) for target in self._list_related(identifier, "contains", "hasDataFile"))
         return tuple(
-            FileFact(name=one.need("name").text(), digests=_read_hashes(one))
-            for one in related
-            if one is not None and one.need("type").value == "software_File"
+            FileFact(name=file.need("name").text(), digests=_read_hashes(file))
+            for file in related
+            if file is not None and file.need("type").value == "software_File"
         )
 
     def _refer(self, identifier: str) -> Reference:
@@ -141,7 +149,7 @@ def _index(top: Cursor) -> dict[str, Cursor]:
         if identifier is None:
             raise element.refuse("has neither spdxId nor @id")
         if identifier in found:
-            raise element.refuse(f"identifier {identifier[:80]!r} stands twice", "IMPORT-12")
+            raise element.refuse(f"identifier {identifier[:80]!r} occurs twice", "IMPORT-12")
         element.need("type").text()
         found[identifier] = element
     return found
@@ -152,10 +160,10 @@ def _read_relations(elements: dict[str, Cursor]) -> dict[str, list[tuple[str, st
     for element in elements.values():
         if element.need("type").value not in {"Relationship", "LifecycleScopedRelationship"}:
             continue
-        source, targets = element.need("from").text(), [one.text() for one in element.list("to")]
+        source, targets = element.need("from").text(), [item.text() for item in element.list("to")]
         for name in [source, *targets]:
             if name not in elements and name.startswith(("_:", "urn:spdx:")):
-                raise element.refuse(f"{name[:80]!r} leads nowhere", "IMPORT-12")
+                raise element.refuse(f"{name[:80]!r} refers to no element", "IMPORT-12")
         kind = element.need("relationshipType").text()
         found.setdefault(source, []).extend((kind, target) for target in targets)
     return found
@@ -174,20 +182,15 @@ def _read_metrics(element: Cursor, model: ModelFacts) -> Iterator[EvaluationFact
 
 
 def _read_hashes(element: Cursor) -> dict[str, str]:
-    found = dict[str, str]()
-    for one in element.list("verifiedUsing"):
-        if one.text_of("type") != "Hash":
-            continue
-        name, value = _NAMES.get(one.need("algorithm").text()), one.need("hashValue").text().lower()
-        if name is not None and is_digest(name, value):
-            found[name] = value
-    return found
+    hashes = (item for item in element.list("verifiedUsing") if item.text_of("type") == "Hash")
+    pairs = ((item.need("algorithm").text(), item.need("hashValue").text()) for item in hashes)
+    return keep_valid_digests(pairs, ALGORITHMS)
 
 
 def _read_digests(element: Cursor) -> Digests:
     found = _read_hashes(element)
-    for one in element.list("externalIdentifier"):
-        name, _, value = (one.text_of("identifier") or "").partition(":")
+    for item in element.list("externalIdentifier"):
+        name, _, value = (item.text_of("identifier") or "").partition(":")
         if name.startswith("glasslog") and is_digest("sha256", value):
             found[name] = value
     return found

@@ -1,6 +1,6 @@
 """SPDX 3.0.1 JSON-LD with the AI and Dataset profiles, written from statements (M17).
 
-Written by hand: spdx-python-model (0.0.x) is bindings made from SPDX's model, which would set the same members one by
+Written by hand: spdx-python-model (0.0.x) is bindings made from SPDX's model, which would set the same fields one by
 one; they judge what is written, as SPDX's official JSON schema does.
 """
 
@@ -42,27 +42,23 @@ _BESIDE_WEIGHTS = re.compile("tokenizer|vocab|merges|optimizer|scheduler|rng_sta
 _DATASET_TYPES = {"text": "text", "image": "image", "audio": "audio", "video": "video", "tabular": "structured"}
 
 
-def write_document(bill: Bill, *, created: str, supplier: str | None = None) -> bytes:
-    """Return the SPDX document of one model, its data sets and evaluations.
+def write_document(bom: Bill, *, created: str, supplier: str | None = None) -> bytes:
+    """Export one model with its datasets and evaluations as an SPDX document.
 
-    Args:
-        bill: the statements.
-        created: when the document is made, RFC 3339 in UTC to the second.
-        supplier: legal name of the organisation that makes the document, and supplies the model unless a release
-            statement says who does.
+    ``supplier`` is the legal name of the document's creator, and of the model's supplier unless a release names one.
 
     Raises:
-        OperatingError: EXPORT-01, not one model; EXPORT-03, ``created`` is no such time.
+        OperatingError: EXPORT-01 unless there is exactly one model; EXPORT-03 unless ``created`` is a UTC timestamp.
     """
     if not _TIME.fullmatch(created):
-        raise OperatingError("EXPORT-03", f"{created[:40]!r} is no time of SPDX", "write it as 2026-01-31T00:00:00Z")
-    subjects, model = bill.need_model()
-    graph = _SpdxGraph(f"{_OURS}{bill.identity.hex()[:32]}")
+        raise OperatingError("EXPORT-03", f"{created[:40]!r} is not an SPDX time", "write it as 2026-01-31T00:00:00Z")
+    subjects, model = bom.need_model()
+    graph = _SpdxGraph(f"{_OURS}{bom.identity.hex()[:32]}")
     maker = graph.organisation(supplier or "not stated")
     info = {"type": "CreationInfo", "@id": _CREATION, "specVersion": "3.0.1", "created": created, "createdBy": [maker]}
-    target = _write_model(graph, bill, subjects, model, supplier)
-    trained, tested = list_trained_on(bill), list_tested_on(bill)
-    for number, (names, dataset) in enumerate(bill.datasets):
+    target = _write_model(graph, bom, subjects, model, supplier)
+    trained, tested = list_trained_on(bom), list_tested_on(bom)
+    for number, (names, dataset) in enumerate(bom.datasets):
         reference = _write_dataset(graph, number, names, dataset)
         if number in trained:
             graph.relate(target, "trainedOn", [reference])
@@ -71,13 +67,13 @@ def write_document(bill: Bill, *, created: str, supplier: str | None = None) -> 
     document = {
         "type": "SpdxDocument", "spdxId": graph.identifier("document"), "creationInfo": _CREATION,
         "profileConformance": ["core", "software", "simpleLicensing", *graph.list_profiles()], "rootElement": [target],
-        "element": sorted(str(one["spdxId"]) for one in graph.elements), "name": f"AI BOM of {model.name}",
+        "element": sorted(str(item["spdxId"]) for item in graph.elements), "name": f"AI BOM of {model.name}",
     }  # fmt: skip
     return dump_json({"@context": _CONTEXT, "@graph": [info, document, *graph.elements]})
 
 
 class _SpdxGraph:
-    """Elements by identifier below one namespace, each with the shared creation info."""
+    """A builder for SPDX elements that share one namespace and one creation info."""
 
     def __init__(self, namespace: str) -> None:
         self.namespace = namespace
@@ -86,13 +82,13 @@ class _SpdxGraph:
     def identifier(self, name: str) -> str:
         return f"{self.namespace}:{name}"
 
-    def add(self, kind: str, label: str, **members: object) -> str:
+    def add(self, kind: str, label: str, **fields: object) -> str:
         identifier = self.identifier(label)
-        self.elements.append({"type": kind, "spdxId": identifier, "creationInfo": _CREATION, **keep_stated(members)})
+        self.elements.append({"type": kind, "spdxId": identifier, "creationInfo": _CREATION, **keep_stated(fields)})
         return identifier
 
     def list_profiles(self) -> list[str]:
-        """Return the profiles whose every package has what they demand (SPDX 3.0.1, AI and Dataset)."""
+        """Return the SPDX 3.0.1 profiles (AI, Dataset) whose required fields are set on every package."""
         common = {"software_packageVersion", "software_downloadLocation", "software_primaryPurpose", "releaseTime"}
         demanded = {
             "ai": ("ai_AIPackage", common | {"suppliedBy"}),
@@ -100,14 +96,14 @@ class _SpdxGraph:
         }
         return [
             profile
-            for profile, (kind, members) in demanded.items()
-            if all(members <= one.keys() for one in self.elements if one["type"] == kind)
+            for profile, (kind, fields) in demanded.items()
+            if all(fields <= item.keys() for item in self.elements if item["type"] == kind)
         ]
 
     def organisation(self, name: str) -> str:
-        """Return the organisation of a name, one element for each."""
+        """Return the identifier of an organisation's element, adding the element on first use."""
         label = f"organisation-{sha256(name.encode()).hexdigest()[:16]}"
-        if all(one["spdxId"] != self.identifier(label) for one in self.elements):
+        if all(item["spdxId"] != self.identifier(label) for item in self.elements):
             self.add("Organization", label, name=name)
         return self.identifier(label)
 
@@ -117,13 +113,13 @@ class _SpdxGraph:
 
 
 def _write_model(
-    graph: _SpdxGraph, bill: Bill, subjects: tuple[Subject, ...], model: Model, supplier: str | None
+    graph: _SpdxGraph, bom: Bill, subjects: tuple[Subject, ...], model: Model, supplier: str | None
 ) -> str:
     metrics = [
-        {"type": "DictionaryEntry", "key": f"{one.metric} on {name_dataset(bill, one.dataset)}", "value": one.value}
-        for _, one in bill.evaluations
+        {"type": "DictionaryEntry", "key": f"{item.metric} on {name_dataset(bom, item.dataset)}", "value": item.value}
+        for _, item in bom.evaluations
     ]
-    release = bill.releases[0][1] if bill.releases else None
+    release = bom.releases[0][1] if bom.releases else None
     provider = release.provider.name if release is not None and release.provider is not None else supplier
     target = graph.add(
         "ai_AIPackage", "model", name=model.name, description=model.description,
@@ -138,7 +134,7 @@ def _write_model(
     _write_licence(graph, target, model.license)
     _write_files(graph, target, "model", model.files)
     for number, base in enumerate(model.base_model):
-        # No ai_AIPackage: of another's model nobody here can state what that demands.
+        # Not an ai_AIPackage: its required fields are unknown for a third party's model.
         reference = graph.add(
             "software_Package", f"base-{number + 1}", name=base.name or base.uri or "unnamed",
             software_primaryPurpose="model", software_downloadLocation=base.uri,
@@ -152,7 +148,7 @@ def _write_model(
 def _write_dataset(graph: _SpdxGraph, number: int, subjects: tuple[Subject, ...], dataset: Dataset) -> str:
     label = f"data-{number + 1}"
     unverified = f"declared, not verified: {', '.join(dataset.declared_unverified)}"
-    types = [_DATASET_TYPES.get(one.modality, "other") for one in dataset.size] or ["noAssertion"]
+    types = [_DATASET_TYPES.get(size.modality, "other") for size in dataset.size] or ["noAssertion"]
     issued = f"{dataset.issued}T00:00:00Z" if dataset.issued is not None else None
     reference = graph.add(
         "dataset_DatasetPackage", label, name=dataset.name, description=dataset.description,
@@ -175,7 +171,7 @@ def _write_licence(graph: _SpdxGraph, target: str, licence: str | None) -> None:
         label = f"licence-{slug(target.rsplit(':', 1)[1])}"
         stated = graph.add("simplelicensing_LicenseExpression", label, simplelicensing_licenseExpression=licence)
     graph.relate(target, "hasDeclaredLicense", [stated])
-    graph.relate(target, "hasConcludedLicense", [_NO_ASSERTION])  # nobody here weighed what is declared
+    graph.relate(target, "hasConcludedLicense", [_NO_ASSERTION])  # no licence review was done
 
 
 def _write_files(graph: _SpdxGraph, target: str, label: str, files: tuple[File, ...]) -> None:
@@ -195,7 +191,7 @@ def _write_files(graph: _SpdxGraph, target: str, label: str, files: tuple[File, 
 
 
 def _find_purpose(name: str, *, of_model: bool) -> str | None:
-    """Return what a file is for, in SPDX's words, as its name tells; None where it does not."""
+    """Guess a file's SPDX primary purpose from its name, or return None."""
     path = PurePosixPath(name.lower())
     if path.suffix in {".md", ".rst", ".pdf"} or path.stem in {"readme", "license", "licence", "notice", "changelog"}:
         return "documentation"
@@ -219,11 +215,11 @@ def _hashes(digests: Digests) -> list[dict[str, object]]:
 
 
 def _own_identifiers(subjects: tuple[Subject, ...]) -> list[dict[str, object]]:
-    return [one for subject in subjects[:1] for one in _identifiers(subject.digest, every=True)]
+    return [item for subject in subjects[:1] for item in _identifiers(subject.digest, every=True)]
 
 
 def _identifiers(digests: DigestSet | None, *, every: bool = False) -> list[dict[str, object]]:
-    """Return the digests that SPDX has no hash for, or every one, as identifiers."""
+    """Return external identifiers for the digests that SPDX has no hash algorithm for, or for ``every`` digest."""
     return [
         {
             "type": "ExternalIdentifier", "externalIdentifierType": "other", "identifier": f"{name}:{value}",

@@ -1,9 +1,8 @@
-"""From what was imported to what is entered: statements, and never more than was checked (M19).
+"""Convert an imported document into attestations that claim no more than was verified (M19).
 
-Every import yields one ``import-record``, which names the original by digest, says how far it was checked, and lists
-the statements made from it: one of each data set and evaluation it describes. Facts about a model fill the statement of
-a model that was measured here, and make none alone. A release or a training run is never made: the one is an act of its
-author, the other commits to what no document holds.
+Every import yields an ``import-record`` with the original's digest, its verification level, and the dataset and
+evaluation attestations made from it. Model metadata only completes the attestation of a locally hashed model. An import
+never yields a release, which only its author can declare, or a training run, which needs commitments.
 """
 
 from __future__ import annotations
@@ -40,9 +39,9 @@ from glasslog_lab.formats.matching import Match, Tie, find_model, is_about
 from glasslog_lab.formats.publishing import Selected, select
 from glasslog_lab.formats.reading import WEAK_DIGESTS, Json, is_uri
 
-_FILES_MAX = 200  # more stand in the original, which is kept
+_FILES_MAX = 200  # further files are listed only in the stored original
 _TOO_LONG = "STMT-01"
-_PLAIN_ID = re.compile("[A-Za-z0-9_-]{1,64}")  # of an invocation that is an address, the address stays out
+_PLAIN_ID = re.compile("[A-Za-z0-9_-]{1,64}")  # invocation IDs that are URLs are not published
 _LANGUAGE = re.compile("[a-z]{2,3}(-[A-Za-z0-9]{1,8})*")
 _Relation: TypeAlias = Literal["finetune", "adapter", "merge", "quantized", "distilled"]
 _RELATIONS: tuple[_Relation, ...] = ("finetune", "adapter", "merge", "quantized", "distilled")
@@ -50,7 +49,7 @@ _RELATIONS: tuple[_Relation, ...] = ("finetune", "adapter", "merge", "quantized"
 
 @dataclass(frozen=True, slots=True)
 class Entered:
-    """What an import is entered as; ``notes`` and the names ``withheld`` are for whoever imports, and not entered."""
+    """The attestations made from an import; ``notes`` and ``withheld`` are shown to the user, not published."""
 
     statements: list[Statement]
     notes: tuple[str, ...] = ()
@@ -60,95 +59,92 @@ class Entered:
 def enter(
     imported: Imported, measured: Statement | None = None, *, publish: Collection[str] = (), is_same: bool = False
 ) -> Entered:
-    """Return what an import is entered as: what was signed as it was signed, what it describes, and last its record.
+    """Return an import's attestations: signed statements unchanged, then extracted facts, then the import record.
 
     Args:
-        imported: what a document gave.
-        measured: the statement of the model it is about, as it was measured here: its open members are filled.
-        publish: which of a run's names and values are published, as ``publishing.select`` has it.
-        is_same: that it is about the measured model though nothing in it says so.
+        imported: The parsed document.
+        measured: The attestation of the locally hashed model, whose unset fields are filled from the document.
+        publish: The allowlist of run metadata, as for ``select``.
+        is_same: Treat the document as describing that model even if nothing links them.
 
     Raises:
-        OperatingError: IMPORT-13, the document contradicts what was measured; IMPORT-16, it fits no statement;
-            IMPORT-17, what is to be published is not there.
+        OperatingError: IMPORT-13 if the document contradicts the local model; IMPORT-16 if it does not fit an
+            attestation; IMPORT-17 if an allowlisted name is missing.
     """
     selected = select(imported, publish)
     signed, notes = _keep_signed(imported, selected)
     model = None if measured is None else Model.read(measured)
     match = None if model is None else find_model(imported, model)
-    made = [*signed]
+    results = [*signed]
     try:
-        made += [_dataset(one, imported) for one in selected.datasets]
+        results += [_dataset(item, imported) for item in selected.datasets]
         if measured is None or model is None or match is None:
-            made += [_evaluation(one, imported, None) for one in imported.evaluations]
+            results += [_evaluation(item, imported, None) for item in imported.evaluations]
         elif match.tie is Tie.NOTHING and not is_same:
-            notes += _tell_apart(imported, match, model)
+            notes += _warn_unlinked(imported, match, model)
         else:
             if match.tie is not Tie.DIGEST:
-                word = match.tie.value if match.tie is Tie.NAME else "your word"
-                notes += (f"that it is about {model.name!r} rests on {word}",)
-            ours = [one for one in imported.evaluations if is_about(one.model, match.facts)]
+                word = match.tie.value if match.tie is Tie.NAME else "--same-model alone"
+                notes += (f"the document is linked to {model.name!r} by {word}",)
+            ours = [item for item in imported.evaluations if is_about(item.model, match.facts)]
             if left := len(imported.evaluations) - len(ours):
-                notes += (f"{left} results are of other models that it describes, and are left out",)
-            made += [_evaluation(one, imported, next(iter(list_subjects(measured)))) for one in ours]
-            made.append(enrich_model(model, match.facts, imported.evidence).statement(*list_subjects(measured)))
-        record, is_whole = _record(imported, selected, made)
-        if not is_whole:
-            notes += ("what it says of its runs is too long for a statement, and is left out",)
+                notes += (f"{left} results are for other models in the document, and were omitted",)
+            results += [_evaluation(item, imported, next(iter(list_subjects(measured)))) for item in ours]
+            results.append(enrich_model(model, match.facts, imported.evidence).statement(*list_subjects(measured)))
+        record, has_runs = _record(imported, selected, results)
+        if not has_runs:
+            notes += ("its run metadata is too large for an attestation, and was omitted",)
     except DecodeError as error:
         raise OperatingError(
-            "IMPORT-16", f"what {imported.evidence[0].name} says fits no statement: {error.code} {error.fact}",
-            "attest by hand what matters of it, with the file as evidence",
+            "IMPORT-16", f"{imported.evidence[0].name} does not fit an attestation: {error.code} {error.fact}",
+            "attest its key facts manually, with the file as evidence",
         ) from error  # fmt: skip
-    return Entered([*made, record], notes, selected.withheld)
+    return Entered([*results, record], notes, selected.withheld)
 
 
 def _keep_signed(imported: Imported, selected: Selected) -> tuple[tuple[Statement, ...], tuple[str, ...]]:
-    """Return the signed statements that are entered whole: of a run, only where all that it names may be published."""
+    """Return the signed statements to log unchanged; return none if any of a run's values is withheld."""
     if not imported.statements or not any(count for _, count in selected.runs):
         return imported.statements, ()
-    return (), ("the signed statement is not entered, for it can only be whole and has names that are not published",)
+    return (), ("the signed statement is not logged: it contains withheld values and cannot be redacted",)
 
 
-def _tell_apart(imported: Imported, match: Match, model: Model) -> tuple[str, ...]:
-    left = f"; its {len(imported.evaluations)} results are left out" if imported.evaluations else ""
-    step = "say --same-model where it is about it all the same"
-    return (f"nothing ties it to {model.name!r}: {match.why}. Nothing of it is stated of that model{left}: {step}",)
+def _warn_unlinked(imported: Imported, match: Match, model: Model) -> tuple[str, ...]:
+    left = f"; its {len(imported.evaluations)} results were omitted" if imported.evaluations else ""
+    step = "use --same-model if it does describe that model"
+    return (f"nothing links it to {model.name!r}: {match.why}. Nothing is attested about that model{left}: {step}",)
 
 
 def enrich_model(model: Model, facts: ModelFacts, evidence: Iterable[Original] = ()) -> Model:
-    """Return a measured model with what a card, BOM or bundle declares, where the model does not say it itself."""
-    relation = next((one for one in _RELATIONS if one == facts.base_model_relation), None)
+    """Fill a model's unset fields from a card, BOM or bundle, and attach the evidence."""
+    relation = next((item for item in _RELATIONS if item == facts.base_model_relation), None)
     return replace(
         model,
         version=model.version or facts.version,
         architecture=model.architecture or facts.architecture,
         license=model.license or facts.license,
         description=model.description or _short(facts.description),
-        base_model=model.base_model or tuple(_resource(one) for one in facts.base_models),
+        base_model=model.base_model or tuple(_resource(item) for item in facts.base_models),
         base_model_relation=model.base_model_relation or relation,
-        evidence=(*model.evidence, *(as_resource(one) for one in evidence)),
+        evidence=(*model.evidence, *(as_resource(item) for item in evidence)),
     )
 
 
 def as_resource(evidence: Original) -> Resource:
-    """Return how a statement names evidence."""
+    """Return the resource descriptor by which an attestation refers to an original document."""
     name = re.sub(r"[^\x20-\x7e]", "_", evidence.name.rsplit("/", 1)[-1])[:255] or "document"
     return Resource(name=name, digest={"sha256": evidence.digest}, media_type=evidence.media_type)
 
 
-def _record(imported: Imported, selected: Selected, made: Sequence[Statement]) -> tuple[Statement, bool]:
-    """Return the record of an import, and whether what is published of its runs fits in.
-
-    ``made`` are the statements that were made from it.
-    """
+def _record(imported: Imported, selected: Selected, attestations: Sequence[Statement]) -> tuple[Statement, bool]:
+    """Return the import record that lists the attestations, and whether the run metadata fitted in it."""
     record = ImportRecord(
         format=imported.format, verdict=imported.checked.value,
-        signers=tuple(Commitment(digest={"sha256": bytes.fromhex(one)}) for one in imported.signers),
+        signers=tuple(Commitment(digest={"sha256": bytes.fromhex(item)}) for item in imported.signers),
         unchecked=imported.unchecked,
-        statements=tuple(Resource(digest={STATEMENT: statement_id(one)}) for one in made),
+        statements=tuple(Resource(digest={STATEMENT: statement_id(item)}) for item in attestations),
         runs=tuple(_run(run, withheld) for run, withheld in selected.runs),
-        evidence=tuple(as_resource(one) for one in imported.evidence),
+        evidence=tuple(as_resource(item) for item in imported.evidence),
     )  # fmt: skip
     subjects = _list_subjects(imported)
     try:
@@ -160,7 +156,7 @@ def _record(imported: Imported, selected: Selected, made: Sequence[Statement]) -
 
 
 def _run(run: RunFacts, withheld: int) -> ImportedRun:
-    """Return what a document declares of a run, numbers as it writes them: no predicate of a run can carry it."""
+    """Convert a run's metadata for the import record."""
     is_plain = run.invocation is not None and _PLAIN_ID.fullmatch(run.invocation) is not None
     return ImportedRun(
         name=run.name[:255] or "run", build_type=run.build_type, builder=run.builder,
@@ -171,36 +167,36 @@ def _run(run: RunFacts, withheld: int) -> ImportedRun:
 
 
 def _texts(values: Mapping[str, Json]) -> dict[str, Any] | None:
-    """Return values as texts, so that no reader rounds a number."""
+    """Convert values to strings, so that no JSON parser rounds a number."""
     return {
         name: value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
         for name, value in values.items()
     } or None  # fmt: skip
 
 
-def _time(said: str | None) -> str | None:
-    """Return a time as the log writes it, in UTC to the second; None of a day that no calendar has."""
+def _time(text: str | None) -> str | None:
+    """Normalise a time to UTC with second precision; return None for an invalid date."""
     try:
-        time = None if said is None else datetime.fromisoformat(said).astimezone(UTC)
+        time = None if text is None else datetime.fromisoformat(text).astimezone(UTC)
     except (ValueError, OverflowError):
         return None
     return None if time is None else time.isoformat(timespec="seconds").replace("+00:00", "Z")
 
 
 def _list_subjects(imported: Imported) -> list[Subject]:
-    """Return what the original is about, by strong digests; itself where it names none."""
+    """Return the subjects that the document names by strong digest, or else the document itself."""
     named = [(model.name, model.digests) for model in imported.models]
     named += [(dataset.name, dataset.digests) for dataset in imported.datasets]
     named += [(file.name, file.digests) for model in imported.models for file in model.files]
     named += [(file.name, file.digests) for dataset in imported.datasets for file in dataset.files]
-    named += [(one.name or "output", one.digests) for run in imported.runs for one in run.outputs]
-    named += [(one.name or "subject", one.digests) for one in imported.subjects]
+    named += [(item.name or "output", item.digests) for run in imported.runs for item in run.outputs]
+    named += [(item.name or "subject", item.digests) for item in imported.subjects]
     found = list[Subject]()
     for name, digests in named:
         subject = _name_subject(name, digests)
         if subject.digest and subject not in found and len(found) < SUBJECTS_MAX:
             found.append(subject)
-    return found or [_name_original(one) for one in imported.evidence]
+    return found or [_name_original(item) for item in imported.evidence]
 
 
 def _name_subject(name: str, digests: Digests) -> Subject:
@@ -215,34 +211,34 @@ def _dataset(facts: DatasetFacts, imported: Imported) -> Statement:
     kept = [file for file in facts.files if file.size is not None and _strong(file.digests)][:_FILES_MAX]
     subjects = [_name_subject(facts.name, facts.digests)] if _strong(facts.digests) else []
     subjects += [_name_subject(file.name, file.digests) for file in kept[: SUBJECTS_MAX - 1]]
-    evidence = tuple(as_resource(one) for one in imported.evidence)
-    members = {
+    evidence = tuple(as_resource(item) for item in imported.evidence)
+    fields = {
         "name": facts.name, "version": facts.version, "description": facts.description, "license": facts.license,
         "identifier": facts.uri, "files": facts.files, "derivedFrom": facts.derived_from, "languages": facts.languages,
     }  # fmt: skip
-    checked = {"files"} if all(one.is_rehashed for one in facts.files) else set[str]()
-    unverified = sorted(name for name, value in members.items() if value and name not in checked)
+    checked = {"files"} if all(item.is_rehashed for item in facts.files) else set[str]()
+    unverified = sorted(name for name, value in fields.items() if value and name not in checked)
     identifier = facts.uri if is_uri(facts.uri) and len(facts.uri or "") <= 2000 else None
     dataset = Dataset(
         name=facts.name[:255], version=facts.version[:255] if facts.version else None,
         identifier=identifier, description=_short(facts.description), license=facts.license, metadata=evidence[0],
-        files=tuple(_file(file) for file in sorted(kept, key=lambda one: one.name.encode())),
-        derived_from=tuple(_resource(one) for one in facts.derived_from),
-        languages=tuple(one for one in facts.languages if _LANGUAGE.fullmatch(one) and len(one) <= 35),
+        files=tuple(_file(file) for file in sorted(kept, key=lambda item: item.name.encode())),
+        derived_from=tuple(_resource(item) for item in facts.derived_from),
+        languages=tuple(item for item in facts.languages if _LANGUAGE.fullmatch(item) and len(item) <= 35),
         source_category=("other",), declared_unverified=(*unverified, "sourceCategory"), evidence=evidence,
     )  # fmt: skip
     return dataset.statement(*(subjects or [_name_original(imported.evidence[0])]))
 
 
 def _evaluation(facts: EvaluationFacts, imported: Imported, measured: Subject | None) -> Statement:
-    """Return a result: of the measured model, else of what the document calls its model, else of the document."""
+    """Build an evaluation whose subject is the local model, else the document's model, else the document."""
     if measured is None:
         named = _name_subject(facts.model.name or "model", facts.model.digests)
         measured = named if named.digest else _name_original(imported.evidence[0])
     return Evaluation(
         metric=facts.metric[:255], value=facts.value, dataset=_resource(facts.dataset),
         harness=Resource(name="not stated"), assurance_level="self-reported",
-        evidence=tuple(as_resource(one) for one in imported.evidence),
+        evidence=tuple(as_resource(item) for item in imported.evidence),
     ).statement(measured)  # fmt: skip
 
 

@@ -1,4 +1,8 @@
-"""W&B: the folder of a run, and manifests of artifacts with MD5 digests, kept as claims (M14)."""
+"""Import Weights & Biases (W&B) runs and artifact manifests; their MD5 digests stay unverified claims (M14).
+
+An offline run leaves only ``run-ID.wandb``, a LevelDB-style log of protobuf records. Only the fields for its
+configuration, summary and environment are decoded, by field number.
+"""
 
 from __future__ import annotations
 
@@ -30,12 +34,12 @@ _RUN = re.compile("(?:offline-)?run-[0-9_]+-(.+)")
 
 
 def find_runs(folder: Path) -> dict[str, Path]:
-    """Return the folders of runs in a folder that W&B wrote, by id; of a run's own folder that one."""
+    """Return the run folders in a W&B folder by run ID; the folder may itself be a run."""
     for place in (folder, folder.parent if folder.name == "files" else folder):
         if _has_run(place):
             return {_name(place): place}
     for place in (folder, folder / "wandb"):
-        found = {_name(one): one for one in sorted(place.glob("*run-*")) if _RUN.fullmatch(one.name) and _has_run(one)}
+        found = {_name(run): run for run in sorted(place.glob("*run-*")) if _RUN.fullmatch(run.name) and _has_run(run)}
         if found:
             return found
         if _has_run(place / "latest-run"):
@@ -44,10 +48,10 @@ def find_runs(folder: Path) -> dict[str, Path]:
 
 
 def import_wandb_folder(folder: Path, run_id: str | None = None) -> Imported:
-    """Import a run out of its folder, or out of one that has several: ``wandb``.
+    """Import a run from its folder, or the run ``run_id`` from a ``wandb`` folder.
 
     Raises:
-        OperatingError: FILE-01 not readable, IMPORT-02 to -05 as its files, IMPORT-17 which of several is not said.
+        OperatingError: FILE-01 on a read error; IMPORT-02 to IMPORT-05 if malformed; IMPORT-17 if the run is ambiguous.
     """
     runs = find_runs(folder)
     run = runs[choose_run(dict.fromkeys(runs, ""), run_id, str(folder))]
@@ -62,15 +66,15 @@ def import_wandb_folder(folder: Path, run_id: str | None = None) -> Imported:
 
     metadata = open_file(_METADATA, load_json)
     log = RunLog(
-        run_id=_name(run), config=_unwrap(open_file(_CONFIG, load_yaml).members()), started=_read_time(metadata),
-        summary={**open_file(_SUMMARY, load_json).members()}, environment={**metadata.members()},
+        run_id=_name(run), config=_unwrap(open_file(_CONFIG, load_yaml).fields()), started=_read_time(metadata),
+        summary={**open_file(_SUMMARY, load_json).fields()}, environment={**metadata.fields()},
     )  # fmt: skip
     evidence = (Original.of(read[name], kind, str(files / name)) for name, kind in _FILES if name in read)
     return _imported(log, tuple(evidence))
 
 
 def _unwrap(config: Mapping[str, Json]) -> dict[str, Json]:
-    """Return what ``config.yaml`` has, which puts each value beside its description."""
+    """Remove the ``value`` wrapper from each entry of ``config.yaml``."""
     return {
         name: value["value"] if isinstance(value, dict) and "value" in value else value
         for name, value in config.items()
@@ -78,19 +82,19 @@ def _unwrap(config: Mapping[str, Json]) -> dict[str, Json]:
 
 
 def import_wandb(data: bytes, where: str) -> Imported:
-    """Import a W&B artifact manifest: files with MD5 in base64, and references to others, which have none.
+    """Import a W&B artifact manifest: files with base64 MD5 digests, and external references without digests.
 
     Raises:
         OperatingError: IMPORT-02, IMPORT-03, IMPORT-05, IMPORT-06, IMPORT-11.
     """
     contents = Cursor(where, load_json(data, where)).need("contents")
     files = list[FileFact]()
-    for name in contents.members():
+    for name in contents.fields():
         entry = contents.need(name)
         size, address = entry.get("size"), entry.text_of("ref")
         file = FileFact(
             name=check_name(name, entry.where), digests=_read_digest(entry.need("digest")) if address is None else {},
-            size=size.whole() if size is not None else None, uri=address,
+            size=size.integer() if size is not None else None, uri=address,
         )  # fmt: skip
         files.append(file)
     return Imported(
@@ -100,10 +104,10 @@ def import_wandb(data: bytes, where: str) -> Imported:
 
 
 def _import_log(path: Path) -> Imported:
-    """Import an offline run. The original that is kept is what its log says, as JSON: the log may be of any length."""
+    """Import an offline run. Only the extracted JSON is kept as the original, because the log can be huge."""
     log = read_log(path)
-    said = {"run_id": log.run_id, "config": log.config, "summary": log.summary, "metadata": log.environment}
-    return _imported(log, (Original.of(dump_json(said), "application/json", f"{path.name}.json"),))
+    content = {"run_id": log.run_id, "config": log.config, "summary": log.summary, "metadata": log.environment}
+    return _imported(log, (Original.of(dump_json(content), "application/json", f"{path.name}.json"),))
 
 
 def _imported(log: RunLog, evidence: tuple[Original, ...]) -> Imported:
@@ -113,7 +117,7 @@ def _imported(log: RunLog, evidence: tuple[Original, ...]) -> Imported:
         if number is not None:
             metrics[name] = number
         elif isinstance(value, str | float):
-            notes.append(f"the last value of metric {name!r} is no number, and is left out")
+            notes.append(f"metric {name!r} was omitted: its last value is not a number")
     parameters = {
         name: value for name, value in log.config.items() if name != "wandb_version" and not name.startswith("_wandb")
     }
@@ -128,7 +132,7 @@ def _imported(log: RunLog, evidence: tuple[Original, ...]) -> Imported:
 
 
 def _is_result(name: str, value: Json) -> bool:
-    """Whether a summary's member is a result: not what W&B itself notes, nor a picture or a table."""
+    """Return whether a summary field is a metric, rather than W&B bookkeeping, an image or a table."""
     return not name.startswith("_") and not (isinstance(value, dict) and "_type" in value)
 
 
@@ -141,17 +145,17 @@ def _find_logs(folder: Path) -> list[Path]:
 
 
 def _name(run: Path) -> str:
-    """Return a run's id, by which W&B names its folder."""
+    """Return the run ID in a run folder's name."""
     found = _RUN.fullmatch(run.resolve().name)
     return found[1] if found is not None else run.name
 
 
 def _read_time(metadata: Cursor) -> str | None:
-    said = metadata.text_of("startedAt")
+    text = metadata.text_of("startedAt")
     try:
-        time = None if said is None else datetime.fromisoformat(said)
+        time = None if text is None else datetime.fromisoformat(text)
     except ValueError as error:
-        raise metadata.need("startedAt").refuse("is no time as RFC 3339 writes it") from error
+        raise metadata.need("startedAt").refuse("is not an RFC 3339 time") from error
     return None if time is None else (time if time.tzinfo else time.replace(tzinfo=UTC)).isoformat()
 
 

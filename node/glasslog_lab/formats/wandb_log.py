@@ -17,18 +17,18 @@ from glasslog_lab.formats.reading import Json, load_json, refusal
 
 _HEAD, _HEAD_BYTES = b":W&B", 7
 _BLOCK_BYTES = 32_768
-_RECORD = struct.Struct("<IHB")  # checksum, length, which part of a record
+_RECORD = struct.Struct("<IHB")  # checksum, length, fragment type
 _WHOLE, _FIRST, _MIDDLE, _LAST = 1, 2, 3, 4
 _RECORD_BYTES_MAX = 16 << 20
-# Members by number: of a record, of a run, of what a run ran in.
-_SUMMARY, _CONFIG, _RUN, _ENVIRONMENT = 3, 5, 17, 26
-_PLACES = {1: "os", 2: "python", 5: "args", 6: "program", 7: "codePath", 10: "email", 11: "root", 12: "host",
+# Protobuf field numbers of a record, and of its environment message.
+_SUMMARY_FIELD, _CONFIG_FIELD, _RUN_FIELD, _ENVIRONMENT_FIELD = 3, 5, 17, 26
+_ENV_KEYS = {1: "os", 2: "python", 5: "args", 6: "program", 7: "codePath", 10: "email", 11: "root", 12: "host",
            13: "username", 14: "executable"}  # fmt: skip
 
 
 @dataclass(slots=True)
 class RunLog:
-    """What a log says: the configuration, the last value of each result, where it ran, and when it began."""
+    """A W&B run's configuration, final metrics, environment and start time."""
 
     run_id: str = ""
     name: str = ""
@@ -39,28 +39,23 @@ class RunLog:
 
 
 def read_log(path: Path) -> RunLog:
-    """Return what the log of a run says.
-
-    Raises:
-        OperatingError: IMPORT-05 not a log of W&B, or one that is damaged.
-        OSError: it cannot be read.
-    """
+    """Parse a ``run-ID.wandb`` log; raise OperatingError IMPORT-05 if it is corrupt, or OSError if unreadable."""
     found = RunLog()
     try:
         with path.open("rb") as stream:
             if not stream.read(_HEAD_BYTES).startswith(_HEAD):
-                raise refusal("IMPORT-05", str(path), "is no log of a W&B run", "give the folder of a run")
+                raise refusal("IMPORT-05", str(path), "is not a W&B run log", "give the folder of a run")
             for record in _read_records(stream, str(path)):
-                _take(record, found, str(path))
+                _apply(record, found, str(path))
     except (ValueError, IndexError) as error:
         step = "stop the run first, or copy its folder again"
-        raise refusal("IMPORT-05", str(path), "has a record that is damaged", step) from error
+        raise refusal("IMPORT-05", str(path), "has a damaged record", step) from error
     return found
 
 
 def _read_records(stream: BinaryIO, where: str) -> Iterator[bytes]:
-    """Yield the records of a log; of one that is being written those that are whole."""
-    whole = b""
+    """Yield the complete records of a log, which may still be growing."""
+    record = b""
     while True:
         left = _BLOCK_BYTES - stream.tell() % _BLOCK_BYTES
         if left < _RECORD.size:
@@ -73,56 +68,56 @@ def _read_records(stream: BinaryIO, where: str) -> Iterator[bytes]:
         data = stream.read(size)
         if len(data) < size or part not in (_WHOLE, _FIRST, _MIDDLE, _LAST):
             return
-        whole = data if part in (_WHOLE, _FIRST) else whole + data
-        if len(whole) > _RECORD_BYTES_MAX:
+        record = data if part in (_WHOLE, _FIRST) else record + data
+        if len(record) > _RECORD_BYTES_MAX:
             raise refusal("IMPORT-03", where, f"has a record of over {_RECORD_BYTES_MAX} bytes")
         if part in (_WHOLE, _LAST):
-            yield whole
+            yield record
 
 
-def _take(record: bytes, found: RunLog, where: str) -> None:
-    for number, value in _read_members(record):
-        if number == _SUMMARY:
+def _apply(record: bytes, found: RunLog, where: str) -> None:
+    for number, value in _read_fields(record):
+        if number == _SUMMARY_FIELD:
             _update(value, found.summary, where)
-        elif number == _CONFIG:
+        elif number == _CONFIG_FIELD:
             _update(value, found.config, where)
-        elif number == _RUN:
-            _take_run(value, found, where)
-        elif number == _ENVIRONMENT:
-            _take_environment(value, found)
+        elif number == _RUN_FIELD:
+            _apply_run(value, found, where)
+        elif number == _ENVIRONMENT_FIELD:
+            _apply_environment(value, found)
 
 
-def _take_run(run: bytes, found: RunLog, where: str) -> None:
-    for number, value in _read_members(run):
+def _apply_run(run: bytes, found: RunLog, where: str) -> None:
+    for number, value in _read_fields(run):
         if number == 1:
             found.run_id = value.decode()
-        elif number == 8:  # its display name
+        elif number == 8:  # display name
             found.name = value.decode()
         elif number == 4:
             _update(value, found.config, where)
         elif number == 17:
-            seconds = next((int.from_bytes(one, "little") for at, one in _read_members(value) if at == 1), 0)
+            seconds = next((int.from_bytes(raw, "little") for at, raw in _read_fields(value) if at == 1), 0)
             found.started = datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def _take_environment(environment: bytes, found: RunLog) -> None:
+def _apply_environment(environment: bytes, found: RunLog) -> None:
     arguments = list[Json]()
-    for number, value in _read_members(environment):
+    for number, value in _read_fields(environment):
         if number == 5:
             arguments.append(value.decode())
-        elif number in _PLACES:
-            found.environment[_PLACES[number]] = value.decode()
+        elif number in _ENV_KEYS:
+            found.environment[_ENV_KEYS[number]] = value.decode()
     if arguments:
         found.environment["args"] = arguments
 
 
 def _update(record: bytes, values: dict[str, Json], where: str) -> None:
-    """Take in the updates of a configuration or a summary: items of a name, or of a path of names, and a JSON text."""
-    for number, item in _read_members(record):
-        members = list(_read_members(item))
-        name = ".".join(value.decode() for at, value in members if at in (1, 2))
-        text = next((value for at, value in members if at == 16), b"")
-        if text in (b"NaN", b"Infinity", b"-Infinity"):  # as Python writes them, and JSON does not
+    """Apply a configuration or summary update, whose items have a key or key path and a JSON value."""
+    for number, item in _read_fields(record):
+        fields = list(_read_fields(item))
+        name = ".".join(value.decode() for at, value in fields if at in (1, 2))
+        text = next((value for at, value in fields if at == 16), b"")
+        if text in (b"NaN", b"Infinity", b"-Infinity"):  # Python writes these, but they are not JSON
             text = b'"' + text + b'"'
         if number == 1 and name and text:
             values[name] = load_json(text, f"{where} at {name}")
@@ -130,12 +125,8 @@ def _update(record: bytes, values: dict[str, Json], where: str) -> None:
             values.pop(name, None)
 
 
-def _read_members(message: bytes) -> Iterator[tuple[int, bytes]]:
-    """Yield the members of a message by number; a number as its bytes, little end first.
-
-    Raises:
-        ValueError: it is no message.
-    """
+def _read_fields(message: bytes) -> Iterator[tuple[int, bytes]]:
+    """Yield a protobuf message's fields by number, with varints as little-endian bytes, or raise ValueError."""
     at = 0
     while at < len(message):
         key, at = _read_varint(message, at)
@@ -146,7 +137,7 @@ def _read_members(message: bytes) -> Iterator[tuple[int, bytes]]:
             continue
         size, at = _read_varint(message, at) if kind == 2 else ({1: 8, 5: 4}.get(kind, len(message) + 1), at)
         if at + size > len(message):
-            raise ValueError("a member is longer than its message")
+            raise ValueError("a field is longer than its message")
         yield key >> 3, message[at : at + size]
         at += size
 

@@ -1,8 +1,8 @@
-"""YAML as cards, MLflow and DVC write it: PyYAML's safe loader, without what makes YAML dangerous or two-faced (M4).
+"""Parse untrusted YAML from model cards, MLflow and DVC with a restricted PyYAML safe loader (M4).
 
-PyYAML parses and composes. Refused while it composes: aliases and anchors (a small file can grow without bound), tags,
-merge keys, several documents, depth. Of plain scalars only those are numbers or flags that YAML 1.1 and 1.2 read alike,
-so that the language ``no``, the day 2025-01-01 and the identifier 12e34 stay text.
+Anchors and aliases (which can expand without bound), tags, merge keys, multiple documents and deep nesting are
+rejected. A plain scalar is a number or boolean only if YAML 1.1 and 1.2 agree, so the language ``no``, the date
+2025-01-01 and the identifier 12e34 stay strings.
 """
 
 from __future__ import annotations
@@ -13,14 +13,14 @@ from functools import cache
 from typing import TYPE_CHECKING, Any, cast
 
 from glasslog_host.text_files import in_utf8
-from glasslog_lab.formats.reading import DEPTH_MAX, Json, check_tree, read_number, refusal
+from glasslog_lab.formats.reading import DEPTH_MAX, Json, check_tree, decode_utf8, read_number, refusal
 
 if TYPE_CHECKING:
     import yaml
 
 _YAML_BYTES_MAX = 1 << 20
 _FRONT_END = re.compile(rb"^---[ \t]*$", re.MULTILINE)
-# Plain scalars on which YAML 1.1 and 1.2 agree and that JSON can say; every other is text.
+# Plain scalars that YAML 1.1, YAML 1.2 and JSON all interpret alike; any other is a string.
 _SCALARS = (
     ("null", re.compile(r"(?:null|Null|NULL|~|)\Z"), ["n", "N", "~", ""]),
     ("bool", re.compile(r"(?:true|True|TRUE|false|False|FALSE)\Z"), list("tTfF")),
@@ -30,20 +30,17 @@ _SCALARS = (
 
 
 def load_yaml(data: bytes, where: str) -> Json:
-    """Return the value of one YAML document.
+    """Parse one YAML document.
 
     Raises:
-        OperatingError: IMPORT-02 not YAML or a key twice, IMPORT-03 too long or deep,
-            IMPORT-14 it uses aliases, tags or merge keys.
+        OperatingError: IMPORT-02 for invalid YAML or a duplicate key; IMPORT-03 if it is too large or deep; IMPORT-14
+            for aliases, tags or merge keys.
     """
     import yaml
 
     if len(data) > _YAML_BYTES_MAX:
         raise refusal("IMPORT-03", where, f"has over {_YAML_BYTES_MAX} bytes of YAML")
-    try:
-        text = in_utf8(data).decode("utf-8")
-    except UnicodeDecodeError as error:
-        raise refusal("IMPORT-02", where, f"is not UTF-8 at byte {error.start}", "save it as UTF-8") from error
+    text = decode_utf8(in_utf8(data), where)
     try:
         loader = _make_loader()(text)
         loader.name = where
@@ -54,21 +51,21 @@ def load_yaml(data: bytes, where: str) -> Json:
         place = "" if line is None else f" at line {line + 1}"
         raise refusal("IMPORT-02", where, f"is not YAML: {problem}{place}") from error
     except (RecursionError, ValueError) as error:
-        raise refusal("IMPORT-02", where, f"is not YAML that every reader reads alike: {error}") from error
+        raise refusal("IMPORT-02", where, f"is ambiguous YAML: {error}") from error
     check_tree(value, where)
     return value
 
 
 def end_lines(data: bytes) -> bytes:
-    """Return a text in UTF-8, its lines ended as here: also those of Windows, and of systems of long ago."""
+    """Convert text to UTF-8 with LF line endings."""
     return in_utf8(data).replace(b"\r\n", b"\n").replace(b"\r", b"\n")
 
 
 def split_front_matter(data: bytes, where: str) -> tuple[bytes, bytes]:
-    """Cut a card into its YAML front matter and the text after it; no front matter is empty front matter.
+    """Split a card into its YAML front matter (empty if absent) and its body.
 
     Raises:
-        OperatingError: IMPORT-02 the front matter does not end.
+        OperatingError: IMPORT-02 if the front matter is not terminated.
     """
     text = end_lines(data)
     begin = _FRONT_END.match(text)
@@ -82,16 +79,16 @@ def split_front_matter(data: bytes, where: str) -> tuple[bytes, bytes]:
 
 @cache
 def _make_loader() -> type[yaml.SafeLoader]:
-    """Return the loader; made on first use, so that whoever reads no YAML needs no PyYAML."""
+    """Build the loader class on first use, so that PyYAML is imported only when it is needed."""
     import yaml
 
     class Loader(yaml.SafeLoader):
         depth = 0
 
         def compose_node(self, parent: yaml.Node | None, index: int) -> yaml.Node | None:
-            event = cast("yaml.Event", cast("Any", self).peek_event())  # the stubs leave it open
+            event = cast("yaml.Event", cast("Any", self).peek_event())  # untyped in the stubs
             if isinstance(event, yaml.AliasEvent) or getattr(event, "anchor", None) is not None:
-                raise refusal("IMPORT-14", self.name, "uses an anchor or alias, by which small files grow without end")
+                raise refusal("IMPORT-14", self.name, "uses an anchor or alias, which can expand without bound")
             if getattr(event, "tag", None) not in (None, "!"):
                 raise refusal("IMPORT-14", self.name, f"uses the tag {getattr(event, 'tag', '')[:60]}")
             self.depth += 1
@@ -109,7 +106,7 @@ def _make_loader() -> type[yaml.SafeLoader]:
                 if key.value == "<<":
                     raise refusal("IMPORT-14", self.name, "uses a merge key")
                 if key.value in seen:
-                    raise refusal("IMPORT-02", self.name, f"key {key.value[:60]!r} stands twice in one mapping")
+                    raise refusal("IMPORT-02", self.name, f"key {key.value[:60]!r} occurs twice in one mapping")
                 seen.add(key.value)
             return {key.value: cast("Any", self).construct_object(value, deep=True) for key, value in node.value}
 
