@@ -23,17 +23,14 @@ from glasslog.predicates.registry import read_statement
 from glasslog.predicates.values import RECORDS, TENSORS, File
 from glasslog.statement import Statement
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.bill import Bill, gather
-from glasslog_lab.formats.croissant import import_croissant, read_description
-from glasslog_lab.formats.croissant_writing import write_croissant
-from glasslog_lab.formats.cyclonedx import import_bom
-from glasslog_lab.formats.cyclonedx_writing import Version, write_bom
-from glasslog_lab.formats.facts import Checked, Reference
-from glasslog_lab.formats.matching import find_contradiction
-from glasslog_lab.formats.reading import find_circle
-from glasslog_lab.formats.spdx import import_document
-from glasslog_lab.formats.spdx_writing import write_document
-from glasslog_lab.formats.statements import enrich_model
+from glasslog_lab.formats.bom import Bom, collect_bom
+from glasslog_lab.formats.croissant import import_croissant, read_description, write_croissant
+from glasslog_lab.formats.cyclonedx import Version, import_bom, write_bom
+from glasslog_lab.formats.import_result import Checked, Reference
+from glasslog_lab.formats.model_matching import find_contradiction
+from glasslog_lab.formats.parsing import find_cycle
+from glasslog_lab.formats.spdx import import_document, write_document
+from glasslog_lab.formats.to_attestations import enrich_model
 from lab.formats.world import (
     RECORDS_ROOT,
     ROOT,
@@ -51,8 +48,8 @@ VERSIONS: tuple[Version, ...] = ("1.6", "1.7")
 BARE = Model(name="m", format="files", tensors=0, parameters=0).statement
 
 
-def bill(statements: list[Statement] | None = None) -> Bill:
-    return gather(all_statements() if statements is None else statements)
+def bill(statements: list[Statement] | None = None) -> Bom:
+    return collect_bom(all_statements() if statements is None else statements)
 
 
 def spdx(statements: list[Statement] | None = None) -> bytes:
@@ -162,8 +159,8 @@ def test_junk_hash_of_a_bom_is_no_digest() -> None:
 
 
 def test_circles_are_found() -> None:
-    assert find_circle({"a": ["b", "c"], "b": ["d"], "c": ["d"]}) is None
-    assert find_circle({"a": ["b"], "b": ["c"], "c": ["b"]}) == "b"
+    assert find_cycle({"a": ["b", "c"], "b": ["d"], "c": ["d"]}) is None
+    assert find_cycle({"a": ["b"], "b": ["c"], "c": ["b"]}) == "b"
 
 
 @pytest.mark.parametrize("version", VERSIONS)
@@ -332,7 +329,7 @@ def test_spdx_keeps_the_official_schema(statements: str | None) -> None:
 
 
 def croissant(**changes: Any) -> bytes:
-    found = gather([dataset_statement(**changes)])
+    found = collect_bom([dataset_statement(**changes)])
     return write_croissant(*found.datasets[0])
 
 
@@ -481,17 +478,17 @@ def test_croissant_keeps_its_library(tmp_path: Path) -> None:
 
 def test_export_needs_the_right_statements() -> None:
     with pytest.raises(OperatingError, match="EXPORT-01"):
-        write_bom(gather([dataset_statement()]))
+        write_bom(collect_bom([dataset_statement()]))
     with pytest.raises(OperatingError, match="EXPORT-01"):
-        write_bom(gather([model_statement(), model_statement()]))
+        write_bom(collect_bom([model_statement(), model_statement()]))
     with pytest.raises(OperatingError, match="EXPORT-01"):
-        gather([])
+        collect_bom([])
     broken: Any = json.loads(json.dumps({}))
     with pytest.raises(OperatingError, match="EXPORT-01"):
-        gather([broken])
+        collect_bom([broken])
     wrong = {**run_statement(), "predicate": {}}
     with pytest.raises(OperatingError, match=r"EXPORT-01 .*PRED-02"):
-        gather([wrong])
+        collect_bom([wrong])
     with pytest.raises(OperatingError, match="EXPORT-03"):
         write_bom(bill(), "1.4")  # type: ignore[arg-type]  # what a caller without types may say
 

@@ -18,14 +18,20 @@ from glasslog.predicates.import_record import ImportRecord
 from glasslog.predicates.values import STATEMENT
 from glasslog.statement import from_json, to_json
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.bill import gather
+from glasslog_lab.formats.bom import collect_bom
 from glasslog_lab.formats.dsse import dump_json, make_envelope, pae
-from glasslog_lab.formats.facts import Checked
-from glasslog_lab.formats.intoto import PROVENANCE_TYPE, SUMMARY_TYPE, check_summary, import_envelope, import_statement
+from glasslog_lab.formats.import_result import Checked
+from glasslog_lab.formats.intoto import (
+    PROVENANCE_TYPE,
+    SUMMARY_TYPE,
+    check_summary,
+    import_envelope,
+    import_statement,
+    write_provenance,
+)
 from glasslog_lab.formats.keys import PrivateKey, VerifyingKey, check_public
-from glasslog_lab.formats.reading import Cursor, load_json
-from glasslog_lab.formats.slsa import write_provenance
-from glasslog_lab.formats.statements import enter
+from glasslog_lab.formats.parsing import Cursor, load_json
+from glasslog_lab.formats.to_attestations import make_attestations
 from lab.formats.world import change, make_statements, model_statement, run_statement
 
 PRIVATE: list[PrivateKey] = [
@@ -180,7 +186,7 @@ def test_signed_statement_is_entered_as_it_was_signed_and_referred_to() -> None:
 
 def test_signed_parameters_are_entered_only_where_they_are_listed() -> None:
     """A signed statement cannot be cut: with parameters that nobody chose to publish it stays out, whole."""
-    entered = enter(import_envelope(make(PRIVATE[:1], slsa()), "e.json", PUBLIC))
+    entered = make_attestations(import_envelope(make(PRIVATE[:1], slsa()), "e.json", PUBLIC))
     assert [one["predicateType"] for one in entered.statements] == [ImportRecord.type_uri()]
     assert {"learningRate", "epochs", "threads"} == set(entered.withheld)
     assert "has names that are not published" in entered.notes[0]
@@ -197,7 +203,7 @@ def test_older_provenance_and_links_are_runs_whose_commands_stay_out() -> None:
         ("https://slsa.dev/provenance/v0.2", older, 2), ("https://in-toto.io/attestation/link/v0.3", link, 2),
     ):  # fmt: skip
         payload = change(change(slsa(), "predicateType", kind), "predicate", predicate)
-        entered = enter(import_envelope(make(PRIVATE[:1], payload), "e.json", PUBLIC))
+        entered = make_attestations(import_envelope(make(PRIVATE[:1], payload), "e.json", PUBLIC))
         (statement,) = entered.statements
         assert "SECRET" not in to_json(statement)
         assert ImportRecord.read(statement).runs[0].withheld == count
@@ -252,7 +258,7 @@ def test_statement_that_the_ledger_cannot_carry_is_kept_as_evidence() -> None:
 
 
 def slsa() -> bytes:
-    bill = gather([model_statement(), run_statement()])
+    bill = collect_bom([model_statement(), run_statement()])
     run = write_provenance(*bill.runs[0], builder="https://lab.example.org/cluster", outputs=bill.models[0][0])
     return to_json(run).encode()
 
@@ -272,14 +278,14 @@ def test_run_becomes_provenance_and_is_read_back() -> None:
     assert imported.checked is Checked.DECLARED
     assert len(make_statements(imported)) == 1
     with pytest.raises(OperatingError, match="EXPORT-03"):
-        write_provenance(*gather([run_statement()]).runs[0], builder="https://x.example", outputs=[])
+        write_provenance(*collect_bom([run_statement()]).runs[0], builder="https://x.example", outputs=[])
 
 
 def test_provenance_of_a_run_without_published_parameters_says_what_the_run_does() -> None:
     """SLSA demands external parameters, and in-toto's library refuses an empty object."""
     bare = change(to_json(run_statement()).encode(), "predicate.buildDefinition.externalParameters", {})
-    found = gather([from_json(change(bare, "predicate.plannedSteps", 7))])
-    subjects = gather([model_statement()]).models[0][0]
+    found = collect_bom([from_json(change(bare, "predicate.plannedSteps", 7))])
+    subjects = collect_bom([model_statement()]).models[0][0]
     made = write_provenance(*found.runs[0], builder="https://lab.example.org", outputs=subjects)
     (run,) = import_statement(to_json(made).encode(), "p").runs
     assert run.parameters == {"worldSize": 1, "plannedSteps": 7}

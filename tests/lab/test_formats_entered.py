@@ -19,17 +19,14 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.values import STATEMENT, TENSORS, Commitment, File
 from glasslog.statement import Statement
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.bill import gather
-from glasslog_lab.formats.cards import import_card
-from glasslog_lab.formats.croissant import import_croissant
-from glasslog_lab.formats.croissant_writing import write_croissant
-from glasslog_lab.formats.cyclonedx import import_bom
-from glasslog_lab.formats.cyclonedx_writing import write_bom
-from glasslog_lab.formats.facts import Checked, DatasetFacts, Imported, ModelFacts
-from glasslog_lab.formats.rehash import check_folder
-from glasslog_lab.formats.spdx import import_document
-from glasslog_lab.formats.spdx_writing import write_document
-from glasslog_lab.formats.statements import enter
+from glasslog_lab.formats.bom import collect_bom
+from glasslog_lab.formats.croissant import import_croissant, write_croissant
+from glasslog_lab.formats.cyclonedx import import_bom, write_bom
+from glasslog_lab.formats.file_digests import check_folder
+from glasslog_lab.formats.huggingface import import_card
+from glasslog_lab.formats.import_result import Checked, DatasetFacts, Imported, ModelFacts
+from glasslog_lab.formats.spdx import import_document, write_document
+from glasslog_lab.formats.to_attestations import make_attestations
 from lab.formats.world import ROOT, all_statements, change, dataset_statement, make_statements, model_statement
 
 CONTENTS = {"config.json": b"{}", "weights/model.safetensors": b"w", "a.csv": b"1,2\n", "b.parquet": b"P"}
@@ -44,18 +41,18 @@ def folder(tmp_path: Path) -> Path:
 
 
 def bom() -> Imported:
-    return import_bom(write_bom(gather(all_statements())), "bom.json")
+    return import_bom(write_bom(collect_bom(all_statements())), "bom.json")
 
 
 def croissant(**changes: Any) -> Imported:
-    data = write_croissant(*gather([dataset_statement()]).datasets[0])
+    data = write_croissant(*collect_bom([dataset_statement()]).datasets[0])
     for path, value in changes.items():
         data = change(data, path.replace("__", "."), value)
     return import_croissant(data, "croissant.json")
 
 
 def spdx() -> Imported:
-    data = write_document(gather(all_statements()), created="2026-03-01T00:00:00Z", supplier="x")
+    data = write_document(collect_bom(all_statements()), created="2026-03-01T00:00:00Z", supplier="x")
     return import_document(data, "s.json")
 
 
@@ -173,7 +170,9 @@ def test_document_that_contradicts_what_was_measured_is_refused() -> None:
     other = replace(bom().models[0], digests={TENSORS: "0" * 64})
     with pytest.raises(OperatingError, match=r"IMPORT-13 .*the content root was measured otherwise"):
         make_statements(replace(bom(), models=(other,)), MEASURED)
-    wrong = change(write_bom(gather(all_statements())), "metadata.component.components.0.hashes.0.content", "0" * 64)
+    wrong = change(
+        write_bom(collect_bom(all_statements())), "metadata.component.components.0.hashes.0.content", "0" * 64
+    )
     with pytest.raises(OperatingError, match=r"IMPORT-13 .*config.json was measured otherwise"):
         make_statements(import_bom(wrong, "bom.json"), model_statement())
 
@@ -211,7 +210,7 @@ def test_another_model_s_hash_refuses_the_import() -> None:
     listed = [{"type": "file", "name": "model.safetensors", "hashes": hashed("ab" * 32)}]
     for members in ({"hashes": hashed("ab" * 32)}, {"hashes": hashed("ab" * 32), "name": "x"}, {"components": listed}):
         with pytest.raises(OperatingError, match=r"IMPORT-13 .*(sha256|measured otherwise)"):
-            enter(describing(**members), ONE_FILE)
+            make_attestations(describing(**members), ONE_FILE)
 
 
 def test_result_is_ours_where_a_hash_or_the_name_ties_it() -> None:
@@ -220,7 +219,7 @@ def test_result_is_ours_where_a_hash_or_the_name_ties_it() -> None:
         ({"components": [{"type": "file", "name": "y", "hashes": hashed(SHA)}], "name": "x"}, None),
         ({"name": "org/Model"}, "its name alone"),
     ):
-        entered = enter(describing(**members), ONE_FILE)
+        entered = make_attestations(describing(**members), ONE_FILE)
         (evaluation,) = pick(entered.statements, Evaluation)
         assert list_subjects(evaluation) == list_subjects(ONE_FILE)
         assert len(pick(entered.statements, Model)) == 1
@@ -237,11 +236,11 @@ def test_result_is_ours_where_a_hash_or_the_name_ties_it() -> None:
     ],
 )
 def test_nothing_is_said_of_our_model_where_nothing_ties_the_document_to_it(members: Any, why: str) -> None:
-    entered = enter(describing(**members), ONE_FILE)
+    entered = make_attestations(describing(**members), ONE_FILE)
     assert [one["predicateType"] for one in entered.statements] == [ImportRecord.type_uri()]
     assert why in entered.notes[0]
     assert "1 results are left out: say --same-model" in entered.notes[0]
-    told = enter(describing(**members), ONE_FILE, is_same=True)
+    told = make_attestations(describing(**members), ONE_FILE, is_same=True)
     assert len(pick(told.statements, Evaluation)) == 1
     assert "rests on your word" in told.notes[0]
 
@@ -249,10 +248,10 @@ def test_nothing_is_said_of_our_model_where_nothing_ties_the_document_to_it(memb
 def test_results_of_the_document_s_other_models_are_left_out() -> None:
     ours, other = describing(hashes=hashed(SHA)), describing(name="other")
     both = replace(ours, models=ours.models + other.models, evaluations=ours.evaluations + other.evaluations)
-    entered = enter(both, ONE_FILE)
+    entered = make_attestations(both, ONE_FILE)
     assert len(pick(entered.statements, Evaluation)) == 1
     assert "1 results are of other models" in entered.notes[0]
-    assert len(pick(enter(both).statements, Evaluation)) == 2
+    assert len(pick(make_attestations(both).statements, Evaluation)) == 2
 
 
 def test_shared_tokenizer_ties_no_model_to_another() -> None:
@@ -262,7 +261,7 @@ def test_shared_tokenizer_ties_no_model_to_another() -> None:
     )
     measured = Model(name="ours", format="safetensors", files=files).statement(Subject("ours", {"sha256": bytes(32)}))
     shared = [{"type": "file", "name": "tokenizer.json", "hashes": hashed(SHA)}]
-    assert pick(enter(describing(name="theirs", components=shared), measured).statements, Evaluation) == []
+    assert pick(make_attestations(describing(name="theirs", components=shared), measured).statements, Evaluation) == []
 
 
 def test_card_in_the_folder_of_the_model_is_about_it() -> None:
@@ -273,5 +272,5 @@ def test_card_in_the_folder_of_the_model_is_about_it() -> None:
     measured = Model(name="ours", format="pytorch", files=(file, weights)).statement(
         Subject("m", {"sha256": bytes(32)})
     )
-    assert len(pick(enter(import_card(card, "README.md"), measured).statements, Evaluation)) == 1
-    assert pick(enter(import_card(card + b" ", "README.md"), measured).statements, Evaluation) == []
+    assert len(pick(make_attestations(import_card(card, "README.md"), measured).statements, Evaluation)) == 1
+    assert pick(make_attestations(import_card(card + b" ", "README.md"), measured).statements, Evaluation) == []

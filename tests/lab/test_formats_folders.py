@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.detect import ImportOptions, import_data
-from glasslog_lab.formats.facts import Imported
+from glasslog_lab.formats.autodetect import ImportOptions, import_data
+from glasslog_lab.formats.import_result import Imported
 from glasslog_lab.formats.sigstore import TrustedSigners
 
 CONTENT = b"a,b\n1,2\n"

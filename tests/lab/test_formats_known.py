@@ -11,21 +11,19 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.detect import FORMATS, ImportOptions, import_path
+from glasslog_lab.formats.autodetect import FORMAT_RULES, FORMATS, ImportOptions, import_path
 from glasslog_lab.formats.dsse import dump_json, make_envelope
-from glasslog_lab.formats.facts import Checked
+from glasslog_lab.formats.import_result import Checked
 from glasslog_lab.formats.keys import VerifyingKey
-from glasslog_lab.formats.known import KNOWN
-from glasslog_lab.formats.oms import make_bundle
-from glasslog_lab.formats.oms_manifest import Serialization, measure_folder
+from glasslog_lab.formats.oms import Serialization, make_bundle, measure_folder
 from glasslog_lab.formats.sigstore import BUNDLE_MEDIA_TYPE, TrustedSigners
-from glasslog_lab.formats.statements import enter
+from glasslog_lab.formats.to_attestations import make_attestations
 from lab.formats.world import make_folder
 
 pytest.importorskip("yaml", reason="PyYAML is in the lab extra")
 
 OPTIONS = ImportOptions(trust=TrustedSigners())
-READ = {one.what for one in KNOWN if not one.next_step}
+READ = {one.what for one in FORMAT_RULES if not one.next_step}
 SPDX = "http://spdx.org/rdf/terms#"
 RDF = f'<rdf:RDF xmlns:rdf="http://www.w3.org/1999/02/22-rdf-syntax-ns#" xmlns:spdx="{SPDX}"'
 BOM = '<bom xmlns="http://cyclonedx.org/schema/bom/1.4" version="1"/>'
@@ -84,7 +82,7 @@ def test_refusal_names_the_format_its_version_and_what_helps(tmp_path: Path, wha
 def test_table_has_each_format_that_is_read() -> None:
     inside = {"oms", "slsa", "vsa", "lfs"}  # inside of others, or told by its whole text
     assert {one for one in READ if one != "mlflow-store"} | inside == set(FORMATS)
-    assert all(one.next_step for one in KNOWN if one.what not in READ)
+    assert all(one.next_step for one in FORMAT_RULES if one.what not in READ)
 
 
 def test_long_remarks_do_not_make_the_search_long(tmp_path: Path) -> None:
@@ -127,7 +125,7 @@ def test_envelopes_one_a_line_are_imported_together(tmp_path: Path) -> None:
         imported = import_path(tmp_path / "x.intoto.jsonl", SIGNED)
         assert (imported.checked, len(imported.statements), len(imported.evidence)) == (Checked.SIGNED, 2, 1)
         assert imported.evidence[0].data == text
-        assert len(enter(imported).statements) == 3
+        assert len(make_attestations(imported).statements) == 3
     other = json.dumps(make_envelope(statement("c"), [ec.generate_private_key(ec.SECP256R1())])).encode()
     (tmp_path / "x").write_bytes(b"\n".join([*envelopes, other]))
     with pytest.raises(OperatingError, match=r"IMPORT-08 .*x line 3"):
@@ -181,7 +179,7 @@ def test_every_format_is_read_by_its_name_and_without(tmp_path: Path) -> None:
         for given in (name, None):
             imported = import_path(tmp_path / "document", OPTIONS, given)
             assert (imported.checked, imported.evidence[0].data) == (Checked.DECLARED, data)
-            assert enter(imported).statements
+            assert make_attestations(imported).statements
         others = set(FORMATS) - {name, "intoto", "card", "dvc"}
         for other in others - ({"slsa", "vsa"} if name in ("intoto", "dsse", "sigstore") else set()):
             with pytest.raises(OperatingError, match=r"IMPORT-0[45]"):

@@ -23,11 +23,19 @@ from glasslog.statement import to_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.certificates import describe_identity
 from glasslog_lab.formats.dsse import INTOTO_PAYLOAD, pae
-from glasslog_lab.formats.facts import Checked
+from glasslog_lab.formats.import_result import Checked
 from glasslog_lab.formats.keys import VerifyingKey, make_signing_key, read_private_key, read_public_key, sign
-from glasslog_lab.formats.oms import import_bundle, make_bundle, read_bundle, sign_folder
-from glasslog_lab.formats.oms_manifest import HashType, Serialization, measure_folder
-from glasslog_lab.formats.oms_statement import OMS_TYPE, write_statement
+from glasslog_lab.formats.oms import (
+    OMS_TYPE,
+    HashType,
+    Serialization,
+    import_bundle,
+    make_bundle,
+    measure_folder,
+    read_bundle,
+    sign_folder,
+    write_statement,
+)
 from glasslog_lab.formats.sigstore import TrustedSigners
 from lab.formats.world import FILES, START, change, make_certificate, make_folder, make_statements
 

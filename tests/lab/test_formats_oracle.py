@@ -22,10 +22,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.facts import Checked
+from glasslog_lab.formats.import_result import Checked
 from glasslog_lab.formats.keys import VerifyingKey
-from glasslog_lab.formats.oms import import_bundle, sign_folder
-from glasslog_lab.formats.oms_manifest import Serialization
+from glasslog_lab.formats.oms import Serialization, import_bundle, sign_folder
 from glasslog_lab.formats.sigstore import TrustedSigners
 from lab.formats.world import make_certificate, make_folder, write_private, write_public
 

@@ -15,20 +15,19 @@ from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.import_record import ImportedRun, ImportRecord
 from glasslog.statement import to_json
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.bill import gather
-from glasslog_lab.formats.cards import import_card, import_pointer, write_card
-from glasslog_lab.formats.croissant_writing import write_croissant
-from glasslog_lab.formats.cyclonedx_writing import write_bom
-from glasslog_lab.formats.detect import FORMATS, ImportOptions, detect, import_data, import_path
+from glasslog_lab.formats.autodetect import FORMATS, ImportOptions, detect, import_data, import_path
+from glasslog_lab.formats.bom import collect_bom
+from glasslog_lab.formats.croissant import write_croissant
+from glasslog_lab.formats.cyclonedx import write_bom
 from glasslog_lab.formats.dsse import dump_json
 from glasslog_lab.formats.dvc import import_dvc
-from glasslog_lab.formats.facts import Checked, Imported, Original, RunFacts
+from glasslog_lab.formats.huggingface import import_card, import_pointer, write_card
+from glasslog_lab.formats.import_result import Checked, Imported, Original, RunFacts
 from glasslog_lab.formats.mlflow import import_run_folder, import_run_json
-from glasslog_lab.formats.publishing import select
-from glasslog_lab.formats.reading import show_decimal
+from glasslog_lab.formats.parsing import format_decimal
 from glasslog_lab.formats.sigstore import TrustedSigners
-from glasslog_lab.formats.spdx_writing import write_document
-from glasslog_lab.formats.statements import enter
+from glasslog_lab.formats.spdx import write_document
+from glasslog_lab.formats.to_attestations import apply_allowlist, make_attestations
 from glasslog_lab.formats.wandb import import_wandb
 from lab.formats.world import all_statements, change, dataset_statement, make_statements
 
@@ -89,7 +88,7 @@ def test_dataset_card_is_declared() -> None:
 
 
 def test_card_goes_out_and_comes_back() -> None:
-    model = gather(all_statements()).need_model()[1]
+    model = collect_bom(all_statements()).need_model()[1]
     card = write_card(model, (("GLUE: part", "accuracy", "0.875"),))
     imported = import_card(card, "README.md")
     assert imported.models[0].base_model_relation == "finetune"
@@ -100,7 +99,7 @@ def test_card_goes_out_and_comes_back() -> None:
 @pytest.mark.parametrize("value", ["0.1234567890123456789", "0.0000001", "100000000000000000000000", "-0.5", "7"])
 def test_metric_of_a_card_keeps_every_digit(value: str) -> None:
     """Whether the number is written as one or as text: no reader rounds it."""
-    model = gather(all_statements()).need_model()[1]
+    model = collect_bom(all_statements()).need_model()[1]
     (found,) = import_card(write_card(model, (("d", "m", value),)), "README.md").evaluations
     assert Decimal(found.value) == Decimal(value)
 
@@ -131,7 +130,7 @@ def test_spoilt_card_is_refused(text: bytes, code: str) -> None:
 
 def test_card_reads_as_its_library_reads_it(tmp_path: Path) -> None:
     hub = pytest.importorskip("huggingface_hub", reason="huggingface_hub reads cards")
-    model = gather(all_statements()).need_model()[1]
+    model = collect_bom(all_statements()).need_model()[1]
     (tmp_path / "README.md").write_bytes(write_card(model, (("GLUE", "accuracy", "0.875"),)))
     card = hub.ModelCard.load(tmp_path / "README.md")
     assert card.data.base_model == ["base/model"]
@@ -150,7 +149,7 @@ def test_card_reads_as_its_library_reads_it(tmp_path: Path) -> None:
      ("NaN", None), ("1e400", None), (-0.5, "-0.5"), (1e30, "1000000000000000000000000000000"), ("Infinity", None)],
 )  # fmt: skip
 def test_numbers_are_decimals_without_exponent(value: Any, shown: str | None) -> None:
-    assert show_decimal(value) == shown
+    assert format_decimal(value) == shown
 
 
 # --- LFS ------------------------------------------------------------------------------------------
@@ -221,7 +220,7 @@ def test_names_and_values_are_published_that_are_listed(tmp_path: Path) -> None:
     imported = import_run_folder(run)
 
     def read(*publish: str) -> tuple[Any, Any, Any, int]:
-        entered = enter(imported, publish=publish)
+        entered = make_attestations(imported, publish=publish)
         (one,) = ImportRecord.read(entered.statements[-1]).runs
         assert one.withheld == len(entered.withheld)
         return one.parameters, one.metrics, one.environment, one.withheld
@@ -247,7 +246,7 @@ def test_parameters_inside_others_are_listed_too() -> None:
     for publish, names in (
         ("hyperparameters", {"net.depth", "pad_token", "lr"}), ("net", {"net.depth", "net.api_key"}), ("lr", {"lr"}),
     ):  # fmt: skip
-        ((kept, count),) = select(imported, [publish]).runs
+        ((kept, count),) = apply_allowlist(imported, [publish]).runs
         assert (set(kept.parameters), count) == (names, 4 - len(names))
 
 
@@ -255,7 +254,7 @@ def test_run_that_is_too_long_stands_in_the_original_alone(tmp_path: Path) -> No
     run = make_run(tmp_path)
     for number in range(100):
         (run / "params" / f"p{number}").write_text("x" * 900)
-    entered = enter(import_run_folder(run), publish=["hyperparameters"])
+    entered = make_attestations(import_run_folder(run), publish=["hyperparameters"])
     assert ImportRecord.read(entered.statements[-1]).runs == ()
     assert "too long for a statement" in entered.notes[-1]
 
@@ -399,11 +398,11 @@ def test_dvc_and_wandb_are_claims() -> None:
 
 
 def specimens() -> dict[str, bytes]:
-    bill = gather(all_statements())
+    bill = collect_bom(all_statements())
     return {
         "card": CARD, "lfs": pointer(b"x"), "mlflow": dump_json(RUN_JSON), "cyclonedx": write_bom(bill),
         "spdx": write_document(bill, created="2026-03-01T00:00:00Z", supplier="x"),
-        "croissant": write_croissant(*gather([dataset_statement()]).datasets[0]), "dvc": b"outs:\n- path: a\n",
+        "croissant": write_croissant(*collect_bom([dataset_statement()]).datasets[0]), "dvc": b"outs:\n- path: a\n",
         "wandb": b'{"storagePolicy": "x", "contents": {}}', "intoto": b'{"_type": "x", "predicateType": "y"}',
         "dsse": b'{"payload": "", "payloadType": ""}', "sigstore": b'{"mediaType": "", "verificationMaterial": {}}',
     }  # fmt: skip

@@ -16,12 +16,11 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.import_record import ImportRecord
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.detect import ImportOptions, detect, import_path
+from glasslog_lab.formats.autodetect import ImportOptions, detect, import_path
 from glasslog_lab.formats.dsse import make_envelope
-from glasslog_lab.formats.facts import Checked, Imported
+from glasslog_lab.formats.import_result import Checked, Imported
 from glasslog_lab.formats.keys import VerifyingKey
-from glasslog_lab.formats.oms import make_bundle
-from glasslog_lab.formats.oms_manifest import Serialization, measure_folder
+from glasslog_lab.formats.oms import Serialization, make_bundle, measure_folder
 from glasslog_lab.formats.sigstore import BUNDLE_MEDIA_TYPE, TrustedSigners
 from lab.formats.world import make_certificate, make_folder, make_statements
 

@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.detect import ImportOptions, import_path
-from glasslog_lab.formats.facts import RunFacts
+from glasslog_lab.formats.autodetect import ImportOptions, import_path
+from glasslog_lab.formats.import_result import RunFacts
 from glasslog_lab.formats.sigstore import TrustedSigners
-from glasslog_lab.formats.statements import enter
+from glasslog_lab.formats.to_attestations import make_attestations
 from glasslog_lab.formats.wandb import import_wandb
 
 pytest.importorskip("yaml", reason="PyYAML is in the lab extra")
@@ -117,7 +117,7 @@ def test_folder_of_a_synced_run_is_read(tmp_path: Path) -> None:
         facts = read(place)
         assert (facts.name, facts.parameters) == ("abc123", {"lr": 0.1, "net": {"depth": 3}})
         assert (facts.metrics, facts.started) == ({"loss": "0.5", "best.acc": "1"}, "2026-01-02T03:04:05.678901+00:00")
-    entered = enter(import_path(run, ImportOptions(trust=TrustedSigners())), publish=["environment"])
+    entered = make_attestations(import_path(run, ImportOptions(trust=TrustedSigners())), publish=["environment"])
     assert set(entered.withheld) == {"lr", "net.depth", "best.acc", "email"}
     make_files(tmp_path / "wandb" / "run-20260102_030406-def456")
     with pytest.raises(OperatingError, match=r"IMPORT-17 .*has 2 runs: abc123, def456"):

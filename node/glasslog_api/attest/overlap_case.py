@@ -24,9 +24,9 @@ def read_case(folder: Path, policy: Path | None, on_note: OnNote) -> OverlapCase
             not verify; EXPORT-nn or IMPORT-nn for a malformed attestation file.
     """
     from glasslog.detection.overlap.case import OverlapCase
-    from glasslog_lab.formats.logged import read_trusted
+    from glasslog_lab.formats.proof_bundles import read_trust_policy
 
-    trusted, files = None if policy is None else read_trusted(policy), list_files(folder)
+    trusted, files = None if policy is None else read_trust_policy(policy), list_files(folder)
     if trusted is None:
         on_note(f"nothing in {folder} is verified, because no --policy is given: the result is at most a lead")
     attestations = [attestation for path in files for attestation in _read_stated(path, trusted)]

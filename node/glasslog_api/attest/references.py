@@ -23,7 +23,7 @@ from glasslog.statement import Statement
 from glasslog_api.attest.attestation_lookup import LookupSources, find_in_default_log, find_statements, is_id
 from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import format_command
-from glasslog_lab.formats.reading import DIGEST_HEX
+from glasslog_lab.formats.parsing import DIGEST_HEX
 from glasslog_lab.locations import as_location, mask_credentials
 from glasslog_lab.placeholder_files import POINTER_BYTES_MAX, recognise_pointer
 

@@ -19,10 +19,10 @@ from glasslog_host.files import read_small, write_atomically
 from glasslog_host.text_files import on_one_line
 
 if TYPE_CHECKING:
-    from glasslog_lab.formats.cyclonedx_writing import Version
+    from glasslog_lab.formats.cyclonedx import Version
     from glasslog_lab.formats.keys import PrivateKey
-    from glasslog_lab.formats.logged import LoggedStatement
-    from glasslog_lab.formats.oms_manifest import Serialization
+    from glasslog_lab.formats.oms import Serialization
+    from glasslog_lab.formats.proof_bundles import LoggedStatement
 
 _FORMATS = "oms, dsse, slsa, croissant, cyclonedx, spdx or card"
 
@@ -105,9 +105,9 @@ def _gather_inputs(
     """Return all input statements, and separately those that were read from a log or a bundle."""
     from glasslog.bundle.encoding import BUNDLE_HEADS
     from glasslog_api.proof_bundles import make_from_log
-    from glasslog_lab.formats.logged import read_logged, read_trusted
+    from glasslog_lab.formats.proof_bundles import read_logged, read_trust_policy
 
-    trusted = None if log is None else read_trusted(policy)
+    trusted = None if log is None else read_trust_policy(policy)
     statements, logged = list[Statement](), cast("list[LoggedStatement]", [])
     for path in inputs:
         if log is not None:
@@ -118,7 +118,7 @@ def _gather_inputs(
         elif (data := read_small(path, FILE_BYTES_MAX))[:1] not in BUNDLE_HEADS:
             statements += parse_statements(data, path)
             continue
-        logged.append(read_logged(data, str(path), trusted or read_trusted(policy)))
+        logged.append(read_logged(data, str(path), trusted or read_trust_policy(policy)))
         statements.append(logged[-1].statement)
     return statements, logged
 
@@ -142,17 +142,16 @@ def _sign_statement(
 def _write_statements(
     form: str, statements: list[Statement], version: str, supplier: str | None, created: str | None, builder: str
 ) -> bytes:
-    from glasslog_lab.formats.belonging import check_bill, require_outputs
-    from glasslog_lab.formats.bill import gather, name_dataset
-    from glasslog_lab.formats.cards import write_card
-    from glasslog_lab.formats.croissant_writing import write_croissant
-    from glasslog_lab.formats.cyclonedx_writing import write_bom
-    from glasslog_lab.formats.slsa import write_provenance
-    from glasslog_lab.formats.spdx_writing import write_document
+    from glasslog_lab.formats.bom import check_bom, collect_bom, name_dataset, require_outputs
+    from glasslog_lab.formats.croissant import write_croissant
+    from glasslog_lab.formats.cyclonedx import write_bom
+    from glasslog_lab.formats.huggingface import write_card
+    from glasslog_lab.formats.intoto import write_provenance
+    from glasslog_lab.formats.spdx import write_document
 
-    bill = gather(statements)
+    bill = collect_bom(statements)
     if form in ("cyclonedx", "spdx", "card"):
-        for line in check_bill(bill):
+        for line in check_bom(bill):
             print_error(on_one_line(line))
     if form == "cyclonedx":
         return write_bom(bill, cast("Version", version))
@@ -190,7 +189,7 @@ def _read_keys(paths: list[Path], new_key: Path | None) -> list[PrivateKey]:
 
 
 def _read_serialization(shards: int | None, digest: str, links: bool, ignore: list[str]) -> Serialization:
-    from glasslog_lab.formats.oms_manifest import Serialization, check_ignored, hash_type_of
+    from glasslog_lab.formats.oms import Serialization, check_ignored, hash_type_of
 
     hash_type = hash_type_of(digest)
     if hash_type is None or (shards is not None and shards < 1):

@@ -22,7 +22,7 @@ from glasslog_host.text_files import TextError, parse_table, quote
 from glasslog_lab.datasets.croissant import Croissant
 
 if TYPE_CHECKING:
-    from glasslog_lab.formats.facts import Reference
+    from glasslog_lab.formats.import_result import Reference
 
 Facts: TypeAlias = dict[str, Any]  # predicate fields as JSON
 

@@ -3,6 +3,8 @@
 Documents are parsed as plain JSON. No JSON-LD context is fetched; vocabulary URLs and prefixes are stripped from names.
 Published hashes are often placeholders (URLs, wrong lengths, one repeated digit): such a value is kept as text and
 never treated as a digest. An export has each file's real SHA-256, and lineage as PROV.
+
+Croissant 1.1, written from a `dataset` statement: each file with its real sha256, derivation as PROV (M18).
 """
 
 from __future__ import annotations
@@ -13,11 +15,40 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from urllib.parse import unquote
 
+from glasslog.predicates.base import Subject
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.spdx import LICENCES
+from glasslog_host.errors import OperatingError
 from glasslog_lab.file_names import is_name
-from glasslog_lab.formats.facts import DatasetFacts, Digests, FileFact, Imported, Original, Reference
+from glasslog_lab.formats.bom import drop_empty, hex_digests
+from glasslog_lab.formats.dsse import dump_json
+from glasslog_lab.formats.import_result import DatasetFacts, Digests, FileFact, Imported, Original, Reference
 from glasslog_lab.formats.licences import note_unknown, read_licences
-from glasslog_lab.formats.reading import Cursor, Json, find_circle, is_digest, load_json, refusal
+from glasslog_lab.formats.parsing import Cursor, Json, find_cycle, is_digest, load_json, refusal
 
+_CONFORMS_TO = "http://mlcommons.org/croissant/1.1"
+_UNPUBLISHED = "urn:glasslog:not-published"
+_TYPES = {
+    ".parquet": "application/vnd.apache.parquet", ".jsonl": "application/jsonlines", ".json": "application/json",
+    ".csv": "text/csv", ".tsv": "text/tab-separated-values", ".tar": "application/x-tar", ".zip": "application/zip",
+    ".txt": "text/plain", ".gz": "application/gzip",
+}  # fmt: skip
+_CONTEXT: dict[str, Json] = {
+    "@language": "en", "@vocab": "https://schema.org/", "arrayShape": "cr:arrayShape", "citeAs": "cr:citeAs",
+    "column": "cr:column", "conformsTo": "dct:conformsTo", "containedIn": "cr:containedIn",
+    "cr": "http://mlcommons.org/croissant/", "rai": "http://mlcommons.org/croissant/RAI/",
+    "data": {"@id": "cr:data", "@type": "@json"}, "dataType": {"@id": "cr:dataType", "@type": "@vocab"},
+    "dct": "http://purl.org/dc/terms/", "description": {"@container": "@language"},
+    "equivalentProperty": "cr:equivalentProperty", "examples": {"@id": "cr:examples", "@type": "@json"},
+    "extract": "cr:extract", "field": "cr:field", "fileProperty": "cr:fileProperty", "fileObject": "cr:fileObject",
+    "fileSet": "cr:fileSet", "format": "cr:format", "includes": "cr:includes", "isArray": "cr:isArray",
+    "isLiveDataset": "cr:isLiveDataset", "jsonPath": "cr:jsonPath", "key": "cr:key", "md5": "cr:md5",
+    "name": {"@container": "@language"}, "parentField": "cr:parentField", "path": "cr:path",
+    "recordSet": "cr:recordSet", "references": "cr:references", "regex": "cr:regex", "repeated": "cr:repeated",
+    "replace": "cr:replace", "samplingRate": "cr:samplingRate", "sc": "https://schema.org/",
+    "separator": "cr:separator", "source": "cr:source", "subField": "cr:subField", "transform": "cr:transform",
+    "prov": "http://www.w3.org/ns/prov#", "glasslog": "urn:glasslog:",
+}  # fmt: skip
 _MEDIA_TYPE = "application/ld+json"
 _RESOURCES_MAX = 100_000
 _VOCABULARY = re.compile(
@@ -28,6 +59,80 @@ _KNOWN_BY = ("@value", "spdxId", "identifier", "name", "url", "@id")
 _LICENCE_BY = ("@value", "spdxId", "url", "@id", "identifier", "name")  # least ambiguous first
 _OF_NETWORK = re.compile(r"(?!file:)[A-Za-z][A-Za-z0-9+.-]+:", re.IGNORECASE)
 _BYTES = re.compile(r"([0-9]{1,18}) *B?")
+
+
+def write_croissant(subjects: tuple[Subject, ...], dataset: Dataset) -> bytes:
+    """Export a dataset as Croissant, or raise OperatingError EXPORT-03 if a file has no SHA-256."""
+    distribution: list[dict[str, object]] = []
+    for number, file in enumerate(dataset.files):
+        digests = hex_digests(file.digest)
+        if "sha256" not in digests:
+            fact = f"{file.name} has no sha256, which Croissant requires"
+            raise OperatingError("EXPORT-03", fact, "attest it with sha256")
+        distribution.append(
+            {
+                "@type": "cr:FileObject",
+                "@id": f"file-{number + 1}",
+                "name": file.name,
+                "contentUrl": file.name,
+                "contentSize": f"{file.bytes} B",
+                "encodingFormat": _encoding(file.name),
+                "sha256": digests["sha256"],
+            }
+        )
+    value: dict[str, object] = {
+        "@context": _CONTEXT, "@type": "sc:Dataset", "name": dataset.name, "conformsTo": _CONFORMS_TO,
+        "description": dataset.description or dataset.name, "url": dataset.identifier or _UNPUBLISHED,
+        "license": _point_to_licence(dataset.license), "citeAs": _cite(dataset),
+    }  # fmt: skip
+    own = [pair for subject in subjects[:1] for pair in hex_digests(subject.digest).items()]
+    derived = [_entity(source.name, source.uri, hex_digests(source.digest)) for source in dataset.derived_from]
+    value |= drop_empty({
+        "version": dataset.version,
+        "datePublished": dataset.issued,
+        "inLanguage": list(dataset.languages),
+        "creator": {"@type": "sc:Organization", "name": dataset.issuer.name} if dataset.issuer is not None else None,
+        "identifier": [f"{name}:{value}" for name, value in own],
+        "prov:wasDerivedFrom": derived,
+        "prov:wasGeneratedBy": _activity(dataset),
+    })  # fmt: skip
+    value["distribution"] = distribution
+    return dump_json(value)
+
+
+def _point_to_licence(expression: str | None) -> str | list[str]:
+    """Return SPDX URLs for licences joined by AND; return any other expression unchanged."""
+    parts = (expression or "NOASSERTION").split(" AND ")
+    if expression is None or not LICENCES.issuperset(parts):
+        return " AND ".join(parts)
+    found = [f"https://spdx.org/licenses/{part}.html" for part in parts]
+    return found[0] if len(found) == 1 else found
+
+
+def _cite(dataset: Dataset) -> str:
+    issuer = dataset.issuer.name if dataset.issuer is not None else None
+    version = f"version {dataset.version}" if dataset.version is not None else None
+    parts = (issuer, dataset.name, version, dataset.issued, dataset.identifier)
+    return ", ".join(part for part in parts if part is not None)
+
+
+def _entity(name: str | None, uri: str | None, digests: dict[str, str]) -> dict[str, object]:
+    return {"@type": "prov:Entity", **drop_empty({"@id": uri, "name": name, "glasslog:digest": digests})}
+
+
+def _activity(dataset: Dataset) -> dict[str, object] | None:
+    if dataset.generation_method is None and dataset.collected is None:
+        return None
+    collected = dataset.collected
+    times = {
+        "prov:startedAtTime": collected.start if collected is not None else None,
+        "prov:endedAtTime": collected.end if collected is not None else None,
+    }
+    return {"@type": "prov:Activity", "description": dataset.generation_method or "collection", **drop_empty(times)}
+
+
+def _encoding(name: str) -> str:
+    return next((kind for suffix, kind in _TYPES.items() if name.endswith(suffix)), "application/octet-stream")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -168,7 +273,7 @@ def _check_places(top: Cursor, resources: list[DescribedFile | DescribedSet]) ->
     inside = {item.identifier: item.inside for item in resources}
     if len(inside) != len(resources):
         raise top.refuse("has two resources with the same identifier", "IMPORT-12")
-    if circle := find_circle(inside):
+    if circle := find_cycle(inside):
         raise top.refuse(f"the resource {circle[:80]!r} contains itself", "IMPORT-15")
 
 

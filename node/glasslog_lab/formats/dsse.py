@@ -13,9 +13,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.facts import Checked, Signing
+from glasslog_lab.formats.import_result import Checked, Signing
 from glasslog_lab.formats.keys import PrivateKey, VerifyingKey, sign
-from glasslog_lab.formats.reading import Cursor, decode_base64, load_json, refusal
+from glasslog_lab.formats.parsing import Cursor, decode_base64, load_json, refusal
 
 INTOTO_PAYLOAD = "application/vnd.in-toto+json"
 _INTOTO_PAYLOADS = re.compile(r"application/vnd\.in-toto(\.[A-Za-z0-9_.-]+)?\+json")  # may name the predicate

@@ -6,9 +6,17 @@ import re
 from dataclasses import replace
 from pathlib import Path
 
-from glasslog_lab.formats.facts import WEAK_CLAIMS, DatasetFacts, FileFact, Imported, Original, Reference, RunFacts
-from glasslog_lab.formats.reading import Cursor, Json, check_name, refusal
-from glasslog_lab.formats.yaml_reading import load_yaml
+from glasslog_lab.formats.import_result import (
+    WEAK_CLAIMS,
+    DatasetFacts,
+    FileFact,
+    Imported,
+    Original,
+    Reference,
+    RunFacts,
+)
+from glasslog_lab.formats.parsing import Cursor, Json, check_name, refusal
+from glasslog_lab.formats.safe_yaml import load_yaml
 
 _BUILD_TYPE = "https://dvc.org/doc/user-guide/project-structure/dvcyaml-files"
 _DIGEST = re.compile(r"[0-9a-f]{32}(\.dir)?")

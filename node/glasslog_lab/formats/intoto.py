@@ -4,27 +4,39 @@ A statement with a verified signature is logged unchanged, since a conversion wo
 is stored as evidence. A statement is stored only as evidence if it is unverified, has a glasslog predicate, or has no
 lossless canonical encoding. SLSA provenance and links describe a run, whose details are published only by allowlist
 (M14).
+
+SLSA provenance v1, written from the statements of a training (M12).
+
+A training is a build: code, data and initial weights are its dependencies, hyperparameters its external parameters. Its
+``buildType`` is ours, ``urn:glasslog:buildtype:training:v1``; the predicate keeps SLSA's own type.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from typing import cast
 
 from glasslog.errors import DecodeError
+from glasslog.predicates.base import Subject
+from glasslog.predicates.training import TrainingRun
+from glasslog.predicates.values import DigestSet
 from glasslog.rule_versions import FIRST, Rules
 from glasslog.statement import STATEMENT_TYPE, Statement, encode_statement, from_json
+from glasslog_host.errors import OperatingError
+from glasslog_lab.formats.bom import drop_empty, hex_digests
 from glasslog_lab.formats.dsse import (
     ENVELOPE_MEDIA_TYPE,
     INTOTO_PAYLOAD,
+    dump_json,
     read_envelope,
     read_payload,
     require_intoto,
     verify_envelope,
 )
-from glasslog_lab.formats.facts import Checked, Digests, Imported, Original, Reference, RunFacts, Signing
+from glasslog_lab.formats.import_result import Checked, Digests, Imported, Original, Reference, RunFacts, Signing
 from glasslog_lab.formats.keys import VerifyingKey
-from glasslog_lab.formats.reading import Cursor, Json, is_digest, load_json, refusal
+from glasslog_lab.formats.parsing import Cursor, Json, is_digest, is_uri, load_json, refusal
 
 PROVENANCE_TYPE = "https://slsa.dev/provenance/v1"
 SUMMARY_TYPE = "https://slsa.dev/verification_summary/v1"
@@ -69,7 +81,7 @@ def import_payload(
     run = _read_run(cursor)
     is_old = cursor.need("_type").value != STATEMENT_TYPE
     is_entered = signing.checked is Checked.SIGNED and not is_old
-    kept, notes = keep(payload, rules) if is_entered else ((), (_OLD if is_old else _NOT_ENTERED,))
+    kept, notes = keep_loggable(payload, rules) if is_entered else ((), (_OLD if is_old else _NOT_ENTERED,))
     return Imported(
         format="intoto", checked=signing.checked, evidence=(evidence,), runs=() if run is None else (run,),
         subjects=_read_subjects(cursor), statements=kept, signers=signing.signers, identities=signing.identities,
@@ -77,7 +89,7 @@ def import_payload(
     )  # fmt: skip
 
 
-def keep(payload: bytes, rules: Rules = FIRST) -> tuple[tuple[Statement, ...], tuple[str, ...]]:
+def keep_loggable(payload: bytes, rules: Rules = FIRST) -> tuple[tuple[Statement, ...], tuple[str, ...]]:
     """Return the statement if it can be logged unchanged, otherwise a note that gives the reason.
 
     A glasslog predicate speaks for the entry's author, so importing a third party's withdrawal must not publish it.
@@ -218,3 +230,64 @@ def _read_list(cursor: Cursor, name: str) -> list[Cursor]:
     if len(found) > _LIST_MAX:
         raise refusal("IMPORT-03", cursor.where, f"{name} has over {_LIST_MAX} elements")
     return found
+
+
+def write_provenance(
+    subjects: Sequence[Subject], run: TrainingRun, *, builder: str, outputs: Sequence[Subject]
+) -> Statement:
+    """Export a training run as SLSA provenance v1, with glasslog's training build type.
+
+    Code, data and initial weights become dependencies, and hyperparameters become external parameters. ``subjects`` are
+    those of the run's attestation, ``builder`` is the URI of its operator, and ``outputs`` are its models.
+
+    Raises:
+        OperatingError: EXPORT-03 if the builder is not a URI, there is no output, or the statement exceeds a limit.
+    """
+    if not is_uri(builder):
+        raise OperatingError("EXPORT-03", f"the builder {builder[:80]!r} is not a URI", "name the builder by a URI")
+    if not outputs:
+        fact = f"the run {run.name} names no output by digest"
+        raise OperatingError("EXPORT-03", fact, "give the attestation of the model that it produced")
+    definition = run.build_definition
+    named = [*definition.resolved_dependencies, *run.datasets, *([run.parent] if run.parent else [])]
+    dependencies = [_describe(item.name, item.uri or item.download_location, item.digest) for item in named]
+    if run.initial_weights is not None:
+        dependencies.append(_describe("initial weights", None, run.initial_weights.digest))
+    # SLSA requires external parameters, so fall back to the run's size if none were published.
+    planned = {} if run.planned_steps is None else {"plannedSteps": run.planned_steps}
+    chosen = {"worldSize": run.world_size, **planned}
+    invocation = next((value for item in subjects for value in hex_digests(item.digest).values()), None)
+    metadata = {"invocationId": invocation, "startedOn": run.started}
+    predicate: dict[str, object] = {
+        "buildDefinition": {
+            "buildType": definition.build_type,
+            "externalParameters": _write_value(definition.external_parameters) or chosen,
+            **drop_empty({"internalParameters": _write_value(definition.internal_parameters)}),
+            "resolvedDependencies": dependencies,
+        },
+        "runDetails": {
+            "builder": {"id": builder},
+            "metadata": drop_empty(metadata),
+        },
+    }
+    models = [_describe(item.name, None, item.digest) for item in outputs]
+    value = {"_type": STATEMENT_TYPE, "subject": models, "predicateType": PROVENANCE_TYPE, "predicate": predicate}
+    try:
+        return from_json(dump_json(value))
+    except DecodeError as error:
+        fact = f"the result is not a valid statement: {error.code} {error.fact}"
+        raise OperatingError("EXPORT-03", fact, "shorten or split it") from error
+
+
+def _describe(name: str | None, uri: str | None, digest: DigestSet | None) -> dict[str, object]:
+    """Build an in-toto ResourceDescriptor."""
+    return drop_empty({"name": name, "uri": uri, "digest": hex_digests(digest)})
+
+
+def _write_value(value: object) -> object:
+    """Convert byte strings to hex, recursively, so that the value can be written as JSON."""
+    if isinstance(value, bytes):
+        return value.hex()
+    if isinstance(value, dict):
+        return {name: _write_value(item) for name, item in cast("dict[str, object]", value).items()}
+    return [_write_value(item) for item in cast("list[object]", value)] if isinstance(value, list) else value

@@ -2,34 +2,44 @@
 
 Everything is self-reported: the store's owner can rewrite it, and MLflow's digests are shorter than MD5. They never
 become subjects, so the files must be hashed again before they are attested.
+
+MLflow's SQLite store, ``mlflow.db``: one of its runs, in the form of MLflow's REST interface (M14).
+
+The store is opened to be read and nothing else, and with what its write-ahead log has: MLflow may be writing to it.
 """
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable, Iterator, Mapping
+import sqlite3
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import Any
 
-from glasslog_lab.formats.facts import WEAK_CLAIMS, DatasetFacts, Imported, Original, Reference, RunFacts
-from glasslog_lab.formats.reading import (
+from glasslog_lab.formats.dsse import dump_json
+from glasslog_lab.formats.import_result import WEAK_CLAIMS, DatasetFacts, Imported, Original, Reference, RunFacts
+from glasslog_lab.formats.parsing import (
     Cursor,
     choose_run,
     decode_utf8,
+    format_decimal,
     is_uri,
     load_json,
     read_inside,
     refusal,
-    show_decimal,
 )
-from glasslog_lab.formats.yaml_reading import load_yaml
+from glasslog_lab.formats.safe_yaml import load_yaml
 
 _BUILD_TYPE = "https://mlflow.org/docs/latest/tracking"
 ENTRIES_MAX = 10_000
 _MILLISECONDS_MAX = 253_402_300_799_000  # the end of the year 9999
 # Run locations relative to an experiment, a store and a project.
 _RUNS = ("*/meta.yaml", "*/*/meta.yaml", "mlruns/*/*/meta.yaml")
+_TABLES = {"runs", "params", "tags", "latest_metrics"}
+_IN_LOG_MODE = 2  # header byte 18 in write-ahead log (WAL) mode
 
 
 def find_runs(folder: Path) -> dict[str, Path]:
@@ -105,7 +115,7 @@ def _import_run(
     """Build the import result for a run, keeping the last value of each metric."""
     last, notes = dict[str, str](), list[str]()
     for name, text in metrics:
-        if (value := show_decimal(text)) is not None:
+        if (value := format_decimal(text)) is not None:
             last[name] = value
             continue
         last.pop(name, None)
@@ -212,7 +222,7 @@ def _read_place(cursor: Cursor | None) -> float:
     """Parse a step or timestamp, which protobuf JSON writes as a string if it is large."""
     if cursor is None:
         return 0
-    if (number := show_decimal(cursor.value)) is None:
+    if (number := format_decimal(cursor.value)) is None:
         raise cursor.refuse("is not a number")
     return float(number)
 
@@ -241,3 +251,80 @@ def _read_milliseconds(cursor: Cursor | None) -> str | None:
     if type(value) is not int or not 0 <= value <= _MILLISECONDS_MAX:
         raise cursor.refuse("is not a time in milliseconds")
     return datetime.fromtimestamp(value // 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def import_store(path: Path, run_id: str | None = None) -> Imported:
+    """Import a run from an MLflow SQLite store; only that run, as JSON, is kept as the original.
+
+    The store is opened read-only and with its write-ahead log, because MLflow may be writing to it.
+
+    Raises:
+        OperatingError: FILE-01 on a read error; IMPORT-04 or IMPORT-05 if malformed; IMPORT-17 if the run is ambiguous.
+    """
+    where = str(path)
+    try:
+        with closing(sqlite3.connect(_sqlite_uri(path), uri=True)) as store:
+            store.execute("PRAGMA trusted_schema = OFF")
+            tables = {str(name) for (name,) in store.execute("SELECT name FROM sqlite_master WHERE type = 'table'")}
+            if not tables >= _TABLES:
+                fact = "is an SQLite database without the tables of MLflow's runs"
+                raise refusal("IMPORT-04", where, fact, "give MLflow's database, mlflow.db")
+            query = "SELECT run_uuid, name FROM runs WHERE lifecycle_stage = 'active' OR run_uuid = ?"
+            listed = {str(key): str(name or "") for key, name in _fetch(store, query, run_id or "", where)}
+            run = choose_run(listed, run_id, where)
+            value = _query_run(store, run, where)
+    except (sqlite3.Error, OSError, UnicodeDecodeError) as error:
+        step = "copy it with its -wal and -journal files, and give the copy"
+        raise refusal("FILE-01", where, f"cannot be read as SQLite: {str(error).lower()}", step) from error
+    data, name = dump_json({"run": value}), f"{run}.json"
+    return read_run(Cursor(where, load_json(data, where)).need("run"), Original.of(data, "application/json", name))
+
+
+def _sqlite_uri(path: Path) -> str:
+    """Return a SQLite URI that writes nothing; an idle WAL database is opened as immutable to avoid sidecar files."""
+    with path.open("rb") as stream:
+        is_in_log_mode = stream.read(19)[-1:] == bytes([_IN_LOG_MODE])
+    at_rest = is_in_log_mode and not path.with_name(path.name + "-wal").exists()
+    return f"{path.absolute().as_uri()}?{'immutable=1' if at_rest else 'mode=ro'}"
+
+
+def _query_run(store: sqlite3.Connection, run: str, where: str) -> dict[str, object]:
+    [(name, start, end)] = _fetch(store, "SELECT name, start_time, end_time FROM runs WHERE run_uuid = ?", run, where)
+    info = {"run_id": run, "run_name": name, "start_time": start, "end_time": end}
+    params = _fetch(store, 'SELECT "key", value FROM params WHERE run_uuid = ? ORDER BY "key"', run, where)
+    tags = _fetch(store, 'SELECT "key", value FROM tags WHERE run_uuid = ? ORDER BY "key"', run, where)
+    columns = '"key", value, is_nan, step, timestamp'
+    metrics = _fetch(store, f'SELECT {columns} FROM latest_metrics WHERE run_uuid = ? ORDER BY "key"', run, where)  # noqa: S608  constant column names
+    return {
+        "info": {key: value for key, value in info.items() if value is not None},
+        "data": {
+            "params": [{"key": key, "value": value} for key, value in params],
+            "metrics": [
+                {"key": key, "value": "NaN" if is_nan else repr(value), "step": step, "timestamp": time}
+                for key, value, is_nan, step, time in metrics
+            ],
+            "tags": [{"key": key, "value": value} for key, value in tags],
+        },
+        "inputs": {"dataset_inputs": [{"dataset": row} for row in _query_datasets(store, run, where)]},
+    }
+
+
+def _query_datasets(store: sqlite3.Connection, run: str, where: str) -> list[dict[str, object]]:
+    """Return a run's input datasets; stores from before MLflow 2.4 have none."""
+    query = (
+        "SELECT datasets.name, digest, dataset_source_type, dataset_source FROM datasets JOIN inputs "
+        "ON source_id = dataset_uuid WHERE source_type = 'DATASET' AND destination_id = ? ORDER BY datasets.name"
+    )
+    if not list(store.execute("SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = 'inputs'")):
+        return []
+    names = ("name", "digest", "source_type", "source")
+    return [dict(zip(names, row, strict=True)) for row in _fetch(store, query, run, where)]
+
+
+def _fetch(store: sqlite3.Connection, query: str, run: str, where: str) -> Sequence[tuple[Any, ...]]:
+    rows = store.execute(query, (run,)).fetchmany(ENTRIES_MAX + 1)
+    if len(rows) > ENTRIES_MAX:
+        raise refusal(
+            "IMPORT-03", where, f"has over {ENTRIES_MAX} runs, or entries in one run", "choose with --run-id ID"
+        )
+    return rows

@@ -23,11 +23,11 @@ from glasslog_host.files import read_small
 from glasslog_lab.file_listing import Place, find_size
 from glasslog_lab.formats.certificates import describe_identity, read_certificate, verify_chain
 from glasslog_lab.formats.dsse import read_envelope, read_payload, require_intoto
-from glasslog_lab.formats.facts import Checked, FileFact, Imported, ModelFacts, Original, Signing
+from glasslog_lab.formats.file_digests import find_file
+from glasslog_lab.formats.import_result import Checked, FileFact, Imported, ModelFacts, Original, Signing
 from glasslog_lab.formats.intoto import import_payload
 from glasslog_lab.formats.keys import VerifyingKey, check_public
-from glasslog_lab.formats.reading import DOCUMENT_BYTES_MAX, Cursor, decode_base64, load_json, refusal
-from glasslog_lab.formats.rehash import find_file
+from glasslog_lab.formats.parsing import DOCUMENT_BYTES_MAX, Cursor, decode_base64, load_json, refusal
 from glasslog_lab.locations import Where
 
 BUNDLE_MEDIA_TYPE = "application/vnd.dev.sigstore.bundle.v0.3+json"

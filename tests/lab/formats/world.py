@@ -22,7 +22,7 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.training import BuildDefinition, TrainingRun, TrainingSegment
 from glasslog.predicates.values import HEAD, RECORDS, STEPS, TENSORS, Commitment, File, Organisation, Period, Resource
 from glasslog.statement import Statement
-from glasslog_lab.formats.statements import enter
+from glasslog_lab.formats.to_attestations import make_attestations
 
 ROOT = sha256(b"tensors").digest()
 RECORDS_ROOT = sha256(b"records").digest()
@@ -35,7 +35,7 @@ BASE = Resource(name="base/model", uri="pkg:huggingface/base/model@abc", digest=
 
 def make_statements(*arguments: Any, **options: Any) -> list[Statement]:
     """What an import is entered as."""
-    return enter(*arguments, **options).statements
+    return make_attestations(*arguments, **options).statements
 
 
 def file(name: str, content: bytes = b"x") -> File:

@@ -17,15 +17,14 @@ from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.import_record import ImportRecord
 from glasslog.statement import encode_statement
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.detect import ImportOptions, detect, import_data
+from glasslog_lab.formats.autodetect import ImportOptions, detect, import_data
 from glasslog_lab.formats.dsse import INTOTO_PAYLOAD, dump_json, make_envelope, pae
-from glasslog_lab.formats.facts import Checked
+from glasslog_lab.formats.import_result import Checked
 from glasslog_lab.formats.keys import VerifyingKey
-from glasslog_lab.formats.oms import import_bundle, make_bundle, read_bundle
-from glasslog_lab.formats.oms_manifest import Manifest, Serialization
+from glasslog_lab.formats.oms import Manifest, Serialization, import_bundle, make_bundle, read_bundle
+from glasslog_lab.formats.safe_yaml import load_yaml
 from glasslog_lab.formats.sigstore import TrustedSigners
-from glasslog_lab.formats.statements import enter
-from glasslog_lab.formats.yaml_reading import load_yaml
+from glasslog_lab.formats.to_attestations import make_attestations
 from system.fuzz.mutators import mutate_json
 from system.fuzz.target import Target, accepted
 
@@ -49,7 +48,7 @@ def run_import(data: bytes) -> None:
         files = [file for one in imported.models for file in one.files]
         files += [file for one in imported.datasets for file in one.files]
         assert not any(one.is_rehashed for one in files)
-    entered = enter(imported).statements
+    entered = make_attestations(imported).statements
     for statement in entered:
         encode_statement(statement)
     with accepted():  # nothing of a stranger's is entered by another predicate than those that say that it is imported

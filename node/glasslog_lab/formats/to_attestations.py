@@ -3,6 +3,11 @@
 Every import yields an ``import-record`` with the original's digest, its verification level, and the dataset and
 evaluation attestations made from it. Model metadata only completes the attestation of a locally hashed model. An import
 never yields a release, which only its author can declare, or a training run, which needs commitments.
+
+Select the parameters, metrics and environment values of an imported run that may be published (M14).
+
+The log is permanent, and run metadata often contains tokens, host names, people's names or private paths. So only
+allowlisted names, and metrics named with common words, are published; the rest are only counted.
 """
 
 from __future__ import annotations
@@ -24,7 +29,7 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.values import STATEMENT, Commitment, File, Resource
 from glasslog.statement import Statement
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.facts import (
+from glasslog_lab.formats.import_result import (
     DatasetFacts,
     Digests,
     EvaluationFacts,
@@ -35,10 +40,26 @@ from glasslog_lab.formats.facts import (
     Reference,
     RunFacts,
 )
-from glasslog_lab.formats.matching import Match, Tie, find_model, is_about
-from glasslog_lab.formats.publishing import Selected, select
-from glasslog_lab.formats.reading import WEAK_DIGESTS, Json, is_uri
+from glasslog_lab.formats.model_matching import Link, ModelMatch, find_model, is_about
+from glasslog_lab.formats.parsing import WEAK_DIGESTS, Json, flatten, is_uri, refusal
 
+GROUPS = ("hyperparameters", "environment", "seed", "metrics", "datasets")
+_COMMON_WORDS = (
+    "acc accuracy ap auc avg bleu ce cer character cross dev edit em entropy epoch error eval evaluation exact f1 "
+    "final iou kappa log loss macro mae map match mcc mean micro mrr mse nll perplexity ppl pr precision r2 recall "
+    "rmse roc rouge rouge1 rouge2 rougel score spearman step test top1 top5 total train training val valid validation "
+    "weighted wer word"
+)
+_COMMON = frozenset(_COMMON_WORDS.split())
+_JOINTS = re.compile(r"[\s/._@:-]+")
+_SEED = re.compile(r"(.*[._/-])?(seed|random_state)", re.IGNORECASE)
+# Names that may identify a person (V4) or hold a credential: published only if listed individually.
+_PRIVATE = re.compile(
+    r"(.*[\W_])?(user|username|user_id|e?mail|author|account|auth|login)"
+    r"|.*(secret|password|passwd|passphrase|credentials?|(api|access|private)_?key|token)",
+    re.IGNORECASE,
+)
+_SPECIAL_TOKEN = re.compile(r"(.*[\W_])?(bos|cls|eos|image|mask|pad|sep|unk)_token", re.IGNORECASE)  # tokenizer
 _FILES_MAX = 200  # further files are listed only in the stored original
 _TOO_LONG = "STMT-01"
 _PLAIN_ID = re.compile("[A-Za-z0-9_-]{1,64}")  # invocation IDs that are URLs are not published
@@ -48,7 +69,72 @@ _RELATIONS: tuple[_Relation, ...] = ("finetune", "adapter", "merge", "quantized"
 
 
 @dataclass(frozen=True, slots=True)
-class Entered:
+class PublishedMetadata:
+    """The publishable parts of an import's runs and datasets; ``withheld`` names the rest."""
+
+    runs: tuple[tuple[RunFacts, int], ...]  # each run with its number of withheld values
+    datasets: tuple[DatasetFacts, ...]
+    withheld: tuple[str, ...]
+
+
+def apply_allowlist(imported: Imported, publish: Collection[str] = ()) -> PublishedMetadata:
+    """Filter an import by an allowlist of ``GROUPS`` and individual names.
+
+    Raises:
+        OperatingError: IMPORT-17 if a listed name does not occur in the import.
+    """
+    runs, withheld, names = list[tuple[RunFacts, int]](), list[str](), {data.name for data in imported.datasets}
+    for run in imported.runs:
+        groups: dict[str, Mapping[str, Any]] = {
+            "hyperparameters": dict(flatten(run.parameters)), "metrics": run.metrics,
+            "environment": dict(flatten(run.internal)),
+        }  # fmt: skip
+        kept = {
+            group: {name: value for name, value in values.items() if _is_published(name, group, publish)}
+            for group, values in groups.items()
+        }
+        left = [name for group, values in groups.items() for name in values if name not in kept[group]]
+        shown = replace(run, parameters=kept["hyperparameters"], metrics=kept["metrics"], internal=kept["environment"])
+        runs.append((shown, len(left)))
+        withheld += left
+        names.update(*groups.values())
+    datasets = tuple(data for data in imported.datasets if not runs or "datasets" in publish or data.name in publish)
+    withheld += [data.name for data in imported.datasets if data not in datasets]
+    _check_names(publish, names, imported)
+    return PublishedMetadata(tuple(runs), datasets, tuple(withheld))
+
+
+def _is_published(name: str, group: str, publish: Collection[str]) -> bool:
+    """Return whether a value is listed, is a non-sensitive value of a listed group, or is a common metric."""
+    if _is_listed(name, publish) or (group in publish and not _is_private(name)):
+        return True
+    if group == "hyperparameters":
+        return "seed" in publish and _SEED.fullmatch(name) is not None
+    return group == "metrics" and all(word in _COMMON for word in _JOINTS.split(name.lower().replace("_", " ")))
+
+
+def _is_listed(name: str, publish: Collection[str]) -> bool:
+    """Return whether a name or one of its dotted parents is listed: ``net`` covers ``net.depth``."""
+    return any(name == listed or name.startswith(f"{listed}.") for listed in publish)
+
+
+def _is_private(name: str) -> bool:
+    return _PRIVATE.fullmatch(name) is not None and _SPECIAL_TOKEN.fullmatch(name) is None
+
+
+def _check_names(publish: Iterable[str], names: Collection[str], imported: Imported) -> None:
+    absent = [
+        listed for listed in publish if listed not in GROUPS and not any(_is_listed(name, [listed]) for name in names)
+    ]
+    if absent:
+        what = "has nothing" if imported.runs else "has no run, and nothing"
+        fact = f"{what} called {absent[0]!r} to publish"
+        step = f"choose among its own names, or {', '.join(GROUPS)}"
+        raise refusal("IMPORT-17", imported.evidence[0].name, fact, step)
+
+
+@dataclass(frozen=True, slots=True)
+class ImportAttestations:
     """The attestations made from an import; ``notes`` and ``withheld`` are shown to the user, not published."""
 
     statements: list[Statement]
@@ -56,9 +142,9 @@ class Entered:
     withheld: tuple[str, ...] = ()
 
 
-def enter(
+def make_attestations(
     imported: Imported, measured: Statement | None = None, *, publish: Collection[str] = (), is_same: bool = False
-) -> Entered:
+) -> ImportAttestations:
     """Return an import's attestations: signed statements unchanged, then extracted facts, then the import record.
 
     Args:
@@ -71,7 +157,7 @@ def enter(
         OperatingError: IMPORT-13 if the document contradicts the local model; IMPORT-16 if it does not fit an
             attestation; IMPORT-17 if an allowlisted name is missing.
     """
-    selected = select(imported, publish)
+    selected = apply_allowlist(imported, publish)
     signed, notes = _keep_signed(imported, selected)
     model = None if measured is None else Model.read(measured)
     match = None if model is None else find_model(imported, model)
@@ -80,11 +166,11 @@ def enter(
         results += [_dataset(item, imported) for item in selected.datasets]
         if measured is None or model is None or match is None:
             results += [_evaluation(item, imported, None) for item in imported.evaluations]
-        elif match.tie is Tie.NOTHING and not is_same:
+        elif match.tie is Link.NOTHING and not is_same:
             notes += _warn_unlinked(imported, match, model)
         else:
-            if match.tie is not Tie.DIGEST:
-                word = match.tie.value if match.tie is Tie.NAME else "--same-model alone"
+            if match.tie is not Link.DIGEST:
+                word = match.tie.value if match.tie is Link.NAME else "--same-model alone"
                 notes += (f"the document is linked to {model.name!r} by {word}",)
             ours = [item for item in imported.evaluations if is_about(item.model, match.facts)]
             if left := len(imported.evaluations) - len(ours):
@@ -99,17 +185,17 @@ def enter(
             "IMPORT-16", f"{imported.evidence[0].name} does not fit an attestation: {error.code} {error.fact}",
             "attest its key facts manually, with the file as evidence",
         ) from error  # fmt: skip
-    return Entered([*results, record], notes, selected.withheld)
+    return ImportAttestations([*results, record], notes, selected.withheld)
 
 
-def _keep_signed(imported: Imported, selected: Selected) -> tuple[tuple[Statement, ...], tuple[str, ...]]:
+def _keep_signed(imported: Imported, selected: PublishedMetadata) -> tuple[tuple[Statement, ...], tuple[str, ...]]:
     """Return the signed statements to log unchanged; return none if any of a run's values is withheld."""
     if not imported.statements or not any(count for _, count in selected.runs):
         return imported.statements, ()
     return (), ("the signed statement is not logged: it contains withheld values and cannot be redacted",)
 
 
-def _warn_unlinked(imported: Imported, match: Match, model: Model) -> tuple[str, ...]:
+def _warn_unlinked(imported: Imported, match: ModelMatch, model: Model) -> tuple[str, ...]:
     left = f"; its {len(imported.evaluations)} results were omitted" if imported.evaluations else ""
     step = "use --same-model if it does describe that model"
     return (f"nothing links it to {model.name!r}: {match.why}. Nothing is attested about that model{left}: {step}",)
@@ -136,7 +222,9 @@ def as_resource(evidence: Original) -> Resource:
     return Resource(name=name, digest={"sha256": evidence.digest}, media_type=evidence.media_type)
 
 
-def _record(imported: Imported, selected: Selected, attestations: Sequence[Statement]) -> tuple[Statement, bool]:
+def _record(
+    imported: Imported, selected: PublishedMetadata, attestations: Sequence[Statement]
+) -> tuple[Statement, bool]:
     """Return the import record that lists the attestations, and whether the run metadata fitted in it."""
     record = ImportRecord(
         format=imported.format, verdict=imported.checked.value,

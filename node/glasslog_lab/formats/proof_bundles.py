@@ -35,7 +35,7 @@ class LoggedStatement:
         )
 
 
-def read_trusted(path: Path | None) -> Policy:
+def read_trust_policy(path: Path | None) -> Policy:
     """Read the trust policy for verifying logged attestations.
 
     Raises:

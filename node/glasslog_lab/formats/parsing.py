@@ -126,7 +126,7 @@ def read_number(digits: str) -> int | float:
     return value
 
 
-def show_decimal(value: Json) -> str | None:
+def format_decimal(value: Json) -> str | None:
     """Format a number as a decimal without exponent (V3); return None if it is not a number or too long."""
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         return None
@@ -204,7 +204,7 @@ def keep_valid_digests(pairs: Iterable[tuple[str, str]], algorithms: Mapping[str
     return {names[name]: text.lower() for name, text in pairs if is_digest(names.get(name, ""), text.lower())}
 
 
-def find_circle(edges: Mapping[str, Iterable[str]]) -> str | None:
+def find_cycle(edges: Mapping[str, Iterable[str]]) -> str | None:
     """Return a node on a cycle of the directed graph, or None if it has no cycle."""
     try:
         TopologicalSorter(edges).prepare()

@@ -18,8 +18,8 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_read, open_plain
 from glasslog_lab.file_listing import Place, find_size
 from glasslog_lab.file_names import UnicodeNames, locate
-from glasslog_lab.formats.facts import DatasetFacts, Digests, FileFact, Imported, ModelFacts
-from glasslog_lab.formats.reading import DIGEST_HEX, WEAK_DIGESTS, check_name, find_inside, refusal
+from glasslog_lab.formats.import_result import DatasetFacts, Digests, FileFact, Imported, ModelFacts
+from glasslog_lab.formats.parsing import DIGEST_HEX, WEAK_DIGESTS, check_name, find_inside, refusal
 from glasslog_lab.locations import Location, Where, as_location, list_link_targets
 from glasslog_lab.progress import show_transfer
 

@@ -11,8 +11,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from glasslog.predicates.model import Model
-from glasslog_lab.formats.bill import hex_digests, keep_stated
-from glasslog_lab.formats.facts import (
+from glasslog_lab.formats.bom import drop_empty, hex_digests
+from glasslog_lab.formats.file_digests import find_file
+from glasslog_lab.formats.import_result import (
     DatasetFacts,
     EvaluationFacts,
     FileFact,
@@ -22,9 +23,8 @@ from glasslog_lab.formats.facts import (
     Reference,
 )
 from glasslog_lab.formats.licences import note_unknown, read_licence, read_licences
-from glasslog_lab.formats.reading import Cursor, refusal, show_decimal
-from glasslog_lab.formats.rehash import find_file
-from glasslog_lab.formats.yaml_reading import load_yaml, split_front_matter
+from glasslog_lab.formats.parsing import Cursor, format_decimal, refusal
+from glasslog_lab.formats.safe_yaml import load_yaml, split_front_matter
 from glasslog_lab.locations import Where
 
 _RELATIONS = ("finetune", "adapter", "merge", "quantized")
@@ -97,7 +97,7 @@ def write_card(model: Model, metrics: tuple[tuple[str, str, str], ...] = ()) -> 
         }
         for dataset, metric, value in metrics
     ]
-    front = keep_stated({
+    front = drop_empty({
         "license": model.license.lower() if model.license is not None else None,
         "base_model": [base.name for base in model.base_model if base.name is not None],
         "base_model_relation": model.base_model_relation if model.base_model_relation in _RELATIONS else None,
@@ -118,7 +118,7 @@ def write_card(model: Model, metrics: tuple[tuple[str, str, str], ...] = ()) -> 
 def _number(value: str) -> float | str:
     """Return a decimal as a float if YAML 1.1 and 1.2 both read it back exactly, otherwise as a string."""
     number = float(value)
-    return number if show_decimal(number) == show_decimal(value) and "e" not in repr(number) else value
+    return number if format_decimal(number) == format_decimal(value) and "e" not in repr(number) else value
 
 
 def _is_of_dataset(top: Cursor) -> bool:
@@ -161,7 +161,7 @@ def _read_index(top: Cursor, model: ModelFacts) -> tuple[tuple[EvaluationFacts, 
         for result in entry.list("results"):
             dataset, task = result.need("dataset"), result.get("task")
             for metric in result.list("metrics"):
-                value = show_decimal(metric.need("value").value)
+                value = format_decimal(metric.need("value").value)
                 if value is None:
                     notes.append(f"{metric.path}: the value is not a single number")
                     continue

@@ -9,15 +9,15 @@ from pathlib import PurePosixPath
 
 from glasslog.predicates.model import Model
 from glasslog.predicates.values import TENSORS
-from glasslog_lab.formats.bill import hex_digests
-from glasslog_lab.formats.facts import Imported, ModelFacts, Reference
-from glasslog_lab.formats.reading import WEAK_DIGESTS, refusal
+from glasslog_lab.formats.bom import hex_digests
+from glasslog_lab.formats.import_result import Imported, ModelFacts, Reference
+from glasslog_lab.formats.parsing import WEAK_DIGESTS, refusal
 
 _FIND_OUT = "find out which is wrong before attesting; the document may describe another model"
 _WEIGHTS = (".safetensors", ".gguf", ".bin", ".pt", ".pth", ".onnx", ".ckpt", ".keras", ".h5", ".msgpack", ".npz")
 
 
-class Tie(Enum):
+class Link(Enum):
     """The evidence that links a document's model to the local model."""
 
     DIGEST = "a digest"
@@ -26,15 +26,15 @@ class Tie(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Match:
+class ModelMatch:
     """The document's model that corresponds to the local one; ``why`` explains a missing link."""
 
     facts: ModelFacts
-    tie: Tie
+    tie: Link
     why: str = ""
 
 
-def find_model(imported: Imported, measured: Model) -> Match:
+def find_model(imported: Imported, measured: Model) -> ModelMatch:
     """Find the local model among the models that a document describes.
 
     Raises:
@@ -50,9 +50,9 @@ def find_model(imported: Imported, measured: Model) -> Match:
     if wrong := find_contradiction(measured, chosen):
         raise refusal("IMPORT-13", where, wrong, _FIND_OUT)
     if tied is not None or _is_part(imported, measured):
-        return Match(chosen, Tie.DIGEST)
+        return ModelMatch(chosen, Link.DIGEST)
     why = _find_difference(measured, chosen)
-    return Match(chosen, Tie.NAME) if why is None else Match(chosen, Tie.NOTHING, why)
+    return ModelMatch(chosen, Link.NAME) if why is None else ModelMatch(chosen, Link.NOTHING, why)
 
 
 def _find_difference(measured: Model, facts: ModelFacts) -> str | None:

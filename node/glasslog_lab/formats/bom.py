@@ -1,0 +1,226 @@
+"""Collect attestations into a bill of materials (BOM), the input of all exporters (M15).
+
+Also check that they describe the same model: true attestations that are combined wrongly make a false document.
+
+Check that exported attestations describe the same model (M15).
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from hashlib import sha256
+from typing import Any
+from uuid import NAMESPACE_URL, uuid5
+
+from glasslog.errors import DecodeError
+from glasslog.predicates.base import Subject, list_subjects, statement_id
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.model import Model, RecordedState
+from glasslog.predicates.registry import read_statement
+from glasslog.predicates.release import Release
+from glasslog.predicates.training import TrainingRun, TrainingSegment
+from glasslog.predicates.values import HEAD, STATEMENT, TENSORS, Resource
+from glasslog.statement import Statement
+from glasslog_host.errors import OperatingError
+
+
+@dataclass(frozen=True, slots=True)
+class Bom:
+    """Attestations grouped by type, each as a pair of subjects and predicate.
+
+    ``identity`` is a hash of all attestation IDs. ``known`` lists, by type and in the same order, the digests that can
+    refer to each attestation: those of its subjects, and its ID (V5).
+    """
+
+    models: tuple[tuple[tuple[Subject, ...], Model], ...]
+    datasets: tuple[tuple[tuple[Subject, ...], Dataset], ...]
+    runs: tuple[tuple[tuple[Subject, ...], TrainingRun], ...]
+    evaluations: tuple[tuple[tuple[Subject, ...], Evaluation], ...]
+    releases: tuple[tuple[tuple[Subject, ...], Release], ...]
+    segments: tuple[tuple[tuple[Subject, ...], TrainingSegment], ...]
+    identity: bytes
+    known: Mapping[type[object], Sequence[frozenset[tuple[str, str]]]]
+
+    def uuid(self) -> str:
+        """Return a version 5 UUID that depends only on the set of attestations."""
+        return str(uuid5(NAMESPACE_URL, f"urn:glasslog:bill:{self.identity.hex()}"))
+
+    def need_model(self) -> tuple[tuple[Subject, ...], Model]:
+        """Return the only model, or raise OperatingError EXPORT-01 if there is none or several."""
+        if len(self.models) != 1:
+            raise OperatingError("EXPORT-01", f"exactly one model attestation is needed, got {len(self.models)}")
+        return self.models[0]
+
+
+def collect_bom(statements: Iterable[Statement]) -> Bom:
+    """Group attestations by predicate type, ignoring types that cannot be exported.
+
+    Raises:
+        OperatingError: EXPORT-01 if a glasslog predicate is malformed or nothing can be exported.
+    """
+    found = defaultdict[type[object], list[Any]](list)  # pairs of subjects and predicate
+    known = defaultdict[type[object], list[frozenset[tuple[str, str]]]](list)
+    identities = list[bytes]()
+    for statement in statements:
+        try:
+            predicate = read_statement(statement)
+            identities.append(statement_id(statement))
+        except DecodeError as error:
+            fact = f"an attestation cannot be read: {error.code} {error.fact}"
+            raise OperatingError("EXPORT-01", fact) from error
+        if predicate is not None:
+            subjects = tuple(list_subjects(statement))
+            found[type(predicate)].append((subjects, predicate))
+            digests = {pair for subject in subjects for pair in hex_digests(subject.digest).items()}
+            known[type(predicate)].append(frozenset({*digests, (STATEMENT, identities[-1].hex())}))
+    identity = sha256(b"".join(sorted(identities))).digest()
+    bom = Bom(
+        models=tuple(found[Model]), datasets=tuple(found[Dataset]), runs=tuple(found[TrainingRun]),
+        evaluations=tuple(found[Evaluation]), releases=tuple(found[Release]), segments=tuple(found[TrainingSegment]),
+        identity=identity, known=known,
+    )  # fmt: skip
+    if not (bom.models or bom.datasets or bom.runs or bom.evaluations or bom.releases):
+        raise OperatingError("EXPORT-01", "no model, dataset, run, evaluation or release attestation was given")
+    return bom
+
+
+def hex_digests(digests: Mapping[str, bytes | str] | None) -> dict[str, str]:
+    """Return a digest set with hexadecimal values."""
+    return {name: value.hex() if isinstance(value, bytes) else value for name, value in (digests or {}).items()}
+
+
+def drop_empty(fields: Mapping[str, object | None]) -> dict[str, object]:
+    """Return the fields whose value is not None, an empty list or an empty object."""
+    return {name: value for name, value in fields.items() if value not in (None, [], {})}
+
+
+def slug(text: str) -> str:
+    """Reduce a name to letters, digits, dots and hyphens, for use in an identifier."""
+    return re.sub("[^A-Za-z0-9.-]+", "-", text).strip("-.") or "unnamed"
+
+
+def find_dataset(bom: Bom, resource: Resource) -> int | None:
+    """Return the index of the dataset that shares a digest with the resource, or None."""
+    digests = set(hex_digests(resource.digest).items())
+    return next((number for number, known in enumerate(bom.known.get(Dataset, ())) if known & digests), None)
+
+
+def name_dataset(bom: Bom, resource: Resource) -> str:
+    """Return a dataset's display name: from the reference, else from its attestation, else its URI."""
+    number = find_dataset(bom, resource)
+    own = None if number is None else bom.datasets[number][1].name
+    return resource.name or own or resource.uri or "unnamed"
+
+
+def list_trained_on(bom: Bom) -> set[int]:
+    """Return the indexes of the datasets that the training runs use."""
+    found = (find_dataset(bom, dataset) for _, run in bom.runs for dataset in run.datasets)
+    return {number for number in found if number is not None}
+
+
+def list_tested_on(bom: Bom) -> set[int]:
+    """Return the indexes of the datasets that the evaluations use."""
+    found = (find_dataset(bom, evaluation.dataset) for _, evaluation in bom.evaluations)
+    return {number for number in found if number is not None}
+
+
+def check_bom(bom: Bom) -> list[str]:
+    """Check that all runs, evaluations and releases belong to the model; return warnings about unused datasets.
+
+    Evaluations and releases are matched by their subjects' digests.
+
+    Raises:
+        OperatingError: EXPORT-01 unless there is exactly one model; EXPORT-06 if an attestation is unrelated to it.
+    """
+    subjects, model = bom.need_model()
+    known = bom.known[Model][0] | {pair for file in model.files for pair in hex_digests(file.digest).items()}
+    joined: list[tuple[str, Sequence[Subject], Mapping[str, bytes | str] | None]] = [
+        (f"evaluation of {claim.metric}", about, None) for about, claim in bom.evaluations
+    ]
+    joined += [(f"release {claim.purl}", about, claim.model.digest) for about, claim in bom.releases]
+    for what, about, named in joined:
+        digests = {
+            pair for digest in (*(subject.digest for subject in about), named) for pair in hex_digests(digest).items()
+        }
+        if not digests & known:
+            fact = f"the {what} is for {_show_subject(about)}, but {model.name!r} is {_show_subject(subjects)}"
+            raise OperatingError("EXPORT-06", fact, "omit it, or pass the attestation of the model that it is about")
+    for run in bom.runs:
+        require_outputs(bom, run)
+    return list(_warn_unused(bom, model))
+
+
+def require_outputs(bom: Bom, attested: tuple[tuple[Subject, ...], TrainingRun]) -> list[Subject]:
+    """Return the subjects of all models, after checking that the training run produced each of them.
+
+    A model belongs to a run if its weights are a final or recorded state of the run, or if a release says so.
+
+    Raises:
+        OperatingError: EXPORT-06 if nothing links a model to the run.
+    """
+    named, run = attested
+    heads = {subject.digest[HEAD] for subject in named if HEAD in subject.digest}
+    segments = [part for _, part in bom.segments if part.run.digest.get(HEAD) in heads]
+    ends = [root for part in segments if part.params_root and (root := part.params_root.digest.get(TENSORS))]
+    for (subjects, model), known in zip(bom.models, bom.known[Model], strict=True):
+        root = next((subject.digest[TENSORS] for subject in subjects if TENSORS in subject.digest), None)
+        states = [state for state in model.recorded if state.run.digest.get(HEAD) in heads]
+        made_from = {root, *(base.digest.get(TENSORS) for base in model.base_model if base.digest and model.operations)}
+        is_stated = any(_may_reach(segments, ends, state) for state in states) or _is_released(bom, known, heads)
+        if not made_from & set(ends) and not is_stated:
+            shown = "no content root" if root is None else f"the content root {_show(root)}"
+            came = f"ended at {_show(ends[-1])}" if ends else "has no attested final weights"
+            step = "pass the run's own model, attested with --run, and everything that `attest run` wrote"
+            raise OperatingError("EXPORT-06", f"{model.name!r} has {shown}; the run {run.name!r} {came}", step)
+    return [subject for subjects, _ in bom.models for subject in subjects]
+
+
+def _may_reach(segments: Sequence[TrainingSegment], ends: Sequence[bytes | str], state: RecordedState) -> bool:
+    """Return whether a segment ends at the recorded state or spans its step, or no segment was given."""
+    is_inside = any(part.first_step <= state.step < part.last_step for part in segments)
+    return is_inside or not segments or state.params_root.digest.get(TENSORS) in ends
+
+
+def _is_released(bom: Bom, known: frozenset[tuple[str, str]], heads: set[bytes | str]) -> bool:
+    """Return whether a release of the model names the training run."""
+    return any(
+        {(HEAD, _show(head)) for head in heads}
+        & {pair for run in release.runs for pair in hex_digests(run.digest).items()}
+        for about, release in bom.releases
+        if known & {pair for subject in about for pair in hex_digests(subject.digest).items()}
+    )
+
+
+def _warn_unused(bom: Bom, model: Model) -> Iterator[str]:
+    """Yield a warning for each dataset that no run or evaluation uses, directly or through a derived dataset.
+
+    Raises:
+        OperatingError: EXPORT-06 if there is such a dataset and a run lists other datasets.
+    """
+    reached = list_trained_on(bom) | list_tested_on(bom)
+    waiting = list(reached)
+    while waiting:
+        for source in bom.datasets[waiting.pop()][1].derived_from:
+            if (number := find_dataset(bom, source)) is not None and number not in reached:
+                reached.add(number)
+                waiting.append(number)
+    unused = [dataset.name for number, (_, dataset) in enumerate(bom.datasets) if number not in reached]
+    run = next((run for _, run in bom.runs if run.datasets), None)
+    if unused and run is not None:
+        fact = f"no run or evaluation names the dataset {unused[0]!r}; the run {run.name!r} names others"
+        raise OperatingError("EXPORT-06", fact)
+    for name in unused:
+        yield f"{name!r} is only listed: no run or evaluation says that {model.name!r} used it"
+
+
+def _show_subject(subjects: Sequence[Subject]) -> str:
+    algorithm, digest = next(iter(hex_digests(subjects[0].digest).items()))
+    return f"{algorithm}:{digest}"
+
+
+def _show(digest: bytes | str) -> str:
+    return digest if isinstance(digest, str) else digest.hex()
