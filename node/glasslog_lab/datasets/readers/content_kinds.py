@@ -28,15 +28,20 @@ _DOCUMENT = re.compile(
 )
 _ENCODED = re.compile(
     r"""[\ufeff\s]*+(?:
-      (?P<tokens>[\[(\s]*+(?:-?\d++[\s,;\[\]()]++){3,}+(?:-?\d*+)[\s\])]*+\Z
-        | (?:\S{1,40}+\ ){0,3}?[▁Ġ]\w | (?:\S{1,40}+\ ){0,20}?(?:\S{3,42}+(?<=@@)\ |\#\#(?<=\w\ \#\#)\w)
-        | [^\n]++(?:(?<=\w\ \.)|(?<=\w\ \.\s))\s*+\Z)
+      (?P<tokens>[\[(\s]*+(?:-?\d++[\s,;\[\]()]++){3,}+(?:-?\d*+)[\s\])]*+\Z)
     | (?P<structured>(?:\[\s*+)*+\{\s*+["'}] | \[\s*+["'] | [\[\]{},\s]++\Z | WARC/\d
         | [\[(]\d++,\ ?["'] | \(' | b["'] | \S{1,40}+\s\{" | __label__ | INSERT\ INTO\s
         | "(?:[^"\\\n]|\\.)*+"\s*+(?::|,?\s*+\Z|(?<=\n)"|,"))
     | (?P<document><(?:[?!]|/?[A-Za-z][\w:-]*+(?:\s[^<>]*+)?/?>))
     | (?P<binary>(?:data:[^\s,]++,)?(?=[^\sA-Za-z]*+[A-Za-z])(?:[A-Za-z0-9+/=_-]{40,}+\s*+)++\Z)
     )""",
+    re.VERBOSE,
+)
+# Tokenised text: subword markers among the first words, or one line whose full stop is set apart.
+_TOKENISED = re.compile(
+    r"""[\ufeff\s]*+(?:
+      (?:\S{1,40}+\ ){0,3}?[▁Ġ]\w | (?:\S{1,40}+\ ){0,20}?(?:\S{3,42}+(?<=@@)\ |\#\#(?<=\w\ \#\#)\w)
+    | [^\n]++(?:(?<=\w\ \.)|(?<=\w\ \.\s))\s*+\Z)""",
     re.VERBOSE,
 )
 _TABLE_NAME = re.compile(r"\.(?:csv|tsv|psv|jsonl?|ndjson|ya?ml)(?:\.[a-z0-9]{2,5})?\Z", re.IGNORECASE)
@@ -48,23 +53,27 @@ _TABLE_ROW = re.compile(r"[^\t\n]++\t\s*+\S|[^\s|]++\|\S|[\w-]++,[^\s\d]")
 _TOKEN_ROW = re.compile(r"(?:\d++|(?:\S++\s++)+?(?:O|[BI]-\w++))\s*+\Z")  # an id alone, or a word with CoNLL's tags
 
 
-def classify_file(name: str, head: bytes, size: int) -> set[ContentKind]:
-    """Return the content kind of a file or archive member that is one record; no kind if it is empty."""
+def classify_file(name: str, head: bytes, size: int, *, is_sure_text: bool = False) -> set[ContentKind]:
+    """Return the content kind of a file or archive member that is one record; no kind if it is empty.
+
+    ``is_sure_text`` says that ``is_text`` is already known to be true of the head.
+    """
     if not (head := head[:HEAD_BYTES]):
         return set()
     if _MEDIA.match(head):
         return {"media"}
     if _DOCUMENT.match(head):
         return {"document"}
-    if not is_text(head):
+    if not (is_sure_text or is_text(head)):
         return {"binary"}
     text = head.decode(errors="ignore")
-    if _TABLE_NAME.search(name) or (b"\t" in head and _is_mostly(_TABLE_ROW, text.split("\n", 9)[:9])):
+    if _TABLE_NAME.search(name) or ("\t" in text and _is_mostly(_TABLE_ROW, text.split("\n", 9)[:9])):
         return {"structured"}
     if (kind := _classify_text(text)) != "text":
         return {kind}
-    is_split = "\n" in text.strip() and _SPLIT_NAME.search(name) is not None
-    return {"collection" if is_split or size > TEXT_BYTES_MAX or _DOCUMENT_SEPARATOR in text else "text"}
+    is_split = "\n" in text and "\n" in text.strip() and _SPLIT_NAME.search(name) is not None
+    is_joined = "|" in text and _DOCUMENT_SEPARATOR in text  # one character is found much faster than several
+    return {"collection" if is_split or is_joined or size > TEXT_BYTES_MAX else "text"}
 
 
 def classify_lines(name: str, lines: Sequence[Meaning]) -> set[ContentKind]:
@@ -113,6 +122,11 @@ def classify_values(values: Iterable[Meaning]) -> set[ContentKind]:
 
 
 def _classify_text(text: str) -> ContentKind:
-    found = _ENCODED.match(text)
+    # The pattern is slow on prose, so first look for the characters without which it cannot match.
+    may_be_tokenised = "@" in text or "#" in text or "▁" in text or "Ġ" in text or text.rstrip().endswith(" .")
+    if may_be_tokenised and _TOKENISED.match(text):
+        return "tokens"
+    if (found := _ENCODED.match(text)) is None:
+        return "text"
     kinds: tuple[ContentKind, ...] = ("tokens", "structured", "document", "binary")
-    return "text" if found is None else next(kind for kind in kinds if found[kind] is not None)
+    return next(kind for kind in kinds if found[kind] is not None)

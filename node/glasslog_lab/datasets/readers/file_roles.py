@@ -11,8 +11,9 @@ from collections.abc import Iterable, Sequence
 from enum import Enum, auto
 from functools import lru_cache
 from os.path import commonpath
-from pathlib import PurePosixPath
 from urllib.parse import unquote
+
+from glasslog_lab.file_names import split_suffix
 
 
 class FileRole(Enum):
@@ -65,6 +66,7 @@ _ROWS = re.compile(r".*\.(?:arrow|csv|feather|jsonl|ndjson|parquet|tsv)(?:\.[a-z
 _BESIDE_ROWS = {
     ".bib", ".cff", ".cfg", ".ipynb", ".lock", ".md", ".pdf", ".py", ".rst", ".sh", ".toml", ".yaml", ".yml",
 }  # fmt: skip
+_HIDDEN = re.compile(r"/\.[^/]")
 _DESCRIBES_FILES = re.compile(r"metadata\.(?:csv|jsonl|parquet)", re.IGNORECASE)  # the ImageFolder convention
 _FOLDERS_KEPT = 1_024  # files of one folder come in sequence, so a small cache is enough
 _HIVE_NULL = "__HIVE_DEFAULT_PARTITION__"
@@ -128,8 +130,7 @@ def find_top(names: Iterable[str]) -> str:
 
 def is_beside_rows(name: str) -> bool:
     """Return whether a file next to data files is auxiliary: a script, document, setting or hidden file."""
-    path = PurePosixPath(name)
-    return path.suffix.lower() in _BESIDE_ROWS or any(part.startswith(".") for part in path.parts)
+    return split_suffix(name)[1] in _BESIDE_ROWS or _HIDDEN.search(f"/{name}") is not None
 
 
 def describes_files(name: str) -> bool:

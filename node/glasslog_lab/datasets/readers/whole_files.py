@@ -11,13 +11,19 @@ from mimetypes import guess_type
 from glasslog_lab.datasets.chunks import DigestOptions, RecordDigests, insert_digests, key_records
 from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
 from glasslog_lab.datasets.readers.content_kinds import classify_file
-from glasslog_lab.datasets.readers.magic_bytes import HEAD_BYTES, identify_error_page, identify_format, is_text
+from glasslog_lab.datasets.readers.magic_bytes import (
+    HEAD_BYTES,
+    DetectedFormat,
+    identify_error_page,
+    identify_format,
+    is_text,
+)
 from glasslog_lab.datasets.readers.source_files import SourceFile, split_compression
 from glasslog_lab.datasets.record import TEXT_BYTES_MAX, Record, read_bytes, read_sample
 from glasslog_lab.datasets.record_schema import SHAPES_MAX, ShapeCollector
 from glasslog_lab.datasets.software import has_native_extension
-from glasslog_lab.unfetched import recognise_pointer
-from glasslog_lab.walking import read_small_file
+from glasslog_lab.file_listing import read_small_file
+from glasslog_lab.placeholder_files import recognise_pointer
 
 CONTENT_BYTES_MAX = TEXT_BYTES_MAX  # per file: up to this size no content causes an error
 
@@ -102,11 +108,12 @@ def describe_small_files(
         digests, texts = describe_files(contents, HEAD_BYTES)
     else:
         digests, texts = [sha256(data).digest() for data in contents], bytes(len(contents))
-    for name, data in zip(names, contents, strict=True):
-        notes.contents |= classify_file(name, data, len(data))
-    if _is_noted(options):
-        for name, data, is_sure_text in zip(names, contents, texts, strict=True):
-            notes.add(_describe_whole(name, data[:HEAD_BYTES], is_sure_text=is_sure_text == 1), name)
+    is_noted = _is_noted(options)
+    for name, data, is_sure_text in zip(names, contents, map(bool, texts), strict=True):
+        head = data[:HEAD_BYTES]
+        notes.contents |= classify_file(name, head, len(data), is_sure_text=is_sure_text)
+        if is_noted:
+            notes.add(_describe_whole(name, head, is_sure_text=is_sure_text), name)
     return digests
 
 
@@ -124,19 +131,25 @@ def _describe_whole(name: str, head: bytes, *, is_sure_text: bool = False) -> st
     if not head:
         return "empty, and one record"
     stem, dot, suffixes = name.rpartition("/")[2].partition(".")
-    is_compressed, kind = _classify_name(f"x{dot}{suffixes}" if stem and ":" not in name else name)
+    is_compressed, found, is_page_suspect, is_image = _classify_name(
+        f"x{dot}{suffixes}" if stem and ":" not in name else name
+    )
     if is_compressed:
         return "compressed, and taken as one record; --format lines reads the lines in it"
-    if (found := identify_format(name, head)) is not None and found.holds_rows:
+    if not is_sure_text:  # text has no magic bytes
+        found = identify_format(name, head)
+    if found is not None and found.holds_rows:
         return f"{found.what}, and one record; for what is in it, {found.step}"
-    if kind and not kind.startswith("text/") and (page := identify_error_page(name, head)) is not None:
+    if is_page_suspect and (page := identify_error_page(name, head)) is not None:
         return f"{page.what}; it is one record all the same"
-    if not kind.startswith("image/") and (is_sure_text or is_text(head)):
+    if not is_image and (is_sure_text or is_text(head)):
         return "the whole file is one record; --format lines makes each of its lines one"
     return "the whole file is one record"
 
 
 @lru_cache(1_024)
-def _classify_name(name: str) -> tuple[bool, str]:
-    """Return whether a file is compressed, and its media type, from its suffixes."""
-    return split_compression(name)[1] != "", guess_type(name)[0] or ""
+def _classify_name(name: str) -> tuple[bool, DetectedFormat | None, bool, bool]:
+    """Return what a file's suffixes indicate: compression, a format, a media type other than text, and an image."""
+    kind = guess_type(name)[0] or "text/"
+    is_compressed = split_compression(name)[1] != ""
+    return is_compressed, identify_format(name, b""), not kind.startswith("text/"), kind.startswith("image/")

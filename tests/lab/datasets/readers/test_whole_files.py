@@ -16,8 +16,9 @@ from glasslog_lab.datasets.chunks import DigestOptions, ParsedChunk
 from glasslog_lab.datasets.execution import scheduler
 from glasslog_lab.datasets.measure import measure_dataset
 from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
-from glasslog_lab.datasets.readers import format_detection, tar
+from glasslog_lab.datasets.readers import format_detection, magic_bytes, tar, whole_files
 from glasslog_lab.datasets.readers import format_detection as first_release
+from glasslog_lab.datasets.readers.content_kinds import classify_file
 from glasslog_lab.datasets.readers.magic_bytes import is_text
 from glasslog_lab.datasets.readers.source_files import ByteStream, list_sources
 from glasslog_lab.datasets.readers.whole_files import FilesChunk, SamplesChunk
@@ -150,3 +151,15 @@ def test_names_that_say_nothing_are_planned_as_if_each_was_asked(
     quick = plan(1), plan(2)
     monkeypatch.setattr(first_release, "may_hold_rows", lambda _: True)
     assert (plan(1), plan(2)) == quick
+
+
+@pytest.mark.parametrize("name", ["a.txt", "a.br", "a.png", "a.gz", "a"])
+def test_known_text_is_described_without_looking_for_magic_bytes(name: str) -> None:
+    for head in [b"prose", b"<html>", *(b"x" * at + magic + b" rest" for at, magic, _ in magic_bytes._KNOWN)]:
+        if is_text(head):
+            assert whole_files._describe_whole(name, head, is_sure_text=True) == whole_files._describe_whole(name, head)
+
+
+@pytest.mark.parametrize("text", ["▁the cat", "the Ġcat", "the kit@@ ten", "the kit ##ten", "the cat sat .\n"])
+def test_each_sign_of_tokenised_text_is_found(text: str) -> None:
+    assert classify_file("a.txt", text.encode(), len(text), is_sure_text=True) == {"tokens"}
