@@ -36,7 +36,7 @@ from glasslog.records import (
     verify_proof,
     walk,
 )
-from glasslog.records.tree import bit_of, first_difference, hash_node
+from glasslog.records.proof import bit_of, first_difference, hash_node
 from support.example_counts import few
 
 BLINDING = Blinding(bytes(range(32)))

@@ -11,18 +11,23 @@ from glasslog.records.digests import (
     start_record,
 )
 from glasslog.records.proof import (
+    EMPTY_TREE,
     PROOF_BYTES_MAX,
+    Branch,
     Exclusion,
     Inclusion,
     Placement,
     RecordProof,
+    Subtree,
     decode_proof,
     encode_proof,
+    fold,
+    hash_entry,
     order_root,
     records_root,
     verify_proof,
+    walk,
 )
-from glasslog.records.tree import EMPTY_TREE, Branch, Subtree, fold, hash_entry, walk
 
 __all__ = [
     "BUCKETS",

@@ -40,7 +40,7 @@ from glasslog.records import (
     verify_proof,
     walk,
 )
-from glasslog.records.tree import KEY_BITS, KEY_BYTES
+from glasslog.records.proof import KEY_BITS, KEY_BYTES
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.executors import Executor, InlineExecutor, Task, in_order
 from glasslog_lab.datasets.index import sorting

@@ -20,7 +20,7 @@ from pathlib import Path
 from struct import iter_unpack
 from typing import BinaryIO, NamedTuple
 
-from glasslog.records.tree import KEY_BYTES
+from glasslog.records.proof import KEY_BYTES
 from glasslog_host.executors import Executor, in_order
 from glasslog_host.files import cannot_read, cannot_write
 from glasslog_lab.datasets.readers.source_files import MAKE_ROOM

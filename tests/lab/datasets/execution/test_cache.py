@@ -20,7 +20,7 @@ from glasslog_cli.__main__ import run as run_command
 from glasslog_lab import cache as cache_module
 from glasslog_lab import file_listing
 from glasslog_lab.cache import Cache
-from glasslog_lab.datasets.execution import cache
+from glasslog_lab.datasets import measure
 from glasslog_lab.datasets.index import index_file as index_module
 from glasslog_lab.datasets.index.index_file import RecordsIndex
 from glasslog_lab.datasets.measure import DatasetMeasurement, ExecutionOptions, measure_dataset
@@ -32,8 +32,8 @@ from support.chunked_datasets import blind
 def data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A data set that counts as large, and as written long ago."""
     monkeypatch.setattr(cache_module, "SETTLED_NS", 0)
-    monkeypatch.setattr(cache, "KEPT_BYTES_MIN", 0)
-    monkeypatch.setattr(cache, "list_trusted_devices", lambda: {tmp_path.stat().st_dev})
+    monkeypatch.setattr(measure, "KEPT_BYTES_MIN", 0)
+    monkeypatch.setattr(measure, "list_trusted_devices", lambda: {tmp_path.stat().st_dev})
     folder = tmp_path / "data"
     monkeypatch.setattr(file_listing, "_BATCH_FILES", 2)
     (folder / "below").mkdir(parents=True)
@@ -56,7 +56,7 @@ def run(data: Path, **how: Any) -> tuple[DatasetMeasurement, bool]:
 
 def test_files_on_an_untrusted_file_system_are_always_read(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert [run(data)[1], run(data)[1]] == [True, False]
-    monkeypatch.setattr(cache, "list_trusted_devices", set[int])
+    monkeypatch.setattr(measure, "list_trusted_devices", set[int])
     assert [run(data)[1], run(data)[1]] == [True, True]
 
 
