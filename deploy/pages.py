@@ -30,7 +30,7 @@ with `?` may be left out. A member that is not here is carried and means nothing
 ERRORS_HEAD = """# Codes of errors
 
 This page says what the code in a message means, such as `FILE-01`, and what to do next.
-You need it if a message alone does not help; `glasslog errors FILE-01` prints the same.
+You need it if a message alone does not help; `glasslog help errors FILE-01` prints the same.
 A message may give a better next step than this page, since it knows your files and names.
 """
 

@@ -35,27 +35,27 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} is not ready"
-          next: "Read glasslog status."
+          next: "Read glasslog node status."
       - alert: GlasslogNotVoting
         expr: glasslog_voting == 0
         for: 15m
         labels: {severity: page}
         annotations:
           summary: "The validator {{ $labels.instance }} does not vote"
-          next: "Read glasslog status, and after lost state glasslog node recover. Mend it soon: one more that fails may stop the log."
+          next: "Read glasslog node status, and after lost state glasslog node recover. Mend it soon: one more that fails may stop the log."
       - alert: GlasslogNoSpareValidator
         expr: glasslog_validators_spare < 1
         for: 15m
         labels: {severity: page}
         annotations:
           summary: "One more validator that fails stops the log, or too many failed already"
-          next: "glasslog status names those that are missing: call their institutes."
+          next: "glasslog node status names those that are missing: call their institutes."
       - alert: GlasslogStandstill
         expr: glasslog_standstill_seconds > 60
         labels: {severity: page}
         annotations:
           summary: "Submissions do not become final at {{ $labels.instance }}"
-          next: "Read glasslog status."
+          next: "Read glasslog node status."
       - alert: GlasslogStuckBehind
         expr: glasslog_lag_heights > 0 and delta(glasslog_finalized_height[10m]) == 0
         for: 10m

@@ -1,16 +1,18 @@
-"""Settings of the whole suite: Hypothesis profiles, the garbage collector, and which tests keep to one worker."""
+"""Suite-wide settings: Hypothesis profiles, garbage collection, the two tiers, and which worker runs a test."""
 
 from __future__ import annotations
 
 import gc
 import os
 from collections.abc import Generator
-from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
 from hypothesis import settings
 from hypothesis.internal.conjecture import providers
+
+from glasslog_trials import testnet
+from support.paths import TESTS
 
 # A deadline would test the machine's load. In CI the examples are the same every time; elsewhere they differ.
 settings.register_profile("default", deadline=None)
@@ -31,8 +33,22 @@ os.environ["XDG_CONFIG_HOME"] = CONFIGURATION.name
 for variable in ("CONTEXT", "NODE", "LOG", "POLICY", "TOKEN_FILE", "SPOOL"):
     os.environ.pop(f"GLASSLOG_{variable}", None)
 
-CHAOS = Path(__file__).parent / "system" / "chaos"
-YOUNG_OBJECTS = 10_000  # between two runs of the garbage collector; Python's own number is 700
+CHAOS = TESTS / "system" / "chaos"
+EXTENDED_FOLDERS = {TESTS / "system", TESTS / "explorer", TESTS / "trials"}
+PORTS_PER_WORKER = 4_000
+YOUNG_OBJECTS = 10_000  # allocations between two garbage collections; Python's default is 700
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--core", action="store_true", help="run only the unit tests and the core real-network tests")
+    parser.addoption("--extended", action="store_true", help="run only the tests that --core leaves out")
+
+
+def pytest_configure() -> None:
+    """Give each worker its own ports: a testnet's ports look free until its nodes start, and while they restart."""
+    if worker := os.environ.get("PYTEST_XDIST_WORKER"):
+        start = int(worker.removeprefix("gw")) * PORTS_PER_WORKER % len(testnet.PORTS)
+        testnet.PORTS = testnet.PORTS[start : start + PORTS_PER_WORKER]
 
 
 def pytest_unconfigure() -> None:
@@ -41,7 +57,7 @@ def pytest_unconfigure() -> None:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
-    """Modules and tests are half a million objects that stay: the garbage collector is not to look through them."""
+    """Hide the half a million long-lived objects of modules and tests from the garbage collector."""
     gc.disable()
     try:
         return (yield)
@@ -54,7 +70,7 @@ def pytest_collection() -> Generator[None, object, object]:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_teardown(item: pytest.Item) -> Generator[None]:
-    """What a test leaves to the garbage collector is collected while that test's filters of warnings hold."""
+    """Collect a test's garbage while its warning filters still apply."""
     try:
         return (yield)
     finally:
@@ -62,13 +78,33 @@ def pytest_runtest_teardown(item: pytest.Item) -> Generator[None]:
             gc.collect()
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Tests that start processes run one after another: on two cores they would starve one another.
+def starts_processes(item: pytest.Item) -> bool:
+    return (
+        bool(item.get_closest_marker("processes"))
+        or CHAOS in item.path.parents
+        or item.path.stem.endswith("_processes")
+    )
 
-    Of the others, those of one file keep to one worker: what they share is made once.
+
+def is_extended(item: pytest.Item) -> bool:
+    """Return whether a test is left to the second tier: system, browser and process tests, and those marked as slow."""
+    if item.get_closest_marker("core"):
+        return False
+    in_folder = not EXTENDED_FOLDERS.isdisjoint(item.path.parents)
+    return in_folder or starts_processes(item) or bool(item.get_closest_marker("extended"))
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Select the tier, and assign tests to workers.
+
+    Tests that start processes run one after another, because on two cores they would starve each other.
+    The other tests of a file stay on one worker, so that their shared fixtures are built once.
     """
+    if (extended := config.getoption("extended")) or config.getoption("core"):
+        config.hook.pytest_deselected(items=[item for item in items if is_extended(item) != extended])
+        items[:] = [item for item in items if is_extended(item) == extended]
     for item in items:
-        if item.get_closest_marker("processes") or CHAOS in item.path.parents or item.path.stem.endswith("_processes"):
+        if starts_processes(item):
             item.add_marker(pytest.mark.xdist_group("processes"))
         elif not item.get_closest_marker("xdist_group"):
             item.add_marker(pytest.mark.xdist_group(item.nodeid.partition("::")[0]))

@@ -35,7 +35,10 @@ from glasslog_lab.node_address import NodeAddress, find_node, format_node_comman
 from glasslog_lab.node_connection import ClientError, NodeConnection, unexpected_response
 from glasslog_lab.spool import BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX, Spool, Waiting, is_ours, pack
 
-__all__ = ["PATIENCE_SECONDS", "POLL_SECONDS", "Client", "ClientError", "Drained", "Receipt", "Run", "State", "Stream"]
+__all__ = [
+    "PATIENCE_SECONDS", "POLL_SECONDS", "ArtifactError", "Client", "ClientError", "Drained", "Receipt", "Run", "State",
+    "Stream",
+]  # fmt: skip
 
 ArtifactError = OperatingError  # the name in 0.1.0, which programs import from here
 

@@ -17,7 +17,8 @@ from urllib.request import urlopen
 import pytest
 
 from explorer.browser import Reader
-from support.readmes import ROOT, blocks
+from support.paths import ROOT
+from support.readmes import blocks
 
 QUESTIONS = ["What was it trained on?", "Under which licences?", "How good is it?", "Who else checked it?"]
 
@@ -78,7 +79,7 @@ def test_from_a_dropped_file_to_a_proof(reader: Reader, demo: tuple[str, Path], 
     (address, model), page = demo, reader.page
     reader.open(address)
     assert reader.drag(model) == "checked"
-    assert "Yes. This is “digits”, as lab-1.example entered it in the log." in reader.told
+    assert "Yes. This is “digits”, as lab-1.example attested it in the log." in reader.told
     reader.follow("What was it trained on, and under which licences?")
     assert page.locator(".answer h2").all_inner_texts() == QUESTIONS
     data, right, quality, checked = page.locator(".answer .says").all_inner_texts()

@@ -20,8 +20,7 @@ MODULES = (
 )  # fmt: skip
 # Modules of which only the documented names are promised.
 NAMES = {
-    "glasslog": ("publish", "verify", "attest_model", "attest_dataset", "assess", "audit"),
-    "glasslog_lab.datasets.options": ("ReadOptions",),
+    "glasslog": ("publish", "verify", "attest_model", "attest_dataset", "assess", "audit", "ReadOptions", "CsvOptions"),
     "glasslog_lab.watermark.huggingface": ("WatermarkProcessor",),
     "glasslog_lab.watermark.vllm": ("WatermarkProcessor",),
     "glasslog_lab.watermark.labels": ("ServingKey", "pick_candidate", "tabulate_choices"),
@@ -36,7 +35,8 @@ def describe_modules() -> dict[str, Any]:
     """Return each module's public names, and beside them what these hand out that is made elsewhere."""
     modules = {name: module for name in (*MODULES, *NAMES) if (module := _import(name)) is not None}
     promised = {name: dict(_list_public(module)) for name, module in modules.items()}
-    known = [one for names in promised.values() for one in names.values() if inspect.isclass(one)]
+    exported = [pair for names in promised.values() for pair in names.items()]
+    known = [value for name, value in exported if inspect.isclass(value) and value.__name__ == name]  # not aliases
     elsewhere = {type_ for one in known for type_ in _list_handed_out(one) if type_ not in known}
     value: dict[str, Any] = {
         module: {name: _describe(one) for name, one in names.items()} for module, names in promised.items()

@@ -12,7 +12,8 @@ import pytest
 
 from glasslog_trials.digits.perceptron import Perceptron
 from glasslog_trials.digits.weights_file import write_tensors
-from support.readmes import PATIENCE, ROOT, await_node, blocks, commands, run, start
+from support.paths import ROOT
+from support.readmes import PATIENCE, await_node, blocks, commands, run, start
 
 README = ROOT / "node" / "glasslog_lab" / "README.md"
 RUNS_ON = "glasslog testnet up net"

@@ -12,7 +12,8 @@ import pytest
 
 from glasslog_trials.digits.perceptron import Perceptron
 from glasslog_trials.digits.weights_file import write_tensors
-from support.readmes import PATIENCE, ROOT, await_node, blocks, commands, run, start
+from support.paths import ROOT
+from support.readmes import PATIENCE, await_node, blocks, commands, run, start
 
 README = ROOT / "README.md"
 NOT_HERE = {"deploy/run test": "this is it", "deploy/run demo --once": "explorer/test_journeys_processes.py runs it"}

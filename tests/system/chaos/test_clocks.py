@@ -20,9 +20,10 @@ from glasslog.timestamps import DATE_WITHIN_SECONDS, format_timestamp
 from glasslog_store.store import Store
 from glasslog_trials import testnet as testnets
 from glasslog_trials.fleet import Fleet
+from support.paths import ROOT
 from surface.stored import RELEASE
 from system.chaos.rig import PATIENCE, Node, found, glasslog, report, run, until, until_declared
-from system.chaos.world import CLOCK_FILE, ROOT, MixedFleet, compile_sources, copy_sources, faketime, set_clock
+from system.chaos.world import CLOCK_FILE, MixedFleet, compile_sources, copy_sources, faketime, set_clock
 
 DAY, HOUR = 86_400, 3_600
 BOUND_SECONDS = 13.0  # O3, for these views' first timers: 10 s, the timer, and what honest clocks differ by here

@@ -38,7 +38,8 @@ from glasslog.consensus.messages import (
     VoteKind,
 )
 from glasslog.consensus.replica import Replica
-from system.formal.tool import SPECS, relative
+from support.paths import SPECS
+from system.formal.tool import relative
 from system.simulation.cluster import Cluster, MakeReplica
 from system.simulation.invariants import Violation
 from system.simulation.swarm import Swarm

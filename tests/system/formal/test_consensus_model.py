@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from system.formal.tool import SPECS, Quint, write_module
+from support.paths import SPECS
+from system.formal.tool import Quint, write_module
 
 pytestmark = pytest.mark.xdist_group("quint")  # one process checks them all
 SAMPLES = float(os.environ.get("GLASSLOG_FORMAL_SAMPLES", "1"))  # times as many: for long runs

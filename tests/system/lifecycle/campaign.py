@@ -18,10 +18,11 @@ from pathlib import Path
 import trio
 
 from glasslog_store.store import Store
+from support.paths import ROOT
 from system.chaos.campaign import write_report
 from system.chaos.rig import Load, check_exactly_once, settle
 from system.chaos.test_clocks import unpack_release
-from system.chaos.world import ROOT, copy_sources
+from system.chaos.world import copy_sources
 from system.lifecycle.chapters import CHAPTERS, begin, found
 from system.lifecycle.door import LAB, PAUSE_SECONDS_MAX
 from system.lifecycle.life import Life

@@ -21,9 +21,10 @@ from pathlib import Path
 from statistics import median
 from types import FrameType
 
+from support.paths import ROOT
 from system.mutants.catalogue.everything import MUTANTS
 from system.mutants.mutant import Mutant
-from system.mutants.planting import ROOT, copy_core, plant
+from system.mutants.planting import copy_core, plant
 
 SEEDS = 200  # a mutant that outlives them is a survivor
 WORKERS = 2

@@ -18,6 +18,7 @@ import trio
 
 from glasslog_store.store import Store
 from glasslog_trials.testnet import Testnet, load_testnet, new_testnet
+from support.paths import ROOT
 from system.chaos.campaign import write_report
 from system.chaos.rig import (
     PATIENCE,
@@ -31,7 +32,7 @@ from system.chaos.rig import (
     wait_for_growth,
 )
 from system.chaos.test_clocks import DAY, running, unpack_release
-from system.chaos.world import ROOT, MixedFleet, copy_sources, faketime, set_clock
+from system.chaos.world import MixedFleet, copy_sources, faketime, set_clock
 from system.runbooks.machine import NEW, OLD
 from system.runbooks.plots import DAYS_AWAY, PLOTS, follow_alone
 from system.runbooks.runbook import list_drills

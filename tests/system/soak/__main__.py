@@ -11,9 +11,10 @@ from typing import Annotated
 import typer
 from rich.console import Console
 
+from support.paths import ROOT
 from system.soak import report
 from system.soak.compiled import SEEDS_COMPARED, CompilationError, compiled_core
-from system.soak.parts import PARTS, ROOT, Outcome, Part, run_part
+from system.soak.parts import PARTS, Outcome, Part, run_part
 
 _NAMES = [part.name for part in PARTS]
 _err = Console(stderr=True, highlight=False)

@@ -11,7 +11,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from system.soak.parts import PARTS, ROOT, Outcome
+from support.paths import ROOT
+from system.soak.parts import PARTS, Outcome
 
 
 @dataclass(frozen=True)
