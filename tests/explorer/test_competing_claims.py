@@ -16,7 +16,7 @@ from support.claims_ledger import Story, root
 pytestmark = pytest.mark.xdist_group("browser")
 FIRST, SECOND, THIRD = AUTHORS.values()
 SHARED, DESCENDANT = (f"model/{root(label).hex()}" for label in "WD")
-ORDER = "The log shows who entered these weights first, not who made them."
+ORDER = "The log shows who attested these weights first, not who made them."
 
 
 @pytest.fixture(scope="module")
@@ -48,7 +48,7 @@ def test_a_reader_selects_a_claim_and_can_link_to_it(reader: Reader, contested: 
     assert ("“gpt2” is under MIT" in below, "Aurora" in below, "Warnings" in below) == (True, False, False)
     assert f"--publisher {SECOND}" in (reader.page.locator("main").text_content() or "")
     reader.go(f"{SHARED}/nobody.example")
-    assert ("nobody.example has not entered this" in reader.told, "trained on?" in reader.told) == (True, False)
+    assert ("nobody.example has not attested this" in reader.told, "trained on?" in reader.told) == (True, False)
     assert reader.page.locator(".claims h3").count() == 3
 
 

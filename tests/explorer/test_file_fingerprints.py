@@ -114,7 +114,7 @@ class Case:
 
 def read_links(found: Any) -> dict[int, list[str]]:
     return {
-        link["indices"][0]: [text for name, text in [link["said"], *link["more"]] if name != "imprint.lead"]
+        link["indices"][0]: [text for name, text in [link["said"], *link["more"]] if name != "fingerprint.lead"]
         for link in found["links"]
     }
 
@@ -240,7 +240,7 @@ def test_the_page_says_what_model_match_says(cases: dict[str, tuple[Case, list[s
         roots = {one.index: one.root.hex() for one in case.list_logged()}
         for link in found["links"]:
             assert link["digest"] == roots[link["indices"][0]]
-            assert (link["said"][0] == "imprint.linked") == ("imprint.lead" in dict(link["more"]))
+            assert (link["said"][0] == "fingerprint.linked") == ("fingerprint.lead" in dict(link["more"]))
     assert " indicate a common origin with " in answers["what was learnt alone"]["links"][0]["said"][1]
     assert answers["a seed in common"]["links"][0]["indices"] == [0, 1]
 
@@ -327,7 +327,7 @@ def test_what_cannot_be_compared_is_told(tmp_path: Path) -> None:
         ["unreadable"],
     ]
     assert answers[0]["notes"][0][1].endswith("cannot be read as weights: F4, I32.")
-    assert answers[3]["described"][0] == "site.file.imprint.absent"
+    assert answers[3]["described"][0] == "site.file.fingerprint.absent"
     assert not any(one["links"] or one["compared"] for one in answers)
 
 

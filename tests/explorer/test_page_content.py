@@ -207,7 +207,7 @@ def test_first_answer_warns_of_withdrawals_by_the_author_alone(told: dict[str, T
     assert warn("opaque.bin") == [], "a stranger withdrew it"
     assert warn("aside") == [], "a result was withdrawn, and not the model"
     assert warn("other.bin") == [
-        f"{STRANGER} states that this file belongs to “shards”. The same content was also entered by {LAB}."
+        f"{STRANGER} states that this file belongs to “shards”. The same content was also attested by {LAB}."
     ]
 
 
@@ -303,7 +303,7 @@ def test_flood_hides_nothing_of_the_first_author_and_is_not_read(told: dict[str,
     assert (list_things(found)[0], found["warnings"], found["hasMore"]) == (("tuned", LAB, False), [], True)
     own, _ = found["competing"]["claims"]
     assert (own["thing"]["author"], list_said(own["withdrawals"])) == (LAB, ["as of 2027-03-01, reason: superseded"])
-    assert (page["same"]["says"], list_said(page["warnings"])) == (f"Yes. {LAB} entered them, as “tuned”.", [gone])
+    assert (page["same"]["says"], list_said(page["warnings"])) == (f"Yes. {LAB} attested them, as “tuned”.", [gone])
     assert all(one["says"].startswith((LAB, "“tuned” is under Apache-2.0")) for one in page["answers"][:3])
     assert page["isCut"]
     assert flooded.answers["model", root("tuned")]["entries"] < FLOOD / 2

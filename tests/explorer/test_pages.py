@@ -109,7 +109,7 @@ def test_a_digest_is_found_as_people_paste_it(reader: Reader, site: Host) -> Non
         f"SHA256 (a b) = {digits}",
     ):
         reader.search(typed)
-        assert f"This is the digest of “tuned”, as {LAB} entered it" in reader.told, typed
+        assert f"This is the digest of “tuned”, as {LAB} attested it" in reader.told, typed
     assert not [path for path in site.asked if digits[:8] in path.lower()], "no server is told"
     reader.search(digits[:16])
     assert "parts cannot be searched for" in reader.told

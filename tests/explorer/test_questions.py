@@ -48,7 +48,7 @@ def test_a_text_is_asked_for_and_the_answer_is_checked(
             answer = max(tmp_path.glob("*answer*"), key=lambda path: path.stat().st_mtime_ns)
             page.locator(".drop input").last.set_input_files(answer)
             expect(verdict).to_have_attribute("data-outcome", outcome)
-            expect(verdict).to_contain_text(f"About “poems”, as {LAB} entered it")
+            expect(verdict).to_contain_text(f"About “poems”, as {LAB} attested it")
         page.get_by_label("Your text").fill("The lamp is lit.")
         expect(verdict).to_have_count(0)
         page.locator(".drop input").last.set_input_files(answer)

@@ -22,7 +22,7 @@ from support.claims_ledger import Said, Step, Story, model, names, root, subject
 from support.graded_findings import EXAMINER, OF_WEIGHTS, graded
 from surface.outputs import run_command
 
-ORDER = "The log shows who entered these weights first, not who made them."
+ORDER = "The log shows who attested these weights first, not who made them."
 LOG = "--log log --policy policy"
 REPORT = "report log --policy policy --policy-source test --question Whose?"
 PUBLIC = root("public").hex()
@@ -94,7 +94,7 @@ def test_claims_stand_side_by_side_before_any_name(command: str) -> None:
     output = run_command(command)[1]
     rows = [[cell.strip() for cell in line.split("|")] for line in output.splitlines() if "|" in line]
     assert rows[:3] == [
-        ["Entered by", LAB, OTHER_LAB], ["Name", "Aurora", "gpt2"], ["Licence", "LicenseRef-Aurora", "MIT"],
+        ["Attested by", LAB, OTHER_LAB], ["Name", "Aurora", "gpt2"], ["Licence", "LicenseRef-Aurora", "MIT"],
     ]  # fmt: skip
     assert output.index(ORDER) < output.index("Contested: ") < output.index("Aurora")
     assert next(row[2] for row in rows if row[0] == "Withdrawal") == "none"
@@ -131,7 +131,7 @@ def test_weights_cited_through_two_authors_keep_each_name_and_withdrawal() -> No
     output, asked = assess("merged"), f"{root('merged').hex()} {LOG}"
     assert f"Its lineage cites “Aurora”, which {LAB} withdrew as of 2027-03-01. Reason: safety." in output
     (withdrawn,) = [line for line in output.splitlines() if "WITHDRAWN" in line]
-    assert f"model Aurora {PUBLIC[:16]}, logged by {LAB}" in withdrawn
+    assert f"model Aurora {PUBLIC[:16]}, attested by {LAB}" in withdrawn
     listed = json.loads(run_command(f"lineage {asked} --json")[1])["withdrawn_sources"]
     assert [(node["author"], node["name"]) for node in listed] == [(LAB, "Aurora")]
     for form in ("svg", "prov-json"):
@@ -147,7 +147,7 @@ def test_correction_keeps_its_author_first() -> None:
 
 def test_match_by_digest_is_marked_and_each_sentence_names_its_model() -> None:
     output = assess("matched")
-    assert f"was made from “s”. It cites no attestation; the digest matches “small”, entered by {OTHER_LAB}." in output
+    assert f"was made from “s”. It cites no attestation; the digest matches “small”, attested by {OTHER_LAB}." in output
     assert f"which {LAB} calls “s”, matched by digest: model small" in output
     assert f"{OTHER_LAB} says that “small” was distilled from “gpt2”." in output
 
@@ -162,9 +162,9 @@ def test_base_with_only_a_name_is_shown_in_every_format() -> None:
 
 def test_examiner_who_entered_a_suspect_is_not_its_owner_and_keeps_its_words() -> None:
     answers = assess("suspect").partition("\nlineage\n")[0]
-    assert f"{EXAMINER} entered them" in answers
+    assert f"{EXAMINER} attested them" in answers
     assert "“suspect” is linked with “the original”" in answers
-    assert f"{EXAMINER} itself entered the suspect that it tested." in answers
+    assert f"{EXAMINER} itself attested the suspect that it tested." in answers
 
 
 def test_drawing_and_prov_have_each_claim() -> None:
@@ -176,7 +176,7 @@ def test_drawing_and_prov_have_each_claim() -> None:
         (each["prov:label"], each["prov:agent"], each["glasslog:name"]) for each in prov["wasAttributedTo"].values()
     ]
     assert entries == [
-        ("entered by", f"glasslog:author:{LAB}", "Aurora"), ("entered by", f"glasslog:author:{OTHER_LAB}", "gpt2"),
+        ("attested by", f"glasslog:author:{LAB}", "Aurora"), ("attested by", f"glasslog:author:{OTHER_LAB}", "gpt2"),
     ]  # fmt: skip
 
 
@@ -184,7 +184,7 @@ def test_first_page_has_the_claims_above_the_answers() -> None:
     pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
     run_command(f"{REPORT} --model {PUBLIC} -o contested.pdf")
     page = " ".join(pdfium.PdfDocument("contested.pdf")[0].get_textpage().get_text_range().split())
-    parts = (ORDER, "Contested: ", "Aurora gpt2", "entered them, as")
+    parts = (ORDER, "Contested: ", "Aurora gpt2", "attested them, as")
     places = [page.replace("\u2068", "").replace("\u2069", "").index(part) for part in parts]
     assert places == sorted(places)
 

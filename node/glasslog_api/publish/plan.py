@@ -165,7 +165,9 @@ class ReleasePlan:
             authors = dict.fromkeys(entry.author for entry in lookup.find([root], types=[Model], subjects_only=True))
             if authors and self.own.author not in authors:
                 names = ", ".join(list(authors)[:5])
-                self.on_note(f"The base model matches weights logged by {names}. None of their attestations is cited.")
+                self.on_note(
+                    f"The base model matches weights attested by {names}. None of their attestations is cited."
+                )
 
     def add_run(self, provenance: Provenance, datasets: Sequence[Resource]) -> Resource | None:
         """Add the run, its first state and its segments; return the parent that the run's attestation names."""

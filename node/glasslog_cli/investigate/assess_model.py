@@ -152,9 +152,9 @@ def _title(node: Node, date: DateOf) -> str:
     """Return a lineage node's label: kind, name, digest prefix, author and date."""
     is_named_by_pin = node.pin is not None and node.name == node.pin.base.repository
     name = f" {node.name}" if node.name and not is_named_by_pin else ""
-    facts = [] if node.leaf is None else [f"logged by {node.author} on {date(node.leaf, node.time)}"]
+    facts = [] if node.leaf is None else [f"attested by {node.author} on {date(node.leaf, node.time)}"]
     facts += [] if node.pin is None else [str(node.pin)]
-    facts += [f"logged by {', '.join(node.candidates)}, none of whom is cited"] if node.candidates else []
+    facts += [f"attested by {', '.join(node.candidates)}, none of whom is cited"] if node.candidates else []
     return f"{node.kind.label}{name} {node.digest.hex()[:16]}, {', '.join(facts) or 'no attestation to follow'}"
 
 

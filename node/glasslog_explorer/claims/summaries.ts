@@ -107,11 +107,11 @@ const SAYINGS: { [K in Kind]: (claim: Claim<K>) => Said } = {
   "validator-rules:v1": ({ said }) => say("said.votes", { rule: said.times }),
   "import-record:v1": ({ author, said }) => say("site.claims.said.import", { author, format: said.format }),
   "beacon:v1": ({ author }) => say("site.claims.said.beacon", { author }),
-  "coins-plan:v1": ({ author }) => say("site.claims.said.coins-plan", { author }),
-  "coins:v1": ({ author }) => say("site.claims.said.coins", { author }),
-  "coins-secret:v1": ({ author }) => say("site.claims.said.coins-secret", { author }),
+  "coins-plan:v1": ({ author }) => say("site.claims.said.watermark-plan", { author }),
+  "coins:v1": ({ author }) => say("site.claims.said.watermark", { author }),
+  "coins-secret:v1": ({ author }) => say("site.claims.said.watermark-secret", { author }),
   "imprint:v1": ({ author, subjects: [first] }) =>
-    say("site.claims.said.imprint", { author, name: call(first?.name, Object.values(first?.digest ?? {})[0]) }),
+    say("site.claims.said.fingerprint", { author, name: call(first?.name, Object.values(first?.digest ?? {})[0]) }),
   "search-index:v1": ({ author, said }) => say("site.claims.said.search-index", { author, size: said.size }),
 };
 

@@ -20,12 +20,12 @@ const WORKING_MS = 40;
 /** Describe what `compareFingerprints` would download. Throws the finder's `Refusal`. */
 export async function describeComparison(finder: Finder, limits = LIMITS): Promise<Said> {
   const [{ statements }, { read }] = await Promise.all([finder.count(QUERY), finder.coverage()]);
-  if (!statements) return say("site.file.imprint.absent");
+  if (!statements) return say("site.file.fingerprint.absent");
   const count = Math.min(statements, limits.loaded);
   const bytes = count * FINGERPRINT_BYTES + Math.min(count, read / BUNDLE_LEAVES) * BUNDLE_BYTES;
   const megabytes = Math.max(0.1, Number((bytes / 1e6).toPrecision(1)));
-  const loads = say("site.file.imprint.loads", { count, megabytes });
-  return count < statements ? say("site.file.imprint.loads-oldest", { count, all: statements, megabytes }) : loads;
+  const loads = say("site.file.fingerprint.loads", { count, megabytes });
+  return count < statements ? say("site.file.fingerprint.loads-oldest", { count, all: statements, megabytes }) : loads;
 }
 
 /** Compare with the log's fingerprints on the main thread, yielding often. Throws the finder's `Refusal`. */
@@ -66,15 +66,15 @@ export async function compareFingerprints(
   const alike = trained.filter((one) => judge.listCompared(one).length).length;
   const unjudged = matched.length - judged.length;
   const said = [
-    !matched.length && say("site.file.imprint.none", { count: trained.length, alike }),
-    unjudged > 0 && say("site.file.imprint.unjudged", { count: unjudged }),
+    !matched.length && say("site.file.fingerprint.none", { count: trained.length, alike }),
+    unjudged > 0 && say("site.file.fingerprint.unjudged", { count: unjudged }),
     ...notes,
-    !isThorough && say("site.file.imprint.in-place"),
-    !isWhole && say("site.file.imprint.partial"),
-    strange > 0 && say("imprint.strange", { count: strange }),
-    sealed > 0 && say("imprint.sealed", { count: sealed }),
-    say("imprint.limits", { limits: say("imprint.does-not-show") }),
-    say("site.file.imprint.trace"),
+    !isThorough && say("site.file.fingerprint.in-place"),
+    !isWhole && say("site.file.fingerprint.partial"),
+    strange > 0 && say("fingerprint.strange", { count: strange }),
+    sealed > 0 && say("fingerprint.sealed", { count: sealed }),
+    say("fingerprint.limits", { limits: say("fingerprint.does-not-show") }),
+    say("site.file.fingerprint.trace"),
   ];
   const links = judged.map((one) => tell(one, isWhole && (isThorough || !one.hasRivals)));
   return { links, compared: trained.length, hasMore, notes: said.filter((one) => one !== false) };
@@ -123,16 +123,16 @@ function makePause(progress: Progress, all: number): Pause {
 /** `isSure`: every possible exclusion was checked. Otherwise matches are reported without claiming a common origin. */
 function tell({ fingerprint, compared, left, hits, struck, isStartKnown, named }: Judged, isSure: boolean): Link {
   const values = { name: fingerprint.name, index: fingerprint.index, compared, left, hits };
-  const origin = say(isStartKnown ? "imprint.origin" : "imprint.origin.or-start");
-  const linked = isSure ? say("imprint.linked", { ...values, origin }) : say("site.file.imprint.unsure", values);
-  const said = hits >= NEEDED ? linked : say(left < NEEDED ? "imprint.inconclusive" : "imprint.not-linked", values);
+  const origin = say(isStartKnown ? "fingerprint.origin" : "fingerprint.origin.or-start");
+  const linked = isSure ? say("fingerprint.linked", { ...values, origin }) : say("site.file.fingerprint.unsure", values);
+  const said = hits >= NEEDED ? linked : say(left < NEEDED ? "fingerprint.inconclusive" : "fingerprint.not-linked", values);
   const reasons = [...new Set(struck)];
   const more = [
     ...reasons.map((one) => describeExclusion(one, struck.filter((other) => other === one).length)),
     ...named.map(({ name, index, author }) =>
-      say(author === fingerprint.author ? "site.file.imprint.own" : "imprint.younger", { name, index, author }),
+      say(author === fingerprint.author ? "site.file.fingerprint.own" : "fingerprint.younger", { name, index, author }),
     ),
-    ...(hits >= NEEDED ? [say("imprint.lead")] : []),
+    ...(hits >= NEEDED ? [say("fingerprint.lead")] : []),
   ];
   const indices = [fingerprint, ...reasons.flatMap(({ by }) => by ?? []), ...named].map(({ index }) => index);
   return { said, more, digest: fingerprint.root, indices: [...new Set(indices)] };
@@ -141,6 +141,6 @@ function tell({ fingerprint, compared, left, hits, struck, isStartKnown, named }
 function describeExclusion({ reason, by }: Exclusion, count: number): Said {
   const values: Said["values"] = by
     ? { by: by.name, index: by.index, author: by.author }
-    : { by: say("site.file.imprint.formula") };
-  return say(`imprint.struck.${reason}`, { count, ...values });
+    : { by: say("site.file.fingerprint.formula") };
+  return say(`fingerprint.struck.${reason}`, { count, ...values });
 }

@@ -15,7 +15,7 @@ const PIECE_BYTES = 4 << 20;
 /** Read the matrices of the model in these files, in a worker; `progress` counts bytes. */
 export async function computeFingerprint(files: File[], progress: Progress): Promise<Fingerprint> {
   const { models } = await join(files);
-  if (models.length !== 1) return { matrices: [], notes: [say("site.file.imprint.no-model")] };
+  if (models.length !== 1) return { matrices: [], notes: [say("site.file.fingerprint.no-model")] };
   const found = models.flat().flatMap(({ file, name, holds }) =>
     (holds?.tensors ?? []).flatMap(({ dtype, shape, begin, end }) => {
       const size = flatten(shape);
@@ -23,11 +23,11 @@ export async function computeFingerprint(files: File[], progress: Progress): Pro
     }),
   );
   if (found.length > MATRICES_MAX) {
-    return { matrices: [], notes: [say("site.file.imprint.large", { most: MATRICES_MAX })] };
+    return { matrices: [], notes: [say("site.file.fingerprint.large", { most: MATRICES_MAX })] };
   }
   const packed = found.filter(({ dtype }) => !PACKINGS.has(dtype));
   const types = { list: [...new Set(packed.map(({ dtype }) => dtype))].sort() };
-  const notes = packed.length ? [say("site.file.imprint.types", { count: packed.length, types })] : [];
+  const notes = packed.length ? [say("site.file.fingerprint.types", { count: packed.length, types })] : [];
   const all = found.reduce((sum, { dtype, data }) => sum + (PACKINGS.has(dtype) ? data.size : 0), 0);
   const matrices: Matrix[] = [];
   let done = 0;
@@ -41,7 +41,7 @@ export async function computeFingerprint(files: File[], progress: Progress): Pro
     if (signs instanceof Unfit) return { matrices: [], notes: [say("site.file.fault.unreadable", { name: one.name })] };
     if (signs) matrices.push({ ...one, signs });
   }
-  return { matrices, notes: matrices.length ? notes : [...notes, say("site.file.imprint.no-matrix")] };
+  return { matrices, notes: matrices.length ? notes : [...notes, say("site.file.fingerprint.no-matrix")] };
 }
 
 /** Return a tensor's first dimension against the others, or the others against the last; null if neither fits. */

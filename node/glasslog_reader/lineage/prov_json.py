@@ -85,7 +85,7 @@ def _describe(node: Node, terms: Terms | None, date: DateOf) -> dict[str, Any]:
 def _add_entry(document: ProvDocument, node: Node, author: str, name: str, index: int | None, licence: str) -> None:
     """Record that an author attested a node, with a type that makes no claim about who created it."""
     facts: dict[Any, Any] = {
-        "prov:type": document.valid_qualified_name("glasslog:EnteredBy"), "prov:label": "entered by",
+        "prov:type": document.valid_qualified_name("glasslog:EnteredBy"), "prov:label": "attested by",
         "glasslog:name": name, "glasslog:leaf": index, "glasslog:license": licence or None,
     }  # fmt: skip
     document.wasAttributedTo(_name(node), f"glasslog:author:{author}", other_attributes=facts)

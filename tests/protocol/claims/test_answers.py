@@ -29,7 +29,7 @@ def test_five_questions_are_answered_with_who_says_so() -> None:
     story = Story()
     answers = ask(story)
     assert [one.is_answered for one in answers] == [True] * 5
-    assert answers[SAME].says == f"Yes. {LAB} entered them, as “tuned”."
+    assert answers[SAME].says == f"Yes. {LAB} attested them, as “tuned”."
     assert answers[SAME].more == ("Date in the log: 2027-01-16T21:00:00Z, claimed by the leader.",)
     assert answers[DATA].says == f"{LAB} says that “tuned” was fine-tuned from “base”."
     assert f"{LAB} says that “tuned” was trained on “corpus”, 1000 records." in answers[DATA].more
@@ -83,7 +83,7 @@ def test_who_states_the_same_weights_too_is_no_independent_examiner() -> None:
     """A thief who enters stolen weights as its own, and repeats a part of the training."""
     story = Story().copy("taken", "tuned").by("taken", OTHER_LAB)
     answers = ask(story)
-    assert f"The same weights were also entered by {OTHER_LAB}." in answers[SAME].more
+    assert f"The same weights were also attested by {OTHER_LAB}." in answers[SAME].more
     assert answers[CHECKED].says == "Nobody else, according to the attestations that glasslog can read."
 
 

@@ -231,10 +231,10 @@ def test_who_examines_in_its_own_cause_is_named() -> None:
     story = make_story().add("accusing", Step(LAB, graded())).add("defending", Step(OTHER_LAB, graded(**NEGATIVE)))
     told = [one.brief for one in list_examinations(story.tell().claims, None) if one.suspect.name == "student"]
     assert [one.partition("outputs of “tuned”.")[2].strip() for one in told] == [
-        f"{LAB} itself entered the reference that it tested for.",
+        f"{LAB} itself attested the reference that it tested for.",
         (
             f"That clears nobody, because such a test misses many links."
-            f" {OTHER_LAB} itself entered the suspect that it tested."
+            f" {OTHER_LAB} itself attested the suspect that it tested."
         ),
     ]
 

@@ -131,7 +131,7 @@ def test_who_read_answers_without_coins_is_not_found_and_not_cleared() -> None:
     trial.log_finding(table, coins)
     judged = trial.judge(table, coins)
     assert (judged.outcome, judged.grade, broken(judged)) == ("not-linked", "nothing", ["COINS-08"])
-    assert judged.does_not_show == say("finding.coins.does-not-show.nothing")
+    assert judged.does_not_show == say("finding.watermark.does-not-show.nothing")
 
 
 def test_other_keys_lean_as_the_theorem_says() -> None:

@@ -142,7 +142,7 @@ def precheck(
     else:
         evidence, lead = (format_required_z_score(least, tries) for least in (EVIDENCE_BOUND, LEAD_BOUND))
         print_line(f"z = {z:.2f}; evidence needs {evidence}, a lead {lead}")
-        print_line(say(f"finding.coins.look.{found}"))
+        print_line(say(f"finding.watermark.look.{found}"))
     raise typer.Exit({"evidence": 0, "lead": EXIT_LEAD, "nothing": EXIT_NOTHING}[found])
 
 

@@ -59,18 +59,18 @@ def describe_outcome(traced: ModelMatch) -> str:
     values: dict[str, object] = {"name": fingerprint.name, "index": fingerprint.index, "left": traced.left}
     match traced.outcome:
         case "linked":
-            origin = say("imprint.origin.or-start" if traced.start == "unknown" else "imprint.origin")
-            return say("imprint.linked", hits=traced.hits, origin=origin, **values)
+            origin = say("fingerprint.origin.or-start" if traced.start == "unknown" else "fingerprint.origin")
+            return say("fingerprint.linked", hits=traced.hits, origin=origin, **values)
         case "not-linked":
-            return say("imprint.not-linked", hits=traced.hits, **values)
+            return say("fingerprint.not-linked", hits=traced.hits, **values)
         case "inconclusive":
-            return say("imprint.inconclusive", compared=traced.compared, **values)
+            return say("fingerprint.inconclusive", compared=traced.compared, **values)
 
 
 def describe_exclusions(traced: ModelMatch, log: SearchedLog, suspect: Suspect) -> Iterator[str]:
     """Yield why matrices were excluded, and which other logged models also match."""
     if traced.fingerprint.root == suspect.root:
-        yield say("imprint.same")
+        yield say("fingerprint.same")
     for exclusion, count in Counter(traced.excluded).items():
         values: dict[str, object] = {"count": count}
         if exclusion.reason in ("formula", "public", "older", "unseen"):
@@ -79,28 +79,28 @@ def describe_exclusions(traced: ModelMatch, log: SearchedLog, suspect: Suspect) 
             values["root"] = exclusion.root.hex()[:16]
         if exclusion.reason in ("older", "unseen"):
             values |= {"index": exclusion.index, "author": log.authors[exclusion.index or 0]}
-        yield say(f"imprint.struck.{exclusion.reason}", **values)
+        yield say(f"fingerprint.struck.{exclusion.reason}", **values)
     for model in traced.named:
         if model.root != suspect.root:
             kind = "own" if model.author == traced.fingerprint.author else "younger"
-            yield say(f"imprint.{kind}", name=model.name, index=model.index, author=model.author)
+            yield say(f"fingerprint.{kind}", name=model.name, index=model.index, author=model.author)
 
 
 def describe_no_match(traced: Sequence[ModelMatch], log: SearchedLog) -> str:
     """Report that no fingerprint matches, and how many could be compared."""
     compared = sum(result.compared > 0 for result in traced)
-    sentences = [say("imprint.none", count=len(traced), log=log.origin, size=log.size, compared=compared)]
-    sentences += [] if log.is_whole else [say("imprint.partial")]
-    sentences += [say("imprint.strange", count=log.strange)] if log.strange else []
-    sentences += [say("imprint.sealed", count=log.sealed)] if log.sealed else []
+    sentences = [say("fingerprint.none", count=len(traced), log=log.origin, size=log.size, compared=compared)]
+    sentences += [] if log.is_whole else [say("fingerprint.partial")]
+    sentences += [say("fingerprint.strange", count=log.strange)] if log.strange else []
+    sentences += [say("fingerprint.sealed", count=log.sealed)] if log.sealed else []
     return " ".join(sentences)
 
 
 def describe_limits(traced: Sequence[ModelMatch]) -> Iterator[str]:
     """Yield sentences on the strength and limits of the result."""
     if any(result.outcome == "linked" for result in traced):
-        yield say("imprint.lead")
-    yield say("imprint.limits", limits=say("imprint.does-not-show"))
+        yield say("fingerprint.lead")
+    yield say("fingerprint.limits", limits=say("fingerprint.does-not-show"))
 
 
 def make_findings(traced: Sequence[ModelMatch], log: SearchedLog, suspect: Suspect) -> list[Statement]:
@@ -116,7 +116,7 @@ def make_findings(traced: Sequence[ModelMatch], log: SearchedLog, suspect: Suspe
 def _make_match_finding(traced: ModelMatch, log: SearchedLog, suspect: Suspect) -> Statement:
     fingerprint = traced.fingerprint
     rules = [TestedRule(rule="F6", state="held"), _rule_log("F7", log), _rule_start(traced)]
-    rules.append(TestedRule(rule="F10", state="unknown", note=say("imprint.rule.calibration")))
+    rules.append(TestedRule(rule="F10", state="unknown", note=say("fingerprint.rule.calibration")))
     reference = Resource(name=fingerprint.name, digest={TENSORS: fingerprint.root})
     says = ". ".join([describe_outcome(traced).rstrip("."), *describe_exclusions(traced, log, suspect)]) + "."
     public = {
@@ -131,13 +131,15 @@ def _make_match_finding(traced: ModelMatch, log: SearchedLog, suspect: Suspect) 
 def _rule_log(rule: str, log: SearchedLog) -> TestedRule:
     if log.is_confirmed and not log.strange:
         return TestedRule(rule=rule, state="held")
-    return TestedRule(rule=rule, state="unknown", note=say("imprint.rule.log"))
+    return TestedRule(rule=rule, state="unknown", note=say("fingerprint.rule.log"))
 
 
 def _rule_start(traced: ModelMatch) -> TestedRule:
     if traced.start == "unknown":
-        return TestedRule(rule="F8", state="unknown", note=say("imprint.rule.start"))
-    return TestedRule(rule="F8", state="held", note=say("imprint.rule.rebuilt") if traced.start == "rebuilt" else None)
+        return TestedRule(rule="F8", state="unknown", note=say("fingerprint.rule.start"))
+    return TestedRule(
+        rule="F8", state="held", note=say("fingerprint.rule.rebuilt") if traced.start == "rebuilt" else None
+    )
 
 
 def _make_finding(
@@ -159,11 +161,13 @@ def _make_finding(
         grade=grade(outcome, None, rules, at_best="lead"),
         statistic=None if z is None else f"{z:.1f}",
         threshold=f"{MATCH:.0f}",
-        null_calibration=NullCalibration(pairs=_PAIRS, described=say("imprint.calibration"), false_positive_rate=_RATE),
+        null_calibration=NullCalibration(
+            pairs=_PAIRS, described=say("fingerprint.calibration"), false_positive_rate=_RATE
+        ),
         rules=tuple(rules),
         examiner=Organisation(name=suspect.examiner),
         says=says[:2000],
-        does_not_show=say("imprint.does-not-show"),
+        does_not_show=say("fingerprint.does-not-show"),
         evidence=evidence,
     )
     return finding.statement(Subject(suspect.name, {TENSORS: suspect.root}))

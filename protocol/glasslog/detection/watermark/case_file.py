@@ -281,14 +281,16 @@ def _time(verified: Verified) -> int:
 def _check_secret(announced: Announcement, proven: _ProvenEntry) -> tuple[WatermarkSecret | None, TestedRule]:
     """Check that the revealed secret matches the announced commitment (COINS-02)."""
     verified, entry, places = proven.verified, proven.entry, {"leaf": proven.verified.index}
-    places["coins"] = announced.verified.index
+    places["commitment"] = announced.verified.index
     is_same = verified.kind is LeafKind.SEALED and verified.author == announced.verified.author
     if not is_same or verified.leaf[-HASH_BYTES:] != announced.predicate.secret.digest.get(SEALED):
-        note = say("finding.coins.rule.other-secret", **places)
+        note = say("finding.watermark.rule.other-secret", **places)
         return None, TestedRule(rule="COINS-02", state="broken", note=note)
     if entry is None or not isinstance(entry.predicate, WatermarkSecret):
-        return None, TestedRule(rule="COINS-02", state="broken", note=say("finding.coins.rule.no-secret", **places))
-    return entry.predicate, TestedRule(rule="COINS-02", state="held", note=say("finding.coins.rule.secret", **places))
+        return None, TestedRule(rule="COINS-02", state="broken", note=say("finding.watermark.rule.no-secret", **places))
+    return entry.predicate, TestedRule(
+        rule="COINS-02", state="held", note=say("finding.watermark.rule.secret", **places)
+    )
 
 
 def _check_beacon(
@@ -296,15 +298,15 @@ def _check_beacon(
 ) -> tuple[bytes | None, TestedRule]:
     """Return the key's beacon value, and check that it is the first after the announcement (COINS-07)."""
     if not drawn and announced.predicate.institute is None:
-        return b"", TestedRule(rule="COINS-07", state="held", note=say("finding.coins.rule.nobody-drew"))
+        return b"", TestedRule(rule="COINS-07", state="held", note=say("finding.watermark.rule.nobody-drew"))
     if not drawn:
-        note = say("finding.coins.rule.no-bytes", institute=announced.predicate.institute)
+        note = say("finding.watermark.rule.no-bytes", institute=announced.predicate.institute)
         return None, TestedRule(rule="COINS-07", state="broken", note=note)
     first, named = drawn[0], {"institute": drawn[0].verified.author, "leaf": drawn[0].verified.index}
     if first.verified.author == announced.verified.author:
-        return None, TestedRule(rule="COINS-07", state="broken", note=say("finding.coins.rule.own-bytes", **named))
+        return None, TestedRule(rule="COINS-07", state="broken", note=say("finding.watermark.rule.own-bytes", **named))
     try:
         random = read_beacon_value(announced, case.drawn[0], case.drawn[1], policy)
     except ProofError as error:
         return None, TestedRule(rule="COINS-07", state="broken", note=error.fact)
-    return random, TestedRule(rule="COINS-07", state="held", note=say("finding.coins.rule.first", **named))
+    return random, TestedRule(rule="COINS-07", state="held", note=say("finding.watermark.rule.first", **named))

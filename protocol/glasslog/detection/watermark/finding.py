@@ -79,8 +79,8 @@ def make_pending(
         grade="nothing",
         measurement=Commitment(digest={"sha256": digest}),
         examiner=examiner,
-        says=say("finding.coins.pending"),
-        does_not_show=say("finding.coins.does-not-show.unable"),
+        says=say("finding.watermark.pending"),
+        does_not_show=say("finding.watermark.does-not-show.unable"),
     )
     return finding.statement(Subject(name or "suspect", digests))
 

@@ -99,7 +99,10 @@ def evaluate(given: WatermarkInputs, case: VerifiedCase, counted: LogCounts | No
     ]
     broken = [rule for rule in rules if rule.state == "broken" and rule.rule in _BLOCKING_RULES]
     if broken or case.key is None:
-        says, nothing = say("finding.coins.unable", why=_join(broken)), say("finding.coins.does-not-show.unable")
+        says, nothing = (
+            say("finding.watermark.unable", why=_join(broken)),
+            say("finding.watermark.does-not-show.unable"),
+        )
         return WatermarkResult("unable", "nothing", tuple(rules), says, nothing, logged)
     tries = list_tries(case, entries, logged, counted, named=given.named)
     lean, count = correlate(given.table, case.key), count_tries(tries)
@@ -107,14 +110,17 @@ def evaluate(given: WatermarkInputs, case: VerifiedCase, counted: LogCounts | No
     rules.append(_check_significance(lean, count, is_counted=counted is not None))
     if log10_bound <= LEAD_BOUND:
         final_grade = grade("linked", log10_bound, rules)
-        says, last = _describe_link(case, rules, final_grade, log10_bound, count), say("finding.coins.does-not-show")
-        says += "" if logged is None else f" {say('finding.coins.examiner', examiner=logged.author)}"
+        says, last = (
+            _describe_link(case, rules, final_grade, log10_bound, count),
+            say("finding.watermark.does-not-show"),
+        )
+        says += "" if logged is None else f" {say('finding.watermark.examiner', examiner=logged.author)}"
         is_weighed = TENSORS in suspect and given.table.about.get("access") == "weights"
-        last += "" if is_weighed else f" {say('finding.coins.does-not-show.answers')}"
+        last += "" if is_weighed else f" {say('finding.watermark.does-not-show.answers')}"
         return WatermarkResult("linked", final_grade, tuple(rules), says, last, logged, lean, tries)
     outcome: Literal["not-linked", "inconclusive"]
     outcome = "not-linked" if max_z_score(given.table) >= required_z_score(LEAD_BOUND, count) else "inconclusive"
-    says, last = say(f"finding.coins.{outcome}", owner=case.owner), say("finding.coins.does-not-show.nothing")
+    says, last = say(f"finding.watermark.{outcome}", owner=case.owner), say("finding.watermark.does-not-show.nothing")
     return WatermarkResult(outcome, "nothing", tuple(rules), says, last, logged, lean, tries)
 
 
@@ -139,22 +145,25 @@ def _describe_link(
 ) -> str:
     """Describe a positive result, in words that also hold for indirect distillation and for scraped outputs."""
     use = case.announced.predicate.use
-    what = say("finding.coins.model" if final_grade == "evidence" else "finding.coins.table")
-    sentences, values = [say(f"finding.coins.leans.{use}", what=what, owner=case.owner)], {"tries": format_count(count)}
+    what = say("finding.watermark.model" if final_grade == "evidence" else "finding.watermark.table")
+    sentences, values = (
+        [say(f"finding.watermark.leans.{use}", what=what, owner=case.owner)],
+        {"tries": format_count(count)},
+    )
     doubts = [rule for rule in rules if rule.state != "held"]
     if doubts:  # the bound depends on these rules
-        sentences.append(say("finding.coins.lead", why=_join(doubts)))
-        sentences.append(say("finding.coins.chance.doubted", odds=format_odds(log10_bound), **values))
+        sentences.append(say("finding.watermark.lead", why=_join(doubts)))
+        sentences.append(say("finding.watermark.chance.doubted", odds=format_odds(log10_bound), **values))
     else:
-        sentences.append(say("finding.coins.chance", odds=format_odds(log10_bound), **values))
-        lead = say("finding.coins.lead", why=say("finding.coins.often"))
-        sentences.append(say(f"finding.coins.so.{use}") if final_grade == "evidence" else lead)
+        sentences.append(say("finding.watermark.chance", odds=format_odds(log10_bound), **values))
+        lead = say("finding.watermark.lead", why=say("finding.watermark.often"))
+        sentences.append(say(f"finding.watermark.so.{use}") if final_grade == "evidence" else lead)
     if case.group is not None:
-        sentences.append(say("finding.coins.group", group=case.group))
+        sentences.append(say("finding.watermark.group", group=case.group))
     if case.beacon is None:
-        sentences.append(say("finding.coins.no-institute"))
+        sentences.append(say("finding.watermark.no-institute"))
     else:
-        sentences.append(say("finding.coins.institute", institute=case.beacon.author, owner=case.owner))
+        sentences.append(say("finding.watermark.institute", institute=case.beacon.author, owner=case.owner))
     return " ".join(sentences)
 
 
@@ -197,13 +206,15 @@ def _check_logged(
         name = "other-table" if pending else "no-table"
         state: State = "broken" if pending else "unknown"
         return None, _rule(
-            "COINS-01", state, say(f"finding.coins.rule.{name}", leaf=pending[0][0].index if pending else 0)
+            "COINS-01", state, say(f"finding.watermark.rule.{name}", leaf=pending[0][0].index if pending else 0)
         )
     if logged in late:
         return logged, _rule(
-            "COINS-01", "broken", say("finding.coins.rule.late-table", leaf=logged.index, opened=opened)
+            "COINS-01", "broken", say("finding.watermark.rule.late-table", leaf=logged.index, opened=opened)
         )
-    note = say("finding.coins.rule.table", leaf=logged.index, time=format_timestamp(logged.time), author=logged.author)
+    note = say(
+        "finding.watermark.rule.table", leaf=logged.index, time=format_timestamp(logged.time), author=logged.author
+    )
     return logged, _rule("COINS-01", "held", note)
 
 
@@ -221,30 +232,32 @@ def _check_age(
     """
     born = format_timestamp(case.time)
     if entries and entries[0].index <= case.born:
-        note = say("finding.coins.rule.older", leaf=entries[0].index, time=format_timestamp(entries[0].time), born=born)
+        note = say(
+            "finding.watermark.rule.older", leaf=entries[0].index, time=format_timestamp(entries[0].time), born=born
+        )
         return _rule("COINS-03", "broken", note)
     stated = (entry for entry in entries if not isinstance(entry.predicate, GradedFinding))
     first = next((entry for entry in stated if entry.author not in accusers), None)
     if since is not None:
         known = born[: len(since)]
         state: State = "broken" if since < known else "unknown" if since == known else "held"
-        return _rule("COINS-03", state, say(f"finding.coins.rule.since.{state}", since=since, born=born))
+        return _rule("COINS-03", state, say(f"finding.watermark.rule.since.{state}", since=since, born=born))
     if first is None:
-        return _rule("COINS-03", "unknown", say("finding.coins.rule.ageless", born=born))
+        return _rule("COINS-03", "unknown", say("finding.watermark.rule.ageless", born=born))
     values = {"author": first.author, "leaf": first.index, "time": format_timestamp(first.time)}
-    note = say("finding.coins.rule.younger", born=born, **values)
+    note = say("finding.watermark.rule.younger", born=born, **values)
     return _rule("COINS-03", "held", note)
 
 
 def _check_reveal(case: VerifiedCase, entries: Sequence[CaseEntry], counted: LogCounts | None) -> TestedRule:
     """Check that the suspect was logged before the secret was first revealed (specs/watermark.md, B15)."""
     if counted is None:
-        return _rule("COINS-04", "unknown", say("finding.coins.rule.opening-unseen"))
+        return _rule("COINS-04", "unknown", say("finding.watermark.rule.opening-unseen"))
     if not entries:
-        return _rule("COINS-04", "broken", say("finding.coins.rule.unlogged", size=counted.size))
+        return _rule("COINS-04", "broken", say("finding.watermark.rule.unlogged", size=counted.size))
     first, opened = entries[0].index, _find_reveal(case, counted)
     state: State = "held" if first < opened else "broken"
-    note = say(f"finding.coins.rule.opened.{state}", leaf=first, opened=opened)
+    note = say(f"finding.watermark.rule.opened.{state}", leaf=first, opened=opened)
     return _rule("COINS-04", state, note)
 
 
@@ -253,17 +266,17 @@ def _check_sources(
 ) -> TestedRule:
     """Check that the measurement's inputs predate the key, and that the examiner is not the owner."""
     owners = {case.owner} if counted is None else counted.owners
-    faults = [say("finding.coins.rule.unplanned", what=what) for what in _list_unplanned(given.table, case)]
+    faults = [say("finding.watermark.rule.unplanned", what=what) for what in _list_unplanned(given.table, case)]
     is_known, known = _check_reference(given, case, counted, owners)
     if not is_known:
         faults.append(known)
     if logged is not None and logged.author in owners:
-        faults.append(say("finding.coins.rule.owner-measured", author=logged.author))
+        faults.append(say("finding.watermark.rule.owner-measured", author=logged.author))
     if faults:
         return _rule("COINS-05", "broken", "; ".join(faults))
     if logged is None:
-        return _rule("COINS-05", "unknown", say("finding.coins.rule.unknown-examiner"))
-    return _rule("COINS-05", "held", f"{say('finding.coins.rule.planned', author=logged.author)}{known}")
+        return _rule("COINS-05", "unknown", say("finding.watermark.rule.unknown-examiner"))
+    return _rule("COINS-05", "held", f"{say('finding.watermark.rule.planned', author=logged.author)}{known}")
 
 
 def _check_reference(
@@ -276,16 +289,16 @@ def _check_reference(
     reference = set(read_digests(given.table, "reference").values())
     planned = {digest for resource in case.plan.references for digest in (resource.digest or {}).values()}
     if not reference and case.announced.predicate.use != "labels":  # label log-odds need no reference
-        return False, say("finding.coins.rule.reference.none")
+        return False, say("finding.watermark.rule.reference.none")
     if not reference or not reference.isdisjoint(planned):
         return True, ""
     first = None if counted is None else counted.reference
     if first is not None and first.author not in owners and first.index <= case.announced.ending:
-        return True, say("finding.coins.rule.reference.logged", leaf=first.index)
+        return True, say("finding.watermark.rule.reference.logged", leaf=first.index)
     since, born = given.reference_since, format_timestamp(case.time)
     if since is not None and since < born[: len(since)] and (first is None or first.author not in owners):
-        return True, say("finding.coins.rule.reference.since", since=since)
-    return False, say("finding.coins.rule.reference.unknown")
+        return True, say("finding.watermark.rule.reference.since", since=since)
+    return False, say("finding.watermark.rule.reference.unknown")
 
 
 def _list_unplanned(table: Table, case: VerifiedCase) -> list[str]:
@@ -315,10 +328,10 @@ def _check_texts(table: Table, case: VerifiedCase) -> TestedRule:
     if table.texts and case.key is not None:
         z = correlate(table.of_texts(), case.key).z
         state: State = "broken" if z > KEYED_TEXTS else "held"
-        return _rule("COINS-06", state, say(f"finding.coins.rule.texts.{state}", z=f"{z:.1f}"))
+        return _rule("COINS-06", state, say(f"finding.watermark.rule.texts.{state}", z=f"{z:.1f}"))
     if not _list_unplanned(table, case):
-        return _rule("COINS-06", "held", say("finding.coins.rule.texts.planned"))
-    return _rule("COINS-06", "unknown", say("finding.coins.rule.texts.unknown"))
+        return _rule("COINS-06", "held", say("finding.watermark.rule.texts.planned"))
+    return _rule("COINS-06", "unknown", say("finding.watermark.rule.texts.unknown"))
 
 
 def _check_beacon(rule: TestedRule, case: VerifiedCase, counted: LogCounts | None) -> TestedRule:
@@ -327,10 +340,10 @@ def _check_beacon(rule: TestedRule, case: VerifiedCase, counted: LogCounts | Non
         return rule
     named = {"institute": case.beacon.author, "leaf": case.beacon.index}
     if case.beacon.author in counted.owners:
-        return _rule("COINS-07", "broken", say("finding.coins.rule.own-bytes", **named))
+        return _rule("COINS-07", "broken", say("finding.watermark.rule.own-bytes", **named))
     if case.beacon.index != counted.drawn:
-        return _rule("COINS-07", "broken", say("finding.coins.rule.not-first", **named))
-    return _rule("COINS-07", "held", say("finding.coins.rule.first", **named))
+        return _rule("COINS-07", "broken", say("finding.watermark.rule.not-first", **named))
+    return _rule("COINS-07", "held", say("finding.watermark.rule.first", **named))
 
 
 def _check_significance(lean: Correlation, count: int, *, is_counted: bool) -> TestedRule:
@@ -338,4 +351,4 @@ def _check_significance(lean: Correlation, count: int, *, is_counted: bool) -> T
     is_far = log10_p_bound(lean.z, count) <= LEAD_BOUND
     state: State = "broken" if not is_far else "held" if is_counted else "unknown"
     values = {"z": f"{lean.z:.1f}", "needed": format_required_z_score(LEAD_BOUND, count), "tries": format_count(count)}
-    return _rule("COINS-08", state, say(f"finding.coins.rule.lean.{state}", **values))
+    return _rule("COINS-08", state, say(f"finding.watermark.rule.lean.{state}", **values))

@@ -167,7 +167,7 @@ def evaluate(group: GroupMeasurement, others: GroupMeasurement, day: TestedRule,
     broken = next((rule for rule in (distribution, day) if rule.state == "broken"), None)
     outcome: Outcome = "linked"
     if broken is not None:
-        outcome, says = "unable", say("finding.coins.unable", why=broken.note)
+        outcome, says = "unable", say("finding.watermark.unable", why=broken.note)
     elif log10_bound > LEAD_BOUND:
         outcome, says = "not-linked", say("finding.draws.not-linked")
     elif compared.state != "held":
@@ -176,8 +176,8 @@ def evaluate(group: GroupMeasurement, others: GroupMeasurement, day: TestedRule,
         says = say("finding.draws.linked")
     missing = {
         "linked": say("finding.draws.does-not-show"),
-        "unable": say("finding.coins.does-not-show.unable"),
-    }.get(outcome, say("finding.coins.does-not-show.nothing"))
+        "unable": say("finding.watermark.does-not-show.unable"),
+    }.get(outcome, say("finding.watermark.does-not-show.nothing"))
     rules = (distribution, compared, day)
     final_grade = grade(outcome, log10_bound, rules, at_best="lead")
     return KeylessResult(outcome, final_grade, says, missing, fit, log10_bound, difference, tries, rules)

@@ -58,24 +58,24 @@ def list_tries(
     ``named`` is the length of the plan's suspect list if the suspect is on that list, otherwise 0.
     """
     if counted is None:
-        statements, where = 1, say("finding.coins.tries.uncounted")
+        statements, where = 1, say("finding.watermark.tries.uncounted")
         announced = where
     else:
-        statements, where = max(1, counted.statements), say("finding.coins.tries.counted", size=counted.size)
-        announced = say("finding.coins.tries.announced", size=counted.size, owner=case.owner)
+        statements, where = max(1, counted.statements), say("finding.watermark.tries.counted", size=counted.size)
+        announced = say("finding.watermark.tries.announced", size=counted.size, owner=case.owner)
     looks = _count_measurements(case, entries, logged, counted, named=named)
     tries = [
-        Tries(what=say("finding.coins.tries.statements"), count=str(statements), note=announced),
-        Tries(what=say("finding.coins.tries.looks"), count=str(looks), note=where),
+        Tries(what=say("finding.watermark.tries.statements"), count=str(statements), note=announced),
+        Tries(what=say("finding.watermark.tries.looks"), count=str(looks), note=where),
     ]
     if named and case.plan.suspects is not None:
-        suspects, note = max(1, case.plan.suspects.count, named), say("finding.coins.tries.suspects.named")
+        suspects, note = max(1, case.plan.suspects.count, named), say("finding.watermark.tries.suspects.named")
     else:
-        suspects, note = SUSPECTS, say("finding.coins.tries.suspects.allowed")
-    tries.append(Tries(what=say("finding.coins.tries.suspects"), count=str(suspects), note=note))
+        suspects, note = SUSPECTS, say("finding.watermark.tries.suspects.allowed")
+    tries.append(Tries(what=say("finding.watermark.tries.suspects"), count=str(suspects), note=note))
     if case.beacon is None:
-        note = say("finding.coins.tries.keys.allowed")
-        tries.append(Tries(what=say("finding.coins.tries.keys"), count=str(KEYS), note=note))
+        note = say("finding.watermark.tries.keys.allowed")
+        tries.append(Tries(what=say("finding.watermark.tries.keys"), count=str(KEYS), note=note))
     return tuple(tries)
 
 
