@@ -89,8 +89,8 @@ def list_missing(text: str) -> set[str]:
 NODE_IMPORTS = """
 import json, sys
 sys.path.insert(0, sys.argv[1])
-from glasslog_node.network import no_fastecdsa
-no_fastecdsa.install()
+from glasslog_node.network import libp2p_imports
+libp2p_imports.install()
 before = set(sys.modules)
 from glasslog_node.network import gossip, host, noise
 import libp2p.utils.connection_shutdown  # imported lazily, when a service fails

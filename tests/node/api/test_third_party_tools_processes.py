@@ -89,14 +89,8 @@ def witness(folder: Path, policy: Path) -> Generator[Path]:
     """A stranger's witness of this log; gives the configuration that names it."""
     bft = Policy.parse(policy.read_bytes()).bft()
     keys = [cosigner.log.format() for cosigner in bft.cosigners]
-    command = [
-        sys.executable,
-        str(TESTS / "support/independent_witness.py"),
-        str(folder / "witness"),
-        "w.example",
-        bft.origin,
-    ]
-    process = subprocess.Popen([*command, *keys], stdout=subprocess.PIPE)
+    command = [sys.executable, "-m", "support.independent_witness", str(folder / "witness"), "w.example", bft.origin]
+    process = subprocess.Popen([*command, *keys], stdout=subprocess.PIPE, cwd=TESTS)
     try:
         assert process.stdout is not None
         entry = json.loads(process.stdout.readline())

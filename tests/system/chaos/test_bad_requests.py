@@ -188,7 +188,7 @@ def test_node_with_a_full_disk_stops_safely_and_loses_nothing(tmp_path: Path, vi
         assert status == EXIT_AGAIN
         last = last_event(node)
         assert LINE.fullmatch(last), last
-        assert last.startswith(("STORE-05 ", "STORE-06 refused after STORE-05 ")), last
+        assert last.startswith(("STORE-05 ", "STORE-06 writes stopped after STORE-05 ")), last
         assert "the disk is full" in last
         assert last.count("Next: ") == 1
         assert "Traceback" not in log_of(node)
