@@ -16,12 +16,19 @@ from grammars import to_cddl, to_json_schema, to_record_table, to_table
 
 from glasslog.audit.report import RULES
 from glasslog.claims import CUSTODY_RULES, Severity
-from glasslog.predicates import values
+from glasslog.predicates import field_types
 from glasslog.predicates.registry import PREDICATES
 from glasslog_cli.help_topics import list_all
 
 SPECS = Path(__file__).resolve().parents[1] / "specs"
-SHARED = (values.Resource, values.Commitment, values.Organisation, values.Period, values.Quantity, values.File)
+SHARED = (
+    field_types.Resource,
+    field_types.Commitment,
+    field_types.Organisation,
+    field_types.Period,
+    field_types.Quantity,
+    field_types.File,
+)
 PREDICATES_HEAD = """# The predicates, member by member
 
 Written from `protocol/glasslog/predicates/`; [statements.md](../statements.md) has what is common to all. A member

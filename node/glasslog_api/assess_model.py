@@ -9,11 +9,11 @@ from pathlib import Path
 from typing import Any
 
 from glasslog.audit import Report
-from glasslog.claims import assessment as assessing
-from glasslog.claims.attestations import Claims, identify
+from glasslog.claims import model_assessment as assessing
+from glasslog.claims.attestation_index import Claims, identify
 from glasslog.claims.compliance_profiles import PROFILES
 from glasslog.claims.rule_engine import Outcome
-from glasslog.predicates.values import TENSORS
+from glasslog.predicates.field_types import TENSORS
 from glasslog.timestamps import Date
 from glasslog_api.arguments import OnProgress, StrPath, optional_path, translate_errors
 from glasslog_api.audit_log import date_findings, resolve_settings, run_audit

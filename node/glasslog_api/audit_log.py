@@ -34,8 +34,8 @@ from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_log, res
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_reader.auditing.auditor import AuditOptions, Auditor, open_auditor
-from glasslog_reader.files import load_policy
 from glasslog_reader.sources import open_side, open_source
+from glasslog_reader.trust_files import load_policy
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 from pathlib import Path
 
-from glasslog.bundle.verifying import read_policy
+from glasslog.bundle.verifier import read_policy
 from glasslog.report import ReportDocument, ReportInputs
 from glasslog.report.document import Software
 from glasslog.signed_note import NOTE_BYTES_MAX
@@ -21,8 +21,7 @@ from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import cannot_write, read_small
 from glasslog_reader.auditing.auditor import measure_software, open_auditor
-from glasslog_reader.files import about_file, read_policy_file
-from glasslog_reader.reporting.bundle import (
+from glasslog_reader.reporting.report_bundle import (
     COPIES_MAX,
     REPLY_BYTES_MAX,
     TEXT_MAX,
@@ -35,6 +34,7 @@ from glasslog_reader.reporting.bundle import (
 )
 from glasslog_reader.reporting.signature import ExaminerKeys
 from glasslog_reader.sources import open_side, open_source
+from glasslog_reader.trust_files import about_file, read_policy_file
 
 _EXAMINERS_MAX = 16
 

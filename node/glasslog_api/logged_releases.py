@@ -9,10 +9,10 @@ from typing import TypeVar
 from glasslog.predicates.base import Predicate, read_subjects
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.model import Model, read_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
-from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.withdrawal import Withdrawal, withdrawal_applies
 from glasslog_api.verify.result import ReleaseFacts, WeightsClaim
 from glasslog_host.text_files import quote
@@ -116,8 +116,11 @@ class LoggedRelease:
         authors = {entry.author for entry in works if self.root in list_subject_digests(entry, TENSORS)}
         if self.root is None or len(authors) < 2:
             return (), False
-        from glasslog.claims.attribution import list_claimants, list_conflicts  # lazy: it loads the custody rules
-        from glasslog_reader.precheck import make_claims
+        from glasslog.claims.weights_attribution import (  # lazy: it loads the custody rules
+            list_claimants,
+            list_conflicts,
+        )
+        from glasslog_reader.custody_precheck import make_claims
 
         found = list_claimants(make_claims(entries, {}), self.root)
         claims = tuple(
@@ -134,7 +137,7 @@ class LoggedRelease:
         if self.root is None or not any(select(entries, Withdrawal)):
             return
         from glasslog.claims.lineage import follow  # lazy: it loads the custody rules
-        from glasslog_reader.precheck import make_claims
+        from glasslog_reader.custody_precheck import make_claims
 
         lineage = follow(make_claims(entries, {}).effective().by(self.entry.author), self.root)
         for node in lineage.withdrawn_sources:

@@ -10,7 +10,7 @@ from pathlib import Path
 from threading import Lock
 from typing import TYPE_CHECKING
 
-from glasslog.predicates.values import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS
+from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS
 from glasslog_api.arguments import OnProgress, StrPath
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.locations import Location, as_location, is_url, mask_credentials

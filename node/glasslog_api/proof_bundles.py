@@ -10,14 +10,14 @@ from pathlib import Path
 
 from glasslog.block import decode_header_leaf
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
-from glasslog.bundle.verifying import verify_bundle
+from glasslog.bundle.verifier import verify_bundle
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import RequestError, refuse
 from glasslog_host.files import cannot_write, write_atomically
 from glasslog_host.shell_commands import format_command
-from glasslog_reader.files import load_policy
 from glasslog_reader.sources import open_source
 from glasslog_reader.sources.entry_reader import SourceReader
+from glasslog_reader.trust_files import load_policy
 
 _ID = re.compile("[0-9a-f]{64}")
 

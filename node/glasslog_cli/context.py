@@ -234,7 +234,7 @@ def _check_log(log: str) -> str:
 
 
 def _check_policy(policy: Path) -> str:
-    from glasslog_reader.files import load_policy
+    from glasslog_reader.trust_files import load_policy
 
     path = _require_file(policy)
     load_policy(Path(path))

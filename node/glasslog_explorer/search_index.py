@@ -19,7 +19,7 @@ from glasslog.codec import ArrayReader
 from glasslog.entry import SEALED_START, SIGNED_START
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
-from glasslog.predicates.members import SearchIndex
+from glasslog.predicates.network_members import SearchIndex
 from glasslog.search_index.range_lists import (
     HEAD_BYTES_MAX,
     HEAD_PATH,

@@ -25,8 +25,8 @@ from typing import Any, Literal, Self, TypeAlias
 import httpx
 
 from glasslog.errors import ProtocolError
-from glasslog.gate.check import GATE
-from glasslog.gate.faults import LISTED_MAX, Fault, GateError, Waive, format_waivers, read_waivers
+from glasslog.gate.check_findings import LISTED_MAX, Fault, GateError, Waive, format_waivers, read_waivers
+from glasslog.gate.submission_check import GATE
 from glasslog.rule_versions import FIRST, Rules
 from glasslog.statement import Statement, encode_statement
 from glasslog_host.errors import OperatingError, as_operating

@@ -29,8 +29,8 @@ from pathlib import Path
 from glasslog.codec import read_item
 from glasslog.cose import parse_signed_statement
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.gate.check import GATE
-from glasslog.gate.faults import Fault, read_waivers
+from glasslog.gate.check_findings import Fault, read_waivers
+from glasslog.gate.submission_check import GATE
 from glasslog.rule_versions import FIRST, NEWEST, Rules
 from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog.statement import decode_statement, encode_statement, from_json

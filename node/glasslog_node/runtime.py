@@ -45,7 +45,7 @@ from glasslog.consensus.effects import (
     Tick,
     find_transition_cosign,
 )
-from glasslog.consensus.evidence import decode_evidence
+from glasslog.consensus.equivocation_evidence import decode_evidence
 from glasslog.consensus.messages import LINK_VERSION, BlockBody, Cosignature, Message
 from glasslog.consensus.replica import Replica
 from glasslog.consensus.wire import decode_message

@@ -22,8 +22,8 @@ from glasslog.bundle.builder import DatedBundles
 from glasslog.errors import DecodeError
 from glasslog.light.epoch_transitions import read_ending
 from glasslog.predicates.base import Predicate
-from glasslog.search_index.keys import list_words
 from glasslog.search_index.range_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexHead
+from glasslog.search_index.search_keys import list_words
 from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog.timestamps import format_timestamp
 from glasslog_host.errors import OperatingError, as_operating, refuse
@@ -31,12 +31,12 @@ from glasslog_host.log_folder import LogFolder
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
 from glasslog_host.shell_commands import format_command
 from glasslog_reader.light.client import verify_checkpoint
-from glasslog_reader.searching.index import AttestedIndex, IndexFiles, ReadFile
+from glasslog_reader.searching.attested_index import AttestedIndex, IndexFiles, ReadFile
 from glasslog_reader.searching.proved_log import ProvedLog
 from glasslog_reader.searching.query import DIGEST_ROLES, SUBJECT_ROLES, Entry, Query
 from glasslog_reader.sources import Upstream, open_source
 from glasslog_reader.sources.entry_reader import read_published
-from glasslog_reader.sources.tlog import TlogSource
+from glasslog_reader.sources.static_tiles import TlogSource
 
 if TYPE_CHECKING:
     from glasslog_host.http_client import ConnectionPool
@@ -141,7 +141,7 @@ class Lookup:
         included up to a limit; ``omitted`` says if it was reached. Without ``segments``, a run comes with only those
         segments that attest a model of the lineage, so that its length costs nothing. Errors as ``find``.
         """
-        from glasslog_reader.searching.related import find_lineage  # imports the custody rules
+        from glasslog_reader.searching.related_attestations import find_lineage  # imports the custody rules
 
         found = find_lineage(self, root, author, segments=segments)
         self.omitted += [sentence for sentence in found.omitted if sentence not in self.omitted]
@@ -304,7 +304,7 @@ class _OpenedLog:
         if not _is_address(self._target):
             return self._source.enter_context(open_source(self._target))
         from glasslog_host.http_client import ConnectionPool  # a folder needs no HTTP client
-        from glasslog_reader.sources.remote import LogAddress, base_address
+        from glasslog_reader.sources.http_log import LogAddress, base_address
 
         self.connections = self.connections or ConnectionPool(base_address(self._target))
         return LogAddress(self._target, connections=self.connections)

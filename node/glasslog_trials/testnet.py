@@ -21,7 +21,7 @@ from glasslog.codec import is_name
 from glasslog.entry import Role
 from glasslog.limits import HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX, VALIDATORS_MIN
 from glasslog.reconfiguration.bootstrap import Card, list_founders
-from glasslog.scitt.keys import format_keyring
+from glasslog.scitt.receipt_keys import format_keyring
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_write
 from glasslog_host.genesis import NetworkGenesis, load_genesis

@@ -18,8 +18,8 @@ from typing import Any, NamedTuple, TypeAlias
 
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.errors import DecodeError
-from glasslog.predicates.members import ValidatorRules
-from glasslog.predicates.values import STATEMENT
+from glasslog.predicates.field_types import STATEMENT
+from glasslog.predicates.network_members import ValidatorRules
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import decode_statement
 

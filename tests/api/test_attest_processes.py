@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.predicates.values import STATEMENT, TENSORS
+from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog_api.assess_model import assess
 from glasslog_api.attest.dataset import attest_dataset
 from glasslog_api.attest.model import attest_model

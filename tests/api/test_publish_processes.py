@@ -25,11 +25,11 @@ from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.entry import MembershipLeaf, decode_leaf
 from glasslog.predicates.base import Subject, list_subjects, statement_id
-from glasslog.predicates.examination import Replay, ReplayedSegment
-from glasslog.predicates.members import CompromiseNotice
+from glasslog.predicates.examiner_results import Replay, ReplayedSegment
+from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.model import Model
+from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.release import Release
-from glasslog.predicates.values import HEAD, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.statement import Statement, from_json
 from glasslog_api.publish import plan
 from glasslog_cli.__main__ import run

@@ -27,7 +27,7 @@ from glasslog_host import contexts
 from glasslog_host.contexts import Setting
 from glasslog_host.files import write_private
 from glasslog_trials.bench.synthetic_log import make_replica
-from glasslog_trials.demo import commands
+from glasslog_trials.demo import cli_driver
 from glasslog_trials.testnet import new_testnet
 from support.weights_files import make_given, make_safetensors
 from surface.commands import _walk
@@ -399,7 +399,7 @@ def test_the_log_of_a_submission_is_that_of_its_node(
 def test_the_demo_ignores_the_users_settings(cli: Cli, ledger: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     cli(f"context add lab --log {ledger}/replica")
     monkeypatch.setenv("GLASSLOG_POLICY", f"{ledger}/policy")
-    shown = trio.run(commands.glasslog, "context", "show", "--json").value
+    shown = trio.run(cli_driver.glasslog, "context", "show", "--json").value
     assert (shown["name"], shown["log"], shown["policy"]) == (None, None, None)
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from glasslog.predicates.base import Subject
-from glasslog.predicates.values import STATEMENT, TENSORS, Resource
+from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from support.audit_ledger import World, make_author
 from support.claims_ledger import Step, Story, model, release, root, run, segment, withdrawal_of
 

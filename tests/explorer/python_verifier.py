@@ -14,7 +14,7 @@ from glasslog import codec, cose, entry, merkle, tiles
 from glasslog.block import decode_header_leaf
 from glasslog.bundle.disclosure import check_openings
 from glasslog.bundle.encoding import Bundle, PlacedLeaf
-from glasslog.bundle.verifying import Finalizer, read_policy, verify_bundle
+from glasslog.bundle.verifier import Finalizer, read_policy, verify_bundle
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import ProofError, ProtocolError
 from glasslog.identity import VerifierKey, verify_ed25519, verify_mldsa44
@@ -24,9 +24,9 @@ from glasslog.membership import read_genesis
 from glasslog.policy import Bft, Policy, make_policy
 from glasslog.predicates.base import read_subjects
 from glasslog.rule_versions import NEWEST, Rules
-from glasslog.scitt.keys import parse_keyring
 from glasslog.scitt.receipt import INCLUSION, CoseReceipt, count_signers
-from glasslog.scitt.transparent import TransparentStatement
+from glasslog.scitt.receipt_keys import parse_keyring
+from glasslog.scitt.transparent_statement import TransparentStatement
 from glasslog.sealing.openings import RevealedContent, decode_openings, read_openings
 from glasslog.signed_note import Note
 from glasslog.statement import Statement, decode_statement

@@ -16,10 +16,10 @@ import pytest
 from explorer.competing_logs import AUTHORS, VECTORS, WEIGHTS, Json, generate, make_story
 from explorer.page_content import Question, tell
 from glasslog.claims import Judgement
-from glasslog.claims.answers import answer_about
 from glasslog.claims.lineage import Lineage, trace
+from glasslog.claims.model_answers import answer_about
 from glasslog.errors import ProtocolError
-from glasslog.predicates.values import TENSORS
+from glasslog.predicates.field_types import TENSORS
 from glasslog.sentences import say
 from support.claims_ledger import Story, root
 

@@ -16,7 +16,7 @@ from explorer.python_verifier import plain, tell_cosigners, tell_member, tell_st
 from explorer.varied_log import VariedLog
 from glasslog.block import build_block
 from glasslog.bundle.builder import make_dated_bundle
-from glasslog.bundle.verifying import read_finalizers, verify_bundle
+from glasslog.bundle.verifier import read_finalizers, verify_bundle
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import ENDING_START, HEADER_START, number_entry
 from glasslog.merkle import hash_leaves, root

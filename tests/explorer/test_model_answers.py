@@ -11,11 +11,11 @@ import pytest
 
 from explorer.page_content import list_edges, list_said, tell
 from glasslog.claims import Judgement
-from glasslog.claims.answers import answer_about
-from glasslog.claims.findings import list_examinations
+from glasslog.claims.finding_descriptions import list_examinations
 from glasslog.claims.lineage import trace
+from glasslog.claims.model_answers import answer_about
+from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import Operation, RecordedState
-from glasslog.predicates.values import HEAD, RECORDS, TENSORS, Resource
 from glasslog.sentences import say
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, Story, dataset, fixes, model, names, root, withdrawal, withdrawal_of

@@ -25,9 +25,9 @@ from glasslog.checkpoint import Checkpoint
 from glasslog.errors import ProtocolError
 from glasslog.identity import MLDSA44_SIGNATURE_BYTES
 from glasslog.rule_versions import FIRST, NEWEST
-from glasslog.scitt.keys import EdDsaSigner, Es256Signer, format_keyring
 from glasslog.scitt.receipt import CONSISTENCY, INCLUSION, sign_root, with_proof
-from glasslog.scitt.transparent import TransparentStatement
+from glasslog.scitt.receipt_keys import EdDsaSigner, Es256Signer, format_keyring
+from glasslog.scitt.transparent_statement import TransparentStatement
 from glasslog.sealing.commitments import Opening
 from glasslog.sealing.field_commitments import FieldContent, list_fields
 from glasslog.sealing.openings import encode_openings

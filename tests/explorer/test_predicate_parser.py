@@ -16,7 +16,7 @@ from glasslog.detection.finding_text import describe_finding, describe_grade
 from glasslog.detection.grading import recompute_grade
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.examination import GradedFinding, Share, Tries
+from glasslog.predicates.examiner_results import GradedFinding, Share, Tries
 from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.schema import dump_record, load_record
 from glasslog.sentences import say

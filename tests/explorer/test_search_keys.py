@@ -12,7 +12,7 @@ from explorer.javascript import ask
 from explorer.search_log import fill
 from glasslog.entry import number_entry
 from glasslog.rule_versions import NEWEST
-from glasslog.search_index.keys import list_terms, list_words
+from glasslog.search_index.search_keys import list_terms, list_words
 from glasslog.statement import STATEMENT_TYPE, encode_statement, from_json
 from support.audit_ledger import LAB, World
 

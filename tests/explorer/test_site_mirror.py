@@ -18,9 +18,9 @@ from glasslog_cli.__main__ import run
 from glasslog_explorer.page import find_network, make_page
 from glasslog_explorer.search_index import IndexState
 from glasslog_host.log_folder import LogFolder
-from glasslog_reader.mirror.site import SiteOptions
+from glasslog_reader.mirror.explorer_site import SiteOptions
 from glasslog_reader.mirror.sync import sync_mirror
-from glasslog_reader.sources.tlog import TilesFolder
+from glasslog_reader.sources.static_tiles import TilesFolder
 from reader.mirror.test_sync import Site as Served
 from support.audit_ledger import LAB, World, flip, make_validator, make_world
 from support.stored_ledger import write_store

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from glasslog.block import Block
 from glasslog.entry import LeafKind, leaf_kind
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.members import state_rules
-from glasslog.predicates.values import STATEMENT, Resource
+from glasslog.predicates.field_types import STATEMENT, Resource
+from glasslog.predicates.network_members import state_rules
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.sealing.commitments import seal_item
 from glasslog.sealing.field_commitments import FieldContent, WholeContent, list_fields

@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 
+from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Derivation, Model
-from glasslog.predicates.values import TENSORS
 from glasslog_host.errors import OperatingError
-from glasslog_lab.derivation.linking import Link, Weights, link_model, link_start, redo
+from glasslog_lab.derivation.model_linking import Link, Weights, link_model, link_start, redo
 from glasslog_lab.recorder.journal import list_journals
 from glasslog_lab.weights.measure import measure
 

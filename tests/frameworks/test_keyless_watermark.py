@@ -14,7 +14,7 @@ from typer.testing import CliRunner, Result
 
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.detection.grading import recompute_grade
-from glasslog.predicates.examination import GradedFinding
+from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.statement import from_json
 from glasslog_cli.app import build_app
 from glasslog_lab.detection.watermark.key_file import ServingKey

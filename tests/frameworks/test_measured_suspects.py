@@ -16,12 +16,12 @@ from typing import Any
 
 import pytest
 
+from glasslog.detection.watermark.g_value_scoring import apply_tournament, correlate, derive_g_values
 from glasslog.detection.watermark.score_table import Table, make_table
-from glasslog.detection.watermark.scoring import apply_tournament, correlate, derive_g_values
 from glasslog.predicates.schema import dump_record
 from glasslog_host.errors import OperatingError
 from glasslog_lab.detection.watermark.language_models import LanguageModel
-from glasslog_lab.detection.watermark.plan import describe_plan, read_plan
+from glasslog_lab.detection.watermark.measurement_plan import describe_plan, read_plan
 from glasslog_lab.detection.watermark.suspect_measurement import SuspectMeasurement
 from support.bigram_models import SIZE, WORDS, Chances, draw_chances, save_model
 

@@ -15,11 +15,11 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner, Result
 
+from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import TENSORS
 from glasslog.statement import from_json
 from glasslog_cli.app import build_app
-from glasslog_lab.derivation.linking import Weights, redo
+from glasslog_lab.derivation.model_linking import Weights, redo
 from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.recorder.tensor_lists import states_folder
 from glasslog_lab.weights.measure import measure

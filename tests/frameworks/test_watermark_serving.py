@@ -20,8 +20,8 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner
 
+from glasslog.detection.watermark.g_value_scoring import apply_tournament, correlate, derive_g_values
 from glasslog.detection.watermark.score_table import make_table
-from glasslog.detection.watermark.scoring import apply_tournament, correlate, derive_g_values
 from glasslog_cli.app import build_app
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.token_eligibility import SequenceState

@@ -11,13 +11,13 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from glasslog.custody import Chain, Event, EventKind, Level, RunStart
+from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import HEAD, TENSORS
 from glasslog.statement import from_json
 from glasslog.tensors import content_root
 from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
-from glasslog_lab.derivation.linking import Weights, link_start, redo
+from glasslog_lab.derivation.model_linking import Weights, link_start, redo
 from glasslog_lab.recorder.journal import BOUNDARY, MAGIC, RECORD, START, frame
 from glasslog_lab.weights.measure import measure
 from support.weights_files import Given, make_given, make_safetensors, tensors_of

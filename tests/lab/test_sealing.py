@@ -18,13 +18,13 @@ from typer.testing import CliRunner
 from glasslog.audit import Verdict, audit
 from glasslog.bundle.builder import make_bundle
 from glasslog.bundle.disclosure import check_openings, open_bundle
-from glasslog.bundle.verifying import verify_bundle
+from glasslog.bundle.verifier import verify_bundle
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.evaluation import EvaluationBar
-from glasslog.predicates.values import Resource
+from glasslog.predicates.field_types import Resource
 from glasslog.sealing.commitments import decode_item, seal_item
-from glasslog.sealing.envelope import ReaderKey
+from glasslog.sealing.disclosure_encryption import ReaderKey
 from glasslog.sealing.hidden_thresholds import LoggedAttestation, ThresholdState, list_thresholds
 from glasslog.sealing.openings import decode_openings, open_member, read_openings
 from glasslog.statement import Statement, decode_statement, from_json, to_json

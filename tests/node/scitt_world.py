@@ -13,7 +13,7 @@ from starlette.types import ASGIApp
 
 from glasslog import codec
 from glasslog.codec import Tagged, Value
-from glasslog.scitt.keys import Es256Signer, ReceiptSigner
+from glasslog.scitt.receipt_keys import Es256Signer, ReceiptSigner
 from glasslog_host.http_client import NO_TLS
 from glasslog_node.api.app import node_app, public_app, serve
 from glasslog_node.api.private_routes import NodeServices

@@ -18,7 +18,7 @@ from glasslog.signed_note import Note
 from glasslog_host.keys import read_token
 from glasslog_trials import testnet as testnets
 from glasslog_trials.bench.synthetic_log import StatementMaker
-from glasslog_trials.fleet import open_client
+from glasslog_trials.testnet_runner import open_client
 from support.independent_policy import holds
 from support.running_testnet import COMMAND, run_testnet
 

@@ -14,8 +14,8 @@ import pytest
 import trio
 
 from glasslog.consensus.effects import PublishedNote
-from glasslog.scitt.keys import Es256Signer, format_keyring
-from glasslog.scitt.transparent import TransparentStatement
+from glasslog.scitt.receipt_keys import Es256Signer, format_keyring
+from glasslog.scitt.transparent_statement import TransparentStatement
 from glasslog_cli.__main__ import run
 from glasslog_cli.node import receipt
 from glasslog_host.errors import RequestError

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.scitt.keys import EDDSA, ES256, parse_keyring
+from glasslog.scitt.receipt_keys import EDDSA, ES256, parse_keyring
 from glasslog_cli.node.keys import manage_receipt_key
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.keys import Purpose, key_path

@@ -15,7 +15,7 @@ import trio.testing
 
 from glasslog.block import Ref
 from glasslog.bundle.builder import make_bundle
-from glasslog.bundle.verifying import read_policy, verify_bundle
+from glasslog.bundle.verifier import read_policy, verify_bundle
 from glasslog.consensus.effects import (
     Audience,
     AuthorRecovered,

@@ -16,7 +16,7 @@ from glasslog import block, codec, cose
 from glasslog.consensus import messages as m
 from glasslog.consensus import wire
 from glasslog.consensus.closing_statement import ClosingStatement, decode_closing
-from glasslog.consensus.evidence import Evidence, Fault, decode_evidence
+from glasslog.consensus.equivocation_evidence import Evidence, Fault, decode_evidence
 from glasslog.entry import (
     ChangeLeaf,
     Genesis,

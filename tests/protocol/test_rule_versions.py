@@ -12,13 +12,13 @@ import pytest
 from glasslog import codec, cose
 from glasslog.audit.listeners import AuditedBlock
 from glasslog.block import Block, build_block, decode_header_leaf, encode_header_leaf
-from glasslog.claims.attestations import ClaimsReader
+from glasslog.claims.attestation_index import ClaimsReader
 from glasslog.entry import number_entry
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.identity import Ed25519Key, verify_ed25519
 from glasslog.membership import Membership
 from glasslog.predicates.base import Subject, list_subjects, statement_id
-from glasslog.predicates.members import state_rules
+from glasslog.predicates.network_members import state_rules
 from glasslog.rule_versions import FIRST_TERM, KNOWN, NEWEST, EpochRules, Rules
 from glasslog.statement import STATEMENT_TYPE, Statement, encode_statement
 from glasslog.tiles import split_entries

@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 from glasslog.entry import SealedEntry, StatementEntry, encode_leaf
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate, Subject, statement_id
-from glasslog.predicates.members import ValidatorRules, state_rules
+from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import STATEMENT, Resource
+from glasslog.predicates.network_members import ValidatorRules, state_rules
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement, encode_statement
 from glasslog.timestamps import (

@@ -12,7 +12,7 @@ import sys
 from pathlib import Path
 
 from glasslog.audit import audit
-from glasslog.bundle.verifying import read_policy
+from glasslog.bundle.verifier import read_policy
 from glasslog_host.errors import OperatingError
 from glasslog_reader.sources import open_source
 from glasslog_store import Store, create_guard, default_guard_path

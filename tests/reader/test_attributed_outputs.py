@@ -13,7 +13,7 @@ import pytest
 
 import glasslog
 from glasslog.predicates.base import Subject
-from glasslog.predicates.values import STATEMENT, TENSORS, Resource
+from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.assess_model import read_claims
 from glasslog_reader.auditing.auditor import open_auditor

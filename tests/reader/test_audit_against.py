@@ -17,7 +17,7 @@ import pytest
 
 from glasslog.audit import Fork, find_equivocators
 from glasslog.bundle.builder import make_bundle
-from glasslog.consensus.evidence import decode_evidence, verify_evidence
+from glasslog.consensus.equivocation_evidence import decode_evidence, verify_evidence
 from glasslog.identity import verify_ed25519
 from glasslog.merkle import hash_leaf
 from glasslog.tlog_proof import TlogProof

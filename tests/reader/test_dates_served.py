@@ -11,7 +11,7 @@ import trio
 
 from glasslog.bundle.builder import make_bundle
 from glasslog.bundle.encoding import is_dated
-from glasslog.bundle.verifying import Verified, verify_bundle
+from glasslog.bundle.verifier import Verified, verify_bundle
 from glasslog.errors import ProofError
 from glasslog.timestamps import DateList
 from glasslog_api.proof_bundles import make_from_log

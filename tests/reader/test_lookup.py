@@ -18,12 +18,12 @@ from glasslog.bundle.builder import make_dated_bundle
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import number_entry
 from glasslog.predicates.base import Subject, statement_id
+from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.search_index.keys import Role, make_key
 from glasslog.search_index.parser import shard_number
 from glasslog.search_index.range_lists import HEAD_PATH, IndexHead, list_path
+from glasslog.search_index.search_keys import Role, make_key
 from glasslog.search_index.shards import SMALL, Range
 from glasslog.statement import Statement, encode_statement
 from glasslog.tiles import entries_path, join_entries

@@ -9,7 +9,7 @@ import tempfile
 from hashlib import sha256
 from pathlib import Path
 
-from glasslog.bundle.verifying import read_policy, verify_bundle
+from glasslog.bundle.verifier import read_policy, verify_bundle
 from glasslog.search_index.shards import SMALL
 from glasslog.statement import decode_statement, to_json
 from glasslog_host.node_address import ConfiguredNode

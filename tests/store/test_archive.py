@@ -22,7 +22,7 @@ from glasslog.consensus.effects import OwnVote, PublishedNote, Serve
 from glasslog.consensus.messages import BlockBody, BlockRequest, VoteKind
 from glasslog.entry import Member, Role
 from glasslog.ledger import Tip
-from glasslog.predicates.members import state_rules
+from glasslog.predicates.network_members import state_rules
 from glasslog.statement import encode_statement
 from glasslog.tiles import join_entries
 from glasslog_host.errors import StoreError

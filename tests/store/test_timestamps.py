@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from glasslog.bundle.builder import make_dated_bundle
-from glasslog.bundle.verifying import verify_bundle
+from glasslog.bundle.verifier import verify_bundle
 from glasslog_store.backup import backup_replica, open_replica
 from glasslog_store.rollback_guard import create_guard, default_guard_path
 from glasslog_store.store import Store

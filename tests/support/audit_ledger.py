@@ -38,7 +38,7 @@ from glasslog.light.epoch_transitions import EpochTransitionProof
 from glasslog.membership import read_genesis
 from glasslog.merkle import hash_leaf, root, split_path
 from glasslog.policy import Policy, PolicyMember
-from glasslog.predicates.members import state_rules
+from glasslog.predicates.network_members import state_rules
 from glasslog.reconfiguration.messages import (
     Approval,
     Candidate,

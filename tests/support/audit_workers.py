@@ -11,7 +11,7 @@ import pytest
 from glasslog import checkpoint, signed_note
 from glasslog.audit import RangeResult, RangeTask, audit_range, author_forks, finality
 from glasslog.audit.parallel_ranges import is_prefix_of
-from glasslog.bundle import verifying
+from glasslog.bundle import verifier
 from glasslog.identity import verify_ed25519, verify_mldsa44
 from support.audit_ledger import MemorySource
 
@@ -20,7 +20,7 @@ from support.audit_ledger import MemorySource
 def verify_once() -> Iterator[None]:
     """Verify equal signatures once in this block: verification is a pure function."""
     with pytest.MonkeyPatch.context() as patch:
-        for module in (author_forks, finality, checkpoint, signed_note, verifying):
+        for module in (author_forks, finality, checkpoint, signed_note, verifier):
             patch.setattr(module, "verify_ed25519", cache(verify_ed25519))
         patch.setattr(checkpoint, "verify_mldsa44", cache(verify_mldsa44))
         yield

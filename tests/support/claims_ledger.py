@@ -15,12 +15,12 @@ from glasslog.audit import audit
 from glasslog.block import build_block
 from glasslog.claims import Claims, Judgement, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore
-from glasslog.consensus.evidence import Fault, of_headers
+from glasslog.consensus.equivocation_evidence import Fault, of_headers
 from glasslog.entry import SealedEntry, encode_leaf, number_entry
 from glasslog.predicates.base import Predicate, Subject, statement_id
 from glasslog.predicates.dataset import Dataset, Reservation, SizeBand
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
-from glasslog.predicates.examination import (
+from glasslog.predicates.examiner_results import (
     Finding,
     GradedFinding,
     Method,
@@ -31,14 +31,7 @@ from glasslog.predicates.examination import (
     TestedRule,
     Tries,
 )
-from glasslog.predicates.members import CompromiseNotice
-from glasslog.predicates.misbehaviour import evidence_statement
-from glasslog.predicates.model import Model
-from glasslog.predicates.release import ContentSummary, Release, Source
-from glasslog.predicates.rights import ApiUsage, Constraint, Rights
-from glasslog.predicates.rights import Rule as Term
-from glasslog.predicates.training import BuildDefinition, TrainingRun, TrainingSegment
-from glasslog.predicates.values import (
+from glasslog.predicates.field_types import (
     HEAD,
     ORDER,
     RECORDS,
@@ -51,6 +44,13 @@ from glasslog.predicates.values import (
     Quantity,
     Resource,
 )
+from glasslog.predicates.misbehaviour import evidence_statement
+from glasslog.predicates.model import Model
+from glasslog.predicates.network_members import CompromiseNotice
+from glasslog.predicates.release import ContentSummary, Release, Source
+from glasslog.predicates.rights import ApiUsage, Constraint, Rights
+from glasslog.predicates.rights import Rule as Term
+from glasslog.predicates.training import BuildDefinition, TrainingRun, TrainingSegment
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.sealing.commitments import decode_item, seal_item
 from glasslog.sealing.field_commitments import seal_statement

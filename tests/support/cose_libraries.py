@@ -16,8 +16,8 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from glasslog import codec
-from glasslog.scitt.keys import ES256, ReceiptKey
 from glasslog.scitt.receipt import CoseReceipt
+from glasslog.scitt.receipt_keys import ES256, ReceiptKey
 from support.third_party_clients import make_environment, run_python
 
 RELEASES = ["scitt-cose==0.5.0", "cwt==3.3.0", "pycose==1.1.0"]

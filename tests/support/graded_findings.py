@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from glasslog.detection.watermark.scoring import log10_p_bound
+from glasslog.detection.watermark.g_value_scoring import log10_p_bound
 from glasslog.predicates.base import Predicate, Subject
-from glasslog.predicates.examination import GradedFinding, Method, NullCalibration, Share, TestedRule, Tries
-from glasslog.predicates.values import RECORDS, SEALED, TENSORS, Organisation, Resource
+from glasslog.predicates.examiner_results import GradedFinding, Method, NullCalibration, Share, TestedRule, Tries
+from glasslog.predicates.field_types import RECORDS, SEALED, TENSORS, Organisation, Resource
 from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan
 from support.audit_ledger import LAB, OTHER_LAB, World, make_author
 from support.claims_ledger import BUILD, Said, Step, Story, dataset, fixes, model, names, run, segment, subject

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from glasslog.predicates.values import HEAD, RECORDS, TENSORS, Organisation
+from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Organisation
 from support.audit_ledger import LAB, OTHER_LAB, World, make_author
 from support.claims_ledger import (
     Said,

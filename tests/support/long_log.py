@@ -18,7 +18,7 @@ from explorer.indexed_logs import write_long_mirror
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.predicates.base import Subject
-from glasslog.predicates.values import TENSORS
+from glasslog.predicates.field_types import TENSORS
 from glasslog.statement import encode_statement
 from support.claims_ledger import Said, Story, dataset, model, release, run, segment, withdrawal
 from support.web_server import run_server

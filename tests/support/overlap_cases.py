@@ -13,7 +13,7 @@ from typer.testing import CliRunner
 
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.values import STATEMENT, Commitment
+from glasslog.predicates.field_types import STATEMENT, Commitment
 from glasslog.predicates.watermark import Beacon
 from glasslog.statement import Statement, from_json
 from glasslog_cli.app import build_app

@@ -10,9 +10,10 @@ from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
 from glasslog.codec import INT_MAX, Map, Value
-from glasslog.gate.credentials import names_secret
+from glasslog.gate.credential_patterns import names_secret
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.evaluation import EvaluationBar, SealedBar
+from glasslog.predicates.field_types import Period, Resource, is_date, is_lei
 from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.schema import (
     BoolKind,
@@ -26,7 +27,6 @@ from glasslog.predicates.schema import (
     ValueKind,
     list_members,
 )
-from glasslog.predicates.values import Period, Resource, is_date, is_lei
 
 texts = st.text(st.characters(codec="utf-8"), min_size=1, max_size=12)
 digest_sets = st.dictionaries(

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Literal
 
+from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import Derivation, RecordedState, pin_base
-from glasslog.predicates.values import HEAD, TENSORS
 from support.audit_ledger import LAB
 from support.claims_ledger import Step, Story, fixes, model, names, root, segment, withdrawal_of
 

@@ -12,7 +12,7 @@ import pytest
 
 import glasslog
 from glasslog.predicates.base import Subject
-from glasslog.predicates.values import Resource
+from glasslog.predicates.field_types import Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 from glasslog_lab.client import Client

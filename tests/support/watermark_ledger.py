@@ -22,18 +22,18 @@ from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.disclosure import fits, open_bundle
 from glasslog.claims import Claims
 from glasslog.claims.claim_store import MemoryClaimStore
-from glasslog.claims.watermark_case import count_attempts, find_case
+from glasslog.claims.watermark_test_inputs import count_attempts, find_case
 from glasslog.detection.watermark.case_file import CaseFile, VerifiedCase, open_case
+from glasslog.detection.watermark.g_value_scoring import apply_tournament, derive_g_values, derive_key
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, evaluate, read_digests
 from glasslog.detection.watermark.multiple_testing import LogCounts
 from glasslog.detection.watermark.score_table import Table, make_table
-from glasslog.detection.watermark.scoring import apply_tournament, derive_g_values, derive_key
 from glasslog.entry import SealedEntry, encode_leaf
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.examination import GradedFinding, Method
-from glasslog.predicates.members import Author, Key
+from glasslog.predicates.examiner_results import GradedFinding, Method
+from glasslog.predicates.field_types import SEALED, STATEMENT, TENSORS, Commitment, Organisation, Resource
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import SEALED, STATEMENT, TENSORS, Commitment, Organisation, Resource
+from glasslog.predicates.network_members import Author, Key
 from glasslog.predicates.watermark import Beacon, NamedSuspects, WatermarkCommitment, WatermarkPlan, WatermarkSecret
 from glasslog.sealing.commitments import Opening, seal_item
 from glasslog.sealing.field_commitments import WholeContent

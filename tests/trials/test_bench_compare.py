@@ -13,9 +13,9 @@ import pytest
 
 from glasslog_cli.__main__ import run
 from glasslog_cli.trials.bench_compare import format_result, summarise
-from glasslog_trials.bench.compare.rows import BenchSettings, Pairs, Result, Row, Verdict
+from glasslog_trials.bench.compare.result_types import BenchSettings, Pairs, Result, Row, Verdict
 from glasslog_trials.bench.compare.runner import choose
-from glasslog_trials.fleet import THIS
+from glasslog_trials.testnet_runner import THIS
 from support.paths import SPECS
 
 TINY = ("--scale", "0.0001", "--pairs", "1", "--seconds", "3", "--json")

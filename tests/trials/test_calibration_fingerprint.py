@@ -11,8 +11,8 @@ import pytest
 
 from glasslog_cli.__main__ import run
 from glasslog_lab.detection.fingerprint import findings
+from glasslog_trials.calibration.condition_names import describe
 from glasslog_trials.calibration.fingerprint import begin, measure_accuracy, train
-from glasslog_trials.calibration.labels import describe
 from support.fingerprint_models import make_model, save
 from support.paths import TESTS
 from support.weights_files import torch_zip_of

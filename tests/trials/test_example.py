@@ -22,10 +22,10 @@ from glasslog.custody import verify_run
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
+from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog.predicates.values import HEAD, TENSORS
 from glasslog.statement import from_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder.digests import content_root

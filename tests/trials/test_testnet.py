@@ -23,8 +23,8 @@ from glasslog_host.keys import Purpose, decode_token, read_key, read_private_fil
 from glasslog_node.node import make_transport, validator_keys
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
-from glasslog_trials.fleet import THIS
 from glasslog_trials.testnet import JURISDICTIONS, load_testnet, new_testnet
+from glasslog_trials.testnet_runner import THIS
 from node.store_world import genesis_leaves, genesis_members
 from support.example_counts import few
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from glasslog.errors import ProtocolError
-from glasslog.predicates.values import STATEMENT
+from glasslog.predicates.field_types import STATEMENT
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, encode_statement
 from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_log, resolve_node, resolve_policy
@@ -19,7 +19,7 @@ from glasslog_host.node_address import read_config
 from glasslog_host.shell_commands import format_command
 
 if TYPE_CHECKING:
-    from glasslog_reader.precheck import Problem
+    from glasslog_reader.custody_precheck import Problem
 
 _UNKNOWN_AUTHOR = "unknown.invalid"
 _QUICK_TYPES = (
@@ -45,7 +45,7 @@ def list_warnings(statements: Sequence[Statement], node: str | None) -> list[str
         return []
     lines: list[str] = []
     try:
-        from glasslog_reader.precheck import precheck
+        from glasslog_reader.custody_precheck import precheck
 
         try:
             problems, size = _check_against_log(statements, node)
@@ -64,7 +64,7 @@ def list_warnings(statements: Sequence[Statement], node: str | None) -> list[str
 
 def _check_against_log(statements: Sequence[Statement], node: str | None) -> tuple[list[Problem] | None, int | None]:
     """Return the problems and the log's size, or None for both if no node identifies the author."""
-    from glasslog_reader.precheck import precheck
+    from glasslog_reader.custody_precheck import precheck
 
     if (own := resolve_node(node)) is None:
         return None, None

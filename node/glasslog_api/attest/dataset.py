@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from glasslog.gate.faults import Waive
+from glasslog.gate.check_findings import Waive
 from glasslog.predicates.dataset import Dataset
 from glasslog.records import Blinding
 from glasslog_api.arguments import (
@@ -49,7 +49,7 @@ from glasslog_lab.file_listing import reduced_gc
 from glasslog_lab.locations import Location, as_location, is_url
 
 if TYPE_CHECKING:
-    from glasslog.detection.overlap.case import OverlapCase
+    from glasslog.detection.overlap.overlap_inputs import OverlapCase
 
 _MANY_RECORDS = 100_000
 
@@ -279,7 +279,7 @@ def _plan_overlap(
         return None
     if from_index is not None:
         refuse("DATA-34", "--overlap needs the texts, and --from-index reads none", "name the dataset itself")
-    from glasslog.detection.overlap.case import PUBLIC_EPOCH  # lazy: it loads the bundle verifier
+    from glasslog.detection.overlap.overlap_inputs import PUBLIC_EPOCH  # lazy: it loads the bundle verifier
 
     if folder is None:
         return _OverlapPlan(one_in, PUBLIC_EPOCH, None)

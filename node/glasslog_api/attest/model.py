@@ -9,9 +9,9 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, NamedTuple, cast
 
-from glasslog.gate.faults import Waive
+from glasslog.gate.check_findings import Waive
+from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import TENSORS, Resource
 from glasslog.statement import Statement
 from glasslog.tensors import encode_list
 from glasslog_api.arguments import (

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
+from glasslog.predicates.field_types import HEAD, TENSORS, Commitment, Resource
 from glasslog.predicates.model import Derivation, Operation, RecordedState
-from glasslog.predicates.values import HEAD, TENSORS, Commitment, Resource
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import write_atomically
 from glasslog_host.shell_commands import format_command
@@ -16,8 +16,8 @@ from glasslog_host.text_files import quote
 from glasslog_lab.locations import Location, as_location
 
 if TYPE_CHECKING:
-    from glasslog_lab.derivation.linking import Link, Weights
-    from glasslog_lab.derivation.runs import Run
+    from glasslog_lab.derivation.model_linking import Link, Weights
+    from glasslog_lab.derivation.run_states import Run
     from glasslog_lab.derivation.state_search import Search
     from glasslog_lab.weights.measure import ModelMeasurement
 
@@ -66,7 +66,7 @@ def check_request(request: OriginRequest, base_model: object) -> list[Run]:
         refuse("MODEL-09", "a recipe needs sources, and none are given", "add --run JOURNAL or --made-from FILE")
     if request.run is None:
         return []
-    from glasslog_lab.derivation.runs import read_runs
+    from glasslog_lab.derivation.run_states import read_runs
     from glasslog_lab.recorder.journal import list_journals
 
     return read_runs(list_journals(request.run))
@@ -86,7 +86,7 @@ def find_model_origin(
         NoOriginError: The model comes from none of the runs.
         OperatingError: MODEL-nn, RECORD-nn.
     """
-    from glasslog_lab.derivation.linking import Weights
+    from glasslog_lab.derivation.model_linking import Weights
 
     if not measured.tensors:
         fact = f"no tensors were read from {quote(str(location))}, so it cannot be linked to anything"
@@ -102,8 +102,8 @@ def find_model_origin(
 
 
 def _link(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str | None) -> Link:
-    from glasslog_lab.derivation.linking import link_found
-    from glasslog_lab.derivation.planner import Planner
+    from glasslog_lab.derivation.model_linking import link_found
+    from glasslog_lab.derivation.recipe_planner import Planner
     from glasslog_lab.derivation.state_search import Search
     from glasslog_lab.derivation.tensor_names import is_adapter
 
@@ -128,7 +128,7 @@ def _link(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], opera
 
 def _check_sources(model: Weights, link: Link, sources: Sequence[Weights], operation: str | None) -> None:
     """Reject a declared operation or source that contradicts the derivation that was found."""
-    from glasslog_lab.derivation.linking import link_start
+    from glasslog_lab.derivation.model_linking import link_start
 
     names = {done.name for done in link.fields["operations"]}
     if sources and operation and operation not in names and not names.isdisjoint(OPERATIONS):
@@ -156,8 +156,8 @@ def _name_operation(sources: Sequence[Weights], operation: str | None) -> str:
 
 
 def _recompute(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str) -> Link:
-    from glasslog_lab.derivation.linking import link_average, link_files
-    from glasslog_lab.derivation.planner import Planner
+    from glasslog_lab.derivation.model_linking import link_average, link_files
+    from glasslog_lab.derivation.recipe_planner import Planner
     from glasslog_lab.derivation.tensor_names import is_adapter
 
     adapters = [source for source in sources if is_adapter(source.measured.tensors)]
@@ -177,7 +177,7 @@ def _attest_unchecked(
     model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str, search: Search
 ) -> Link:
     """Attest an operation without recomputing it, on the sources' recorded states or else the run's last state."""
-    from glasslog_lab.derivation.planner import Planner
+    from glasslog_lab.derivation.recipe_planner import Planner
     from glasslog_lab.derivation.state_search import Search
 
     recorded, roots = list[RecordedState](), list[bytes]()
@@ -203,7 +203,7 @@ def _attest_unchecked(
 def _make_unchecked_link(
     claim: str, recorded: Sequence[RecordedState], roots: Sequence[bytes], operation: str | None
 ) -> Link:
-    from glasslog_lab.derivation.linking import Link
+    from glasslog_lab.derivation.model_linking import Link
 
     sources = tuple(Commitment(digest={TENSORS: root}) for root in dict.fromkeys(roots))
     derivation = Derivation(sources=sources, new_parameters=0, dropped_parameters=0, checked="no") if roots else None

@@ -12,7 +12,7 @@ from glasslog_host.errors import as_operating
 from glasslog_host.files import cannot_read, read_small
 
 if TYPE_CHECKING:
-    from glasslog.detection.overlap.case import CaseAttestation, OverlapCase
+    from glasslog.detection.overlap.overlap_inputs import CaseAttestation, OverlapCase
     from glasslog.policy import Policy
 
 
@@ -23,7 +23,7 @@ def read_case(folder: Path, policy: Path | None, on_note: OnNote) -> OverlapCase
         OperatingError: OVERLAP-04 unless it has two datasets; FILE-01; NOTE-nn, POLICY-nn, BUNDLE-nn if a bundle does
             not verify; EXPORT-nn or IMPORT-nn for a malformed attestation file.
     """
-    from glasslog.detection.overlap.case import OverlapCase
+    from glasslog.detection.overlap.overlap_inputs import OverlapCase
     from glasslog_lab.formats.proof_bundles import read_trust_policy
 
     trusted, files = None if policy is None else read_trust_policy(policy), list_files(folder)
@@ -50,8 +50,8 @@ def list_files(folder: Path | None) -> list[Path]:
 def _read_stated(path: Path, policy: Policy | None) -> Iterator[CaseAttestation]:
     """Yield the attestations in a file. Other files, such as a challenge, yield nothing."""
     from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, BUNDLE_HEADS
-    from glasslog.detection.overlap.case import CaseAttestation, read_bundle
-    from glasslog_reader.files import about_file
+    from glasslog.detection.overlap.overlap_inputs import CaseAttestation, read_bundle
+    from glasslog_reader.trust_files import about_file
 
     with path.open("rb") as file:
         is_bundle = file.read(1) in BUNDLE_HEADS

@@ -14,11 +14,11 @@ from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING, Any, TypeAlias, cast
 
 from glasslog.errors import ProtocolError
-from glasslog.predicates import values
+from glasslog.predicates import field_types
 from glasslog.predicates.base import Subject, list_subjects
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, Commitment, Organisation, Resource
 from glasslog.predicates.registry import BY_TYPE, PredicateType, read_statement
 from glasslog.predicates.schema import ListKind, RecordKind, RecordMember, list_members
-from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, Commitment, Organisation, Resource
 from glasslog.statement import Statement
 from glasslog_api.attest.attestation_lookup import LookupSources, find_in_default_log, find_statements, is_id
 from glasslog_host.errors import OperatingError
@@ -28,7 +28,7 @@ from glasslog_lab.locations import as_location, mask_credentials
 from glasslog_lab.placeholder_files import POINTER_BYTES_MAX, recognise_pointer
 
 if TYPE_CHECKING:
-    from glasslog.predicates.references import ReferenceTarget
+    from glasslog.predicates.reference_fields import ReferenceTarget
 
 Facts: TypeAlias = dict[str, Any]  # a record's fields as JSON values, by their names in a statement
 
@@ -37,7 +37,15 @@ _INHERITED_FROM_MODEL = ("version", "license", "runs")  # the fields that a rele
 _FIELDS_ABOUT_RELEASE = frozenset({"model", "evaluations", "content_summary"})
 _DIGITS = re.compile("[0-9a-fA-F]{20,}")  # a truncated id, not a name
 _DIGEST = re.compile(r"(?:(?P<name>.+)=)?(?P<algorithm>[A-Za-z][A-Za-z0-9_-]*):(?P<digest>[^/:\s]+)")
-_OWN_ALGORITHMS = values.TENSORS, RECORDS, values.ORDER, values.STEPS, HEAD, STATEMENT, values.SEALED
+_OWN_ALGORITHMS = (
+    field_types.TENSORS,
+    RECORDS,
+    field_types.ORDER,
+    field_types.STEPS,
+    HEAD,
+    STATEMENT,
+    field_types.SEALED,
+)
 _LENGTHS = {**DIGEST_HEX, **dict.fromkeys(_OWN_ALGORITHMS, 64)}
 _ALGORITHMS = {re.sub("[-_]", "", name).lower(): name for name in _LENGTHS}  # also accepts spellings such as SHA-256
 _URI = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+:[!-~]+")
@@ -90,7 +98,7 @@ class References:
             OperatingError: FILE-01 for a missing file; ATTEST-05 for an entry that cannot be found; ATTEST-06 for an
                 attestation of the wrong type, or several; ATTEST-07 for ambiguous digits.
         """
-        from glasslog.predicates.references import REFERENCES
+        from glasslog.predicates.reference_fields import REFERENCES
 
         accepted = REFERENCES.get((record, field))
         if accepted is None:
@@ -112,7 +120,7 @@ class References:
         Raises:
             OperatingError: ATTEST-03 if an argument is not an attestation; FILE-01 for a missing file; as ``refer``.
         """
-        from glasslog.predicates.references import ABOUT, ReferenceTarget
+        from glasslog.predicates.reference_fields import ABOUT, ReferenceTarget
 
         subjects, facts = list[Subject](), Facts()
         for word in words:
@@ -222,8 +230,8 @@ def _cite_model(word: str, field: str, places: LookupSources) -> Resource:
     digests, pin = read_digests(location, places.on_progress), location.pin
     if pin is None or pin.kind != "model":
         return Resource(name=location.name, digest=digests)
-    if field in _BASE_FIELDS and values.TENSORS in digests:
-        return pin_base(pin.repository, pin.commit, digests[values.TENSORS])
+    if field in _BASE_FIELDS and field_types.TENSORS in digests:
+        return pin_base(pin.repository, pin.commit, digests[field_types.TENSORS])
     return Resource(name=pin.repository, digest=digests)
 
 
@@ -282,7 +290,7 @@ def _name_kind(statement: Statement) -> str:
 
 
 def _refer_to(statement: Statement, accepted: ReferenceTarget) -> Resource:
-    from glasslog.predicates.references import refer_to
+    from glasslog.predicates.reference_fields import refer_to
 
     try:
         return refer_to(statement, accepted)
@@ -316,7 +324,7 @@ def _refuse_about(word: str) -> OperatingError:
 def _inherit_fields(predicate: PredicateType, statement: Statement) -> Facts:
     """Return the fields that a new attestation inherits from the one that it is about."""
     from glasslog.predicates.model import Model
-    from glasslog.predicates.references import REFERENCES, REPEATED, ReferenceTarget
+    from glasslog.predicates.reference_fields import REFERENCES, REPEATED, ReferenceTarget
     from glasslog.predicates.release import Release
 
     inherited = Facts()
@@ -338,7 +346,7 @@ def _inherit_fields(predicate: PredicateType, statement: Statement) -> Facts:
 
 def can_be_inherited(predicate: PredicateType, field: str) -> bool:
     """Return whether a field can be inherited from the attestation given with ``--about``."""
-    from glasslog.predicates.references import REPEATED
+    from glasslog.predicates.reference_fields import REPEATED
     from glasslog.predicates.release import Release
 
     return field == REPEATED.get(predicate) or (predicate is Release and field in _INHERITED_FROM_MODEL)

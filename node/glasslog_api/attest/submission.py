@@ -8,7 +8,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from glasslog.gate.faults import Waive, read_waivers
+from glasslog.gate.check_findings import Waive, read_waivers
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, encode_statement, to_json
 from glasslog_api.attest.attestation_lookup import LookupSources

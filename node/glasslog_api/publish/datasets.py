@@ -9,8 +9,8 @@ from tempfile import TemporaryDirectory
 from typing import TypeAlias, get_args
 
 from glasslog.predicates.dataset import Dataset, SourceCategory
+from glasslog.predicates.field_types import RECORDS, Resource
 from glasslog.predicates.licences import check_licence
-from glasslog.predicates.values import RECORDS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote

@@ -16,10 +16,10 @@ from urllib.parse import quote as quote_url
 
 from glasslog.predicates.base import Predicate, Subject, list_subjects, statement_id
 from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model, read_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
-from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote

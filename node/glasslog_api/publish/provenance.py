@@ -8,16 +8,16 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.model import pin_base
-from glasslog.predicates.values import TENSORS, Resource
 from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import TextError, parse_table, quote
-from glasslog_lab.derivation.linking import link_files, link_model, link_start
-from glasslog_lab.derivation.planner import Planner
+from glasslog_lab.derivation.model_linking import link_files, link_model, link_start
+from glasslog_lab.derivation.recipe_planner import Planner
 from glasslog_lab.derivation.tensor_names import is_adapter
-from glasslog_lab.derivation.weights import Weights
+from glasslog_lab.derivation.tensor_reader import Weights
 from glasslog_lab.locations import Location, resolve
 from glasslog_lab.recorder.environment import DATASETS, SAME_RUN
 from glasslog_lab.recorder.inputs import RunInputs, read_inputs

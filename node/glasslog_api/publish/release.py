@@ -12,8 +12,8 @@ from typing import Any
 
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.errors import ProtocolError
-from glasslog.gate.check import GATE
-from glasslog.gate.faults import Waive, read_waivers
+from glasslog.gate.check_findings import Waive, read_waivers
+from glasslog.gate.submission_check import GATE
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.licences import check_licence
@@ -52,7 +52,7 @@ from glasslog_lab.progress import READING_BYTES, count_steps
 from glasslog_lab.weights.attestation import check_facts
 from glasslog_lab.weights.files import Progress, list_entries
 from glasslog_lab.weights.measure import ModelMeasurement, measure
-from glasslog_reader.precheck import precheck
+from glasslog_reader.custody_precheck import precheck
 
 TIMEOUT_SECONDS = 600.0
 _NEXT_STEPS = {

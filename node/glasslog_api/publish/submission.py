@@ -15,10 +15,10 @@ from typing import Any
 from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.model_proof import BUNDLES_MAX, ModelProof
 from glasslog.predicates.base import statement_id
+from glasslog.predicates.field_types import HEAD
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment
-from glasslog.predicates.values import HEAD
 from glasslog.statement import Statement
 from glasslog.tensors import encode_list
 from glasslog_api.logged_releases import LoggedRelease, is_retracted, read_digest, select

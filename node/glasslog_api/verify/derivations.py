@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from glasslog.bundle.model_proof import ModelProof
+from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import TENSORS
 from glasslog_api.logged_releases import LoggedRelease, is_retracted, list_subject_digests, read_digest, select
 from glasslog_api.verify.result import REFUSED, Reason, VerificationError
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab.derivation.linking import Weights, redo
+from glasslog_lab.derivation.model_linking import Weights, redo
 from glasslog_lab.derivation.recipe import Recipe
 from glasslog_lab.locations import resolve
 from glasslog_lab.weights.measure import measure

@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING, NoReturn
 
 from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_NAME, ModelProof
-from glasslog.bundle.verifying import verify_bundles
+from glasslog.bundle.verifier import verify_bundles
 from glasslog.entry import MembershipLeaf, StatementEntry, decode_leaf
 from glasslog.errors import MissingError, ProtocolError
-from glasslog.predicates.members import CompromiseNotice
+from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
+from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.release import Release
-from glasslog.predicates.values import STATEMENT, TENSORS
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import to_json
 from glasslog.timestamps import format_timestamp
@@ -39,8 +39,8 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small
 from glasslog_host.text_files import quote
 from glasslog_lab.locations import Location, resolve
-from glasslog_reader.files import load_policy
 from glasslog_reader.searching.query import Entry
+from glasslog_reader.trust_files import load_policy
 
 if TYPE_CHECKING:
     from glasslog_reader.lookup import Lookup
@@ -340,7 +340,7 @@ def _recompute(files: ModelFiles, released: LoggedRelease, evidence: _Evidence, 
     if not made_from:
         return []
     from glasslog_api.verify.derivations import recompute_derivations  # lazy: it needs NumPy
-    from glasslog_lab.derivation.weights import Weights
+    from glasslog_lab.derivation.tensor_reader import Weights
 
     model = Weights(files.location, files.read_weights(released))
     return recompute_derivations(model, released, evidence.entries, evidence.proof, made_from)

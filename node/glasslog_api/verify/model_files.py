@@ -11,8 +11,8 @@ from typing import Any
 
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.errors import ProtocolError
+from glasslog.predicates.field_types import File, Resource
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import File, Resource
 from glasslog.tensors import Tensor, content_root, decode_list
 from glasslog_api.arguments import OnProgress
 from glasslog_api.logged_releases import LoggedRelease, read_digest

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from glasslog.predicates.examination import Replay
-from glasslog.predicates.values import HEAD, TENSORS
+from glasslog.predicates.examiner_results import Replay
+from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog_api.logged_releases import LoggedRelease, find_withdrawals, list_subject_digests, read_digest, select
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import refuse
@@ -93,9 +93,9 @@ def _check_run(released: LoggedRelease, entries: Sequence[Entry]) -> str | None:
     runs = released.list_runs(entries)
     if not runs or released.root is None:
         return "the release comes from no recorded training run of its publisher"
-    from glasslog.claims.derivations import derive_start, derives, find_runs, list_outputs, list_segments
     from glasslog.claims.rules.training import find_break
-    from glasslog_reader.precheck import make_claims
+    from glasslog.claims.weight_derivations import derive_start, derives, find_runs, list_outputs, list_segments
+    from glasslog_reader.custody_precheck import make_claims
 
     author = released.entry.author
     claims = make_claims(entries, {}).effective().by(author)

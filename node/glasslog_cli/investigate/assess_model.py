@@ -8,13 +8,13 @@ from typing import Annotated
 
 import typer
 
-from glasslog.claims.answers import describe_named
-from glasslog.claims.assessment import Assessment
-from glasslog.claims.attribution import Basis
 from glasslog.claims.compliance_profiles import PROFILES, Coverage
-from glasslog.claims.findings import Examination, describe_link, group_examinations, list_links
+from glasslog.claims.finding_descriptions import Examination, describe_link, group_examinations, list_links
 from glasslog.claims.lineage import Derivation, Lineage, Node, describe_releases, describe_withdrawn
-from glasslog.claims.terms import Terms
+from glasslog.claims.model_answers import describe_named
+from glasslog.claims.model_assessment import Assessment
+from glasslog.claims.usage_terms import Terms
+from glasslog.claims.weights_attribution import Basis
 from glasslog.detection.finding_text import truncate
 from glasslog.report.summary import show_claims
 from glasslog.sentences import format_log_indices, say

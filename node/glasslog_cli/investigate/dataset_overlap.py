@@ -20,8 +20,8 @@ from glasslog.detection.overlap.challenge import (
 from glasslog.detection.overlap.confidence_interval import bound_share, format_percent
 from glasslog.detection.overlap.finding import find_parties, make_finding
 from glasslog.predicates.base import Subject
+from glasslog.predicates.field_types import RECORDS, Organisation
 from glasslog.predicates.schema import dump_record
-from glasslog.predicates.values import RECORDS, Organisation
 from glasslog.records import Blinding, Inclusion, encode_proof
 from glasslog_api.attest.overlap_case import list_files, read_case
 from glasslog_cli.log_options import CaseFolder, CasePolicy

@@ -150,8 +150,8 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     policy does not confirm, 4 no match.
     """
     require_numpy()
+    from glasslog.predicates.field_types import Organisation
     from glasslog.predicates.schema import dump_record
-    from glasslog.predicates.values import Organisation
     from glasslog_lab.detection.fingerprint.findings import (
         Suspect,
         describe_exclusions,
@@ -238,10 +238,10 @@ def _search(
 def _read_revealed(path: Path, policy: Path | None) -> LoggedFingerprint:
     """Verify a bundle and return the sealed fingerprint that it reveals."""
     from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
-    from glasslog.bundle.verifying import verify_bundle
+    from glasslog.bundle.verifier import verify_bundle
     from glasslog.predicates.fingerprint import WeightFingerprint
     from glasslog_lab.detection.fingerprint.attestations import read_logged
-    from glasslog_reader.files import load_policy
+    from glasslog_reader.trust_files import load_policy
 
     if policy is None:
         refuse("VERIFY-02", "--revealed needs --policy to verify the bundle")

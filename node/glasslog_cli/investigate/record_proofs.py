@@ -14,7 +14,7 @@ import typer
 
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.values import ORDER, RECORDS
+from glasslog.predicates.field_types import ORDER, RECORDS
 from glasslog.records import (
     BUCKETS,
     PROOF_BYTES_MAX,

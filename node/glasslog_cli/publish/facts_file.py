@@ -15,7 +15,7 @@ from textwrap import wrap
 from typing import Any, cast, get_args
 
 from glasslog.errors import DecodeError
-from glasslog.predicates import schema, values
+from glasslog.predicates import field_types, schema
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.registry import list_misspelt
 from glasslog.predicates.schema import ValueKind, list_members
@@ -32,11 +32,11 @@ _HEX = "0123456789abcdef" * 4
 _TEXTS: Mapping[str, str] = {
     get_args(alias)[1].what: example
     for alias, example in (
-        (values.Text, "free text"), (values.Name, "a-name"), (values.Uri, "https://lab.example/terms"),
-        (values.Decimal, "0.913"), (values.Natural, "4711"), (values.Date, "2026-11-24"),
-        (values.Time, "2026-11-24T05:00:00Z"), (values.Jurisdiction, "DE"), (values.Lei, "529900T8BM49AURSDO55"),
-        (values.Domain, "lab.example"), (values.SpdxExpression, "Apache-2.0"), (values.Purl, "pkg:huggingface/lab/m@1"),
-        (values.Language, "en"), (values.Base64, "AAAA"), (Random, "A" * 43 + "="),
+        (field_types.Text, "free text"), (field_types.Name, "a-name"), (field_types.Uri, "https://lab.example/terms"),
+        (field_types.Decimal, "0.913"), (field_types.Natural, "4711"), (field_types.Date, "2026-11-24"),
+        (field_types.Time, "2026-11-24T05:00:00Z"), (field_types.Jurisdiction, "DE"), (field_types.Lei, "529900T8BM49AURSDO55"),
+        (field_types.Domain, "lab.example"), (field_types.SpdxExpression, "Apache-2.0"), (field_types.Purl, "pkg:huggingface/lab/m@1"),
+        (field_types.Language, "en"), (field_types.Base64, "AAAA"), (Random, "A" * 43 + "="),
     )
 }  # fmt: skip
 
@@ -71,7 +71,7 @@ def read_subjects(words: Sequence[str]) -> list[Subject]:
     return found
 
 
-def _read_location(word: str) -> values.Resource | None:
+def _read_location(word: str) -> field_types.Resource | None:
     """Hash a model folder to its content root, or a remote file to its digest. HTTP URLs are not fetched."""
     if not (is_url(word) or (word.strip() and Path(word).is_dir())) or word.lower().startswith(("http:", "https:")):
         return None
@@ -86,12 +86,12 @@ def _read_location(word: str) -> values.Resource | None:
                 for file in measure(location, digests=["sha256"], as_files=True, on_read=on_read).files
                 if file.name == location.name
             ]
-            return values.Resource(name=location.name, digest=file.digest)
+            return field_types.Resource(name=location.name, digest=file.digest)
         measured = measure(location, digests=["tensors"], on_read=on_read)
     if (root := measured.content_root) is None:
         step = "for a dataset, run `glasslog attest dataset` and give its attestation with --about"
         raise OperatingError("ATTEST-02", f"{location} is a folder without model weights: {measured.no_root}", step)
-    return values.Resource(name=location.name, digest={values.TENSORS: root})
+    return field_types.Resource(name=location.name, digest={field_types.TENSORS: root})
 
 
 def build_statement(predicate: type[Predicate], subjects: Sequence[Subject], facts: dict[str, Any]) -> Statement:
@@ -165,7 +165,7 @@ def explain_kind(kind: ValueKind) -> tuple[str, Any]:  # noqa: PLR0911 - one for
         case schema.ListKind():
             words, example = explain_kind(kind.item)
             return f"a list, each {words}", [example]
-        case schema.RecordKind() if kind.record is values.Resource:
+        case schema.RecordKind() if kind.record is field_types.Resource:
             return "a resource: digest, uri or name", {"name": "a-name", "digest": {"sha256": _HEX}}
         case schema.RecordKind():
             members = list_members(kind.record)

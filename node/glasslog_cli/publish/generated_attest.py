@@ -14,7 +14,8 @@ from typing import Annotated, Any
 import typer
 
 from glasslog.predicates.base import Predicate, Subject
-from glasslog.predicates.references import REFERENCES
+from glasslog.predicates.field_types import Commitment, Organisation, Resource
+from glasslog.predicates.reference_fields import REFERENCES
 from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.schema import (
     BoolKind,
@@ -27,7 +28,6 @@ from glasslog.predicates.schema import (
     ValueKind,
     list_members,
 )
-from glasslog.predicates.values import Commitment, Organisation, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.attest.references import References, can_be_inherited
 from glasslog_cli.log_options import LookedUpIn, TrustedIn

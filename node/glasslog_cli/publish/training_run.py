@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Annotated, Any, cast
 import typer
 
 from glasslog.errors import ProtocolError
+from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.training import TrainingRun
-from glasslog.predicates.values import RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.statement import Statement
 from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_api.attest.references import References
@@ -52,7 +52,7 @@ from glasslog_lab.recorder.replay import load_function, replay_run
 from glasslog_lab.recorder.tensor_lists import read_states
 
 if TYPE_CHECKING:
-    from glasslog_lab.derivation.weights import Weights
+    from glasslog_lab.derivation.tensor_reader import Weights
 
 EXIT_DIVERGED = 1
 FOLLOW_SECONDS = 2.0
@@ -261,7 +261,7 @@ def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | 
     from glasslog.predicates.model import pin_base
     from glasslog_api.attest.attestation_lookup import find_statements
     from glasslog_api.attest.run_inputs import measure_base
-    from glasslog_lab.derivation.weights import Weights
+    from glasslog_lab.derivation.tensor_reader import Weights
     from glasslog_lab.locations import is_url, resolve
     from glasslog_lab.weights.readers.dispatch import is_weights
 
@@ -283,7 +283,7 @@ def _link_start(journal: Path, base: Weights | bytes | None) -> list[Statement]:
     """Return the attestation that derives a run's initial weights from its base, if one is needed and verifies."""
     if base is None:
         return []
-    from glasslog_lab.derivation.linking import link_start
+    from glasslog_lab.derivation.model_linking import link_start
 
     try:
         start = link_start(journal, base)

@@ -157,7 +157,7 @@ _WAYS = {"by_model": "by its probabilities", "by_text": "by its text"}
 
 
 def _name_setting(evasion: str, share: float) -> str:
-    from glasslog_trials.calibration.labels import describe
+    from glasslog_trials.calibration.condition_names import describe
 
     return f"{100 * share:.0f} % outputs" + f", {describe(evasion)}" * bool(evasion)
 

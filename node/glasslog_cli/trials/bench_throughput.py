@@ -15,10 +15,10 @@ import typer
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_trials.bench.audit import AuditResult, measure_audits
-from glasslog_trials.bench.load import Load, LoadResult, measure
+from glasslog_trials.bench.load_generator import Load, LoadResult, measure
 from glasslog_trials.bench.synthetic_log import make_replica
-from glasslog_trials.fleet import open_fleet
 from glasslog_trials.testnet import new_testnet
+from glasslog_trials.testnet_runner import open_fleet
 
 START_SECONDS = 60.0
 

@@ -21,11 +21,11 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.installation import advise_extra
 from glasslog_host.shell_commands import format_command, format_serve_command
 from glasslog_lab.locations import Location, is_url, mask_credentials, resolve
+from glasslog_trials.demo.progress_bar import PrintLine, Screen, is_terminal
 from glasslog_trials.demo.scenario import DemoResult, TrainingOutcome, run_demo
-from glasslog_trials.demo.screen import PrintLine, Screen, is_terminal
 from glasslog_trials.demo.tampering import TamperAttempt, run_attempts
-from glasslog_trials.fleet import open_fleet
 from glasslog_trials.testnet import new_testnet
+from glasslog_trials.testnet_runner import open_fleet
 
 EXIT_FAILED = 1
 

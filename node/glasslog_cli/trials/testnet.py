@@ -22,8 +22,8 @@ from glasslog_cli.output import print_json, print_line
 from glasslog_host.errors import OperatingError
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
-from glasslog_trials.fleet import LOG_FILE, Fleet, open_fleet
 from glasslog_trials.testnet import TestnetNode, load_testnet, new_testnet
+from glasslog_trials.testnet_runner import LOG_FILE, Fleet, open_fleet
 
 REFRESH_SECONDS = 0.5
 WIDE_COLUMNS = 104

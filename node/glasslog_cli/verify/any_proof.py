@@ -419,7 +419,7 @@ def _refuse_unknown(given: _ProofInput) -> None:
 
 def _parse_policy(given: _ProofInput) -> Policy:
     from glasslog.policy import Policy
-    from glasslog_reader.files import read_policy_file
+    from glasslog_reader.trust_files import read_policy_file
 
     return Policy.parse(read_policy_file(given.trusted))
 
@@ -458,9 +458,9 @@ def _verify_transparent(given: _ProofInput) -> Outcome:
 
 
 def _verify_bundle(given: _ProofInput) -> Outcome:
-    from glasslog.bundle.verifying import read_policy, verify_bundle
+    from glasslog.bundle.verifier import read_policy, verify_bundle
     from glasslog_cli.verify.bundle_output import bundle_to_json, describe_bundle
-    from glasslog_reader.files import read_policy_file
+    from glasslog_reader.trust_files import read_policy_file
 
     verified = verify_bundle(given.data, read_policy(read_policy_file(given.trusted)))
     return bundle_to_json(verified), describe_bundle(verified)

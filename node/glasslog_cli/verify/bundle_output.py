@@ -9,7 +9,7 @@ from glasslog.statement import to_json
 from glasslog.timestamps import format_timestamp
 
 if TYPE_CHECKING:
-    from glasslog.bundle.verifying import Verified
+    from glasslog.bundle.verifier import Verified
     from glasslog.codec import Value
 
 

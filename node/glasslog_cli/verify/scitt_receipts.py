@@ -10,12 +10,12 @@ from pathlib import Path
 from glasslog.cose import parse_signed_statement
 from glasslog.entry import SIGNED_START
 from glasslog.policy import Bft, Policy
-from glasslog.scitt.keys import KEYRING_BYTES_MAX, ReceiptKey, parse_keyring
 from glasslog.scitt.receipt import Signers, count_signers
-from glasslog.scitt.transparent import CWT_CLAIMS, ISS, SUB, TransparentStatement
+from glasslog.scitt.receipt_keys import KEYRING_BYTES_MAX, ReceiptKey, parse_keyring
+from glasslog.scitt.transparent_statement import CWT_CLAIMS, ISS, SUB, TransparentStatement
 from glasslog_host.files import read_small
 from glasslog_host.shell_commands import format_command
-from glasslog_reader.files import about_file, read_policy_file
+from glasslog_reader.trust_files import about_file, read_policy_file
 
 KEYS_FILE = "receipt-keys"
 

@@ -31,7 +31,7 @@ def verify_step(
     """Verify offline that a run recorded a step, and optionally that given weights are its result."""
     from glasslog.custody import StepProof
     from glasslog.custody import verify_step as verify
-    from glasslog.custody.chain import PROOF_BYTES_MAX
+    from glasslog.custody.hash_chain import PROOF_BYTES_MAX
     from glasslog.errors import ProtocolError
 
     roots = read_steps_roots(steps_root, statement)
@@ -67,8 +67,8 @@ def _verify_any(verify: Callable[[StepProof, bytes], Record], proof: StepProof, 
 def read_steps_roots(text: str | None, statement: Path | None) -> list[bytes]:
     """Return the segment roots, given in hexadecimal or by a run's attestations."""
     from glasslog.errors import ProtocolError
+    from glasslog.predicates.field_types import STEPS
     from glasslog.predicates.training import TrainingSegment
-    from glasslog.predicates.values import STEPS
     from glasslog_api.attest.attestation_lookup import read_statements
     from glasslog_lab.weights.model_identity import parse_root
 

@@ -10,7 +10,7 @@ from itertools import islice
 from glasslog.errors import DecodeError
 from glasslog.limits import SUBJECTS_MAX
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.values import ORDER, RECORDS
+from glasslog.predicates.field_types import ORDER, RECORDS
 from glasslog.statement import STATEMENT_TYPE, Statement, from_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets.facts import MEASURED, Facts

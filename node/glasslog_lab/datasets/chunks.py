@@ -20,7 +20,7 @@ from glasslog_lab.datasets.record_schema import ShapeCollector
 from glasslog_lab.datasets.software import describe_software, has_native_extension
 
 if TYPE_CHECKING:
-    from glasslog_kernel.rows import KeyedRows, Wanted
+    from glasslog_kernel.row_packing import KeyedRows, Wanted
     from glasslog_lab.detection.overlap.record_texts import SequenceKeying, SequenceKeys
 
 
@@ -121,7 +121,7 @@ def key_records(name: str, records: Sequence[Record], keying: DigestOptions) -> 
 
 def _blind(digests: Sequence[bytes], blinding: Blinding | None) -> bytes:
     if blinding is not None and digests and has_native_extension():
-        from glasslog_kernel.records import blind
+        from glasslog_kernel.record_keys import blind
 
         return blind(b"".join(digests), blinding.secret)
     return b"".join(digests) if blinding is None else blinding.blind_all(digests)
@@ -169,7 +169,7 @@ def make_native_request(keying: DigestOptions, members: Members, meant: Members,
     """
     if not has_native_extension():
         return None
-    from glasslog_kernel.rows import Wanted
+    from glasslog_kernel.row_packing import Wanted
 
     fields = keying.normal_fields if keying.normal else ()
     chosen = {name: source for name, source in meant.items() if not fields or name in fields}

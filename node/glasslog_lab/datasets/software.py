@@ -47,7 +47,7 @@ def why_no_native_extension() -> str | None:
 def describe_native_extension() -> str:
     """Describe whether the native extension is in use, and how to build it if not. It is not on any package index."""
     if (why := why_no_native_extension()) is None:
-        from glasslog_kernel.records import name_instructions
+        from glasslog_kernel.record_keys import name_instructions
 
         return f"in use, with {name_instructions()} SHA-256"
     if _is_off():

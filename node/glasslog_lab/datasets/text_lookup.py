@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from typing import Literal, NamedTuple, TypeAlias
 
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.values import RECORDS
+from glasslog.predicates.field_types import RECORDS
 from glasslog.records import Exclusion, Inclusion, record_digest
 from glasslog.records.text_lookup import Asked, TextAnswer
 from glasslog.records.unicode import is_newer

@@ -8,20 +8,20 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from glasslog.predicates.base import Subject
+from glasslog.predicates.field_types import TENSORS, Commitment
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import TENSORS, Commitment
 from glasslog.statement import Statement
 from glasslog.tensors import Tensor, sort_tensors
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.derivation.planner import Draft, Planner, decide
 from glasslog_lab.derivation.recipe import FLOATS, TensorSet
+from glasslog_lab.derivation.recipe_planner import Draft, Planner, decide
 from glasslog_lab.derivation.recipe_summary import describe, list_operations
-from glasslog_lab.derivation.runs import Run
+from glasslog_lab.derivation.run_states import Run
 from glasslog_lab.derivation.state_guessing import compute_root, guess_parents
 from glasslog_lab.derivation.tensor_matching import list_namesakes
 from glasslog_lab.derivation.tensor_names import STATISTICS, find_layer, parse_lora
-from glasslog_lab.derivation.weights import Weights
+from glasslog_lab.derivation.tensor_reader import Weights
 
 _NAME_CHARACTERS = 48
 _SAME_BASE = (

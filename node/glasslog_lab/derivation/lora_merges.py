@@ -14,11 +14,11 @@ from typing import cast as as_type
 
 from glasslog.tensors import Tensor
 from glasslog_host.text_files import quote
-from glasslog_lab.derivation.evaluation import Evaluator, MismatchError
 from glasslog_lab.derivation.recipe import FLOATS, Node, cast, find_rank, key_of, lora, transpose
+from glasslog_lab.derivation.recipe_evaluation import Evaluator, MismatchError
 from glasslog_lab.derivation.tensor_matching import Pool, find_expert, list_fused, list_pieces
 from glasslog_lab.derivation.tensor_names import LoraName, find_layer, parse_lora, plain
-from glasslog_lab.derivation.weights import Weights
+from glasslog_lab.derivation.tensor_reader import Weights
 
 ADAPTER_CONFIG = "adapter_config.json"
 RELEASE_ADAPTER = "release the adapter itself, or self-report the merge with `attest model --operation merged-adapter`"

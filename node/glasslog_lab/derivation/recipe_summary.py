@@ -8,6 +8,7 @@ from typing import Any
 from glasslog.predicates.model import Operation
 from glasslog_host.text_files import quote
 from glasslog_lab.derivation.recipe import Node, Recipe, key_of
+from glasslog_lab.derivation.recipe_verifier import Verdict
 from glasslog_lab.derivation.tensor_names import (
     find_common_prefix,
     find_shift,
@@ -16,7 +17,6 @@ from glasslog_lab.derivation.tensor_names import (
     parse_lora,
     plain,
 )
-from glasslog_lab.derivation.verifier import Verdict
 
 _TEXT_MAX = 4_000  # characters of an operation's parameter
 _ESCAPES = str.maketrans({"%": "%25", "=": "%3D", ";": "%3B"})

@@ -9,14 +9,14 @@ from typing import NamedTuple
 from glasslog.tensors import Tensor
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
-from glasslog_lab.derivation.evaluation import MismatchError
 from glasslog_lab.derivation.lora_merges import RELEASE_ADAPTER
-from glasslog_lab.derivation.planner import Draft, Planner, decide
-from glasslog_lab.derivation.runs import Run, State
+from glasslog_lab.derivation.recipe_evaluation import MismatchError
+from glasslog_lab.derivation.recipe_planner import Draft, Planner, decide
+from glasslog_lab.derivation.recipe_verifier import Verdict
+from glasslog_lab.derivation.run_states import Run, State
 from glasslog_lab.derivation.tensor_matching import list_namesakes
 from glasslog_lab.derivation.tensor_names import STATISTICS, find_common_prefix, has_lora, parse_lora, plain
-from glasslog_lab.derivation.verifier import Verdict
-from glasslog_lab.derivation.weights import Weights
+from glasslog_lab.derivation.tensor_reader import Weights
 
 _SAVE_ADAPTER = (
     "name the saved adapter or a Trainer checkpoint of that step (`publish --adapter`; for `attest model`, --made-from "

@@ -9,7 +9,6 @@ from itertools import permutations
 from typing import TypeAlias
 
 from glasslog.tensors import Tensor
-from glasslog_lab.derivation.evaluation import Evaluator
 from glasslog_lab.derivation.recipe import (
     FLOATS,
     PARTS_MAX,
@@ -26,6 +25,7 @@ from glasslog_lab.derivation.recipe import (
     stack,
     transpose,
 )
+from glasslog_lab.derivation.recipe_evaluation import Evaluator
 from glasslog_lab.derivation.tensor_names import find_layer, find_shift, plain
 
 Pool: TypeAlias = Sequence[tuple[str, Node]]

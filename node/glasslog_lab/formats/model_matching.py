@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from enum import Enum
 from pathlib import PurePosixPath
 
+from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import TENSORS
 from glasslog_lab.formats.bom import hex_digests
 from glasslog_lab.formats.import_result import Imported, ModelFacts, Reference
 from glasslog_lab.formats.parsing import WEAK_DIGESTS, refusal

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from glasslog.bundle.verifying import Verified, read_policy, verify_bundle
+from glasslog.bundle.verifier import Verified, read_policy, verify_bundle
 from glasslog.errors import ProtocolError
 from glasslog.policy import POLICY_BYTES_MAX, Policy
 from glasslog.statement import Statement

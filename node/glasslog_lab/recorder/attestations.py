@@ -15,9 +15,9 @@ from typing import Any, Literal, cast
 
 from glasslog.custody import Event, EventKind, Record, RunStart, Segment
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examination import Replay, ReplayedSegment
+from glasslog.predicates.examiner_results import Replay, ReplayedSegment
+from glasslog.predicates.field_types import HEAD, RECORDS, STEPS, TENSORS, Commitment, Resource
 from glasslog.predicates.training import BUILD_TYPE, BuildDefinition, Seam, TrainingRun, TrainingSegment
-from glasslog.predicates.values import HEAD, RECORDS, STEPS, TENSORS, Commitment, Resource
 from glasslog.statement import Statement
 from glasslog_lab.recorder.environment import DATASETS
 from glasslog_lab.recorder.journal import Journal

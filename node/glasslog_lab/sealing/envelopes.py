@@ -12,7 +12,7 @@ from nacl.public import PublicKey, SealedBox
 from glasslog import codec
 from glasslog.bundle.disclosure import DISCLOSURE_PURPOSE, Disclosure, check_openings
 from glasslog.sealing.commitments import Opening
-from glasslog.sealing.envelope import MLKEM_SEED_BYTES, X25519_BYTES, Reader, ReaderKey, make_envelope
+from glasslog.sealing.disclosure_encryption import MLKEM_SEED_BYTES, X25519_BYTES, Reader, ReaderKey, make_envelope
 from glasslog.sealing.escrow import (
     CUSTODIANS_MAX,
     SECRET_BYTES,

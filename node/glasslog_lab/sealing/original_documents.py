@@ -18,7 +18,7 @@ from io import BufferedReader
 from pathlib import Path
 from typing import NoReturn
 
-from glasslog.predicates.values import Resource
+from glasslog.predicates.field_types import Resource
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import PLAIN, cannot_read, cannot_write, destroy, open_plain, sync_folder
 from glasslog_lab.file_names import is_name

@@ -11,9 +11,9 @@ from typing import Any
 from glasslog.errors import ProtocolError
 from glasslog.limits import SUBJECTS_MAX
 from glasslog.predicates.base import Subject
+from glasslog.predicates.field_types import Commitment, File, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.schema import LIST_ITEMS_MAX
-from glasslog.predicates.values import Commitment, File, Resource
 from glasslog.statement import Statement
 from glasslog.tensors import CONTENT_ROOT
 from glasslog_host.errors import OperatingError, refuse

@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from glasslog.errors import ProtocolError
+from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import TENSORS
 from glasslog.statement import JSON_BYTES_MAX, decode_statement, from_json
 from glasslog.tensors import LIST_BYTES_MAX, LIST_LABEL, Tensor, content_root, decode_list
 from glasslog_host.errors import OperatingError, refuse

@@ -19,8 +19,8 @@ from starlette.routing import Route
 from glasslog import codec
 from glasslog.entry import SIGNED_START
 from glasslog.errors import DecodeError
-from glasslog.scitt.keys import encode_key_set
-from glasslog.scitt.transparent import TRANSPARENT_BYTES_MAX, TransparentStatement, check_claims
+from glasslog.scitt.receipt_keys import encode_key_set
+from glasslog.scitt.transparent_statement import TRANSPARENT_BYTES_MAX, TransparentStatement, check_claims
 from glasslog_host.errors import RequestError
 from glasslog_node.api.error_responses import PUBLIC, RETRY_SECONDS
 from glasslog_node.api.private_routes import BODIES_AT_ONCE, NodeServices

@@ -6,7 +6,7 @@ import secrets
 from collections.abc import Callable
 from pathlib import Path
 
-from glasslog.scitt.keys import EdDsaSigner, Es256Signer, ReceiptSigner
+from glasslog.scitt.receipt_keys import EdDsaSigner, Es256Signer, ReceiptSigner
 from glasslog_host.files import write_atomically
 from glasslog_host.keys import (
     SEED_BYTES,

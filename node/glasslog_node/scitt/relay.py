@@ -14,8 +14,8 @@ import httpx
 import trio
 
 from glasslog.errors import ProtocolError
-from glasslog.scitt.keys import ReceiptKey, decode_key_set
 from glasslog.scitt.receipt import CoseReceipt
+from glasslog.scitt.receipt_keys import ReceiptKey, decode_key_set
 from glasslog_host.errors import RequestError
 from glasslog_host.http_client import NO_TLS
 from glasslog_host.node_address import UNIX_PREFIX

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from hashlib import sha256
 
 from glasslog.checkpoint import Checkpoint
-from glasslog.scitt.keys import TYPES, ReceiptKey, ReceiptSigner, read_attestation, read_receipt_keys
 from glasslog.scitt.receipt import CONSISTENCY, INCLUSION, CoseReceipt, sign_root, with_proof
+from glasslog.scitt.receipt_keys import TYPES, ReceiptKey, ReceiptSigner, read_attestation, read_receipt_keys
 from glasslog_host.errors import RequestError
 from glasslog_node.store_io import read_entry
 from glasslog_node.submission.service import SubmissionService

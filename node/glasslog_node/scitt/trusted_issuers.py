@@ -25,7 +25,7 @@ from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 from glasslog.codec import Value
 from glasslog.cose import parse_signed_statement, signature_structure
-from glasslog.scitt.transparent import CWT_CLAIMS, ISS
+from glasslog.scitt.transparent_statement import CWT_CLAIMS, ISS
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.files import read_small
 

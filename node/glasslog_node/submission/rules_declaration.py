@@ -13,8 +13,8 @@ import structlog
 import trio
 
 from glasslog.predicates.base import Subject
-from glasslog.predicates.members import state_rules
-from glasslog.predicates.values import STATEMENT, Resource
+from glasslog.predicates.field_types import STATEMENT, Resource
+from glasslog.predicates.network_members import state_rules
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement, encode_statement
 from glasslog.timestamps import ClockRuleTracker, read_clock_declaration

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 
 from glasslog.audit import Listener, RangeProvider, Report, Source, Verdict, audit
 from glasslog.claims import Claims
-from glasslog.claims.attribution import choose_publisher, list_claimants
+from glasslog.claims.weights_attribution import choose_publisher, list_claimants
 from glasslog.errors import ProtocolError
 from glasslog.policy import Policy
 from glasslog_host.errors import OperatingError
@@ -24,7 +24,7 @@ from glasslog_host.executors import Executor, count_processors, open_cluster
 from glasslog_host.process_pool import can_fork, open_process_pool
 from glasslog_reader.auditing.claim_store import SqliteClaimStore
 from glasslog_reader.auditing.parallel import PARALLEL_LEAVES_MIN, PackingReader, ParallelRanges
-from glasslog_reader.auditing.state import AuditState, open_database
+from glasslog_reader.auditing.resume_state import AuditState, open_database
 
 if TYPE_CHECKING:
     from glasslog.report.document import Software
@@ -166,7 +166,7 @@ def open_auditor(options: AuditOptions | None = None, *, log: str = "") -> Gener
     with ExitStack() as stack:
         is_large = _is_large(log)
         if is_large:
-            import_module("glasslog_reader.sources.replica")  # import once, before forking
+            import_module("glasslog_reader.sources.lmdb_store")  # import once, before forking
         processes = stack.enter_context(open_process_pool(options.count)) if options.count > 1 and is_large else None
         database = stack.enter_context(open_database(options.state))
         yield Auditor(options, processes, database, SqliteClaimStore(database))

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from glasslog.claims.claim_store import Batch, Digest, Height, StoreCounts
-from glasslog.predicates.values import STATEMENT
+from glasslog.predicates.field_types import STATEMENT
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS statement (idx INTEGER PRIMARY KEY, type TEXT, id BLOB, leaf BLOB);

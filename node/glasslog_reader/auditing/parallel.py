@@ -17,7 +17,7 @@ from typing import Any
 
 from glasslog.audit import RangeResult, RangeTask, Source, audit_range
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight
-from glasslog.claims.attestations import ClaimsReader
+from glasslog.claims.attestation_index import ClaimsReader
 from glasslog.claims.claim_store import Batch
 from glasslog_host.errors import OperatingError
 from glasslog_host.executors import Executor, Task

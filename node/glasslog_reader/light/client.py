@@ -17,7 +17,7 @@ from typing import TypeVar
 
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
-from glasslog.bundle.verifying import Verified, read_policy
+from glasslog.bundle.verifier import Verified, read_policy
 from glasslog.errors import ProtocolError
 from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, Head, find_transitions, warn_of_retired_keys
 from glasslog.light.errors import Claim, ForkError, LightError, RollbackError
@@ -28,9 +28,9 @@ from glasslog_host.files import describe_os_error, hold_lock, write_atomically
 from glasslog_host.genesis import load_genesis
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import plain_lines
-from glasslog_reader.files import read_note_file
 from glasslog_reader.sources import Upstream, open_source
 from glasslog_reader.sources.entry_reader import SourceReader
+from glasslog_reader.trust_files import read_note_file
 
 PATIENCE_SECONDS = 60.0
 _TRIES = 16

@@ -15,9 +15,9 @@ from prov.constants import XSD
 from prov.model import ProvDocument
 
 from glasslog.claims import Terms
-from glasslog.claims.answers import describe_named
-from glasslog.claims.findings import Examination, describe_link
+from glasslog.claims.finding_descriptions import Examination, describe_link
 from glasslog.claims.lineage import Derivation, Lineage, NamedSource, Node, PartKind
+from glasslog.claims.model_answers import describe_named
 from glasslog.sentences import say
 from glasslog.timestamps import DateOf
 

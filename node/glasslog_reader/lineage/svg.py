@@ -8,8 +8,8 @@ from xml.etree import ElementTree as ET
 from glasslog.claims import Terms
 from glasslog.report.document import ShownClaims, ShownLineage
 from glasslog_reader.lineage.layout import BOX_WIDTH, LINE_HEIGHT, Arrow, Box, describe_lineage, lay_out, wrap
-from glasslog_reader.reporting.labels import tabulate_claims
 from glasslog_reader.reporting.safe_text import show
+from glasslog_reader.reporting.shared_wording import tabulate_claims
 
 _ROW_MAX = 6  # nodes per row in a standalone file
 _NAME_LINES = 16  # in a standalone file: enough for the longest name that an attestation allows

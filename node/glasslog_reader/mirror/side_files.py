@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
 
-from glasslog.audit.tiles import TrustedTiles
+from glasslog.audit.tile_check import TrustedTiles
 from glasslog.bundle.builder import read_epoch_history
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import Genesis, decode_leaf
@@ -30,10 +30,10 @@ from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.tiles import TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
 from glasslog.timestamps import DATE_LIST_BYTES_MAX, DATES, DateList, find_clock_declarations, note_path
 from glasslog_host.log_folder import LogFolder
-from glasslog_reader.files import read_checkpoint
 from glasslog_reader.sources import Upstream
 from glasslog_reader.sources.entry_reader import SourceReader
-from glasslog_reader.sources.tlog import BUNDLE_BYTES_MAX, TilesFolder, TlogSource
+from glasslog_reader.sources.static_tiles import BUNDLE_BYTES_MAX, TilesFolder, TlogSource
+from glasslog_reader.trust_files import read_checkpoint
 
 WITNESSED = "witnessed/checkpoint"
 

@@ -25,12 +25,12 @@ from glasslog_explorer.search_index import IndexCheck, Progress, check_index
 from glasslog_explorer.site import PAGE, POLICY, attests_page, choose_epoch, make_site_files
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import plain_lines
-from glasslog_reader.files import read_checkpoint
+from glasslog_reader.mirror.explorer_site import describe_index_attestations
 from glasslog_reader.mirror.side_files import WITNESSED, Epochs, check_change, check_hand_over, check_note
-from glasslog_reader.mirror.site import describe_index_attestations
 from glasslog_reader.mirror.verified_copy import VerifiedCopy
 from glasslog_reader.sources import open_source
-from glasslog_reader.sources.tlog import TlogSource
+from glasslog_reader.sources.static_tiles import TlogSource
+from glasslog_reader.trust_files import read_checkpoint
 
 Verdict = Literal["sound", "broken", "incomplete", "unconfirmed"]
 # The worst first.

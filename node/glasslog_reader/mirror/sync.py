@@ -13,7 +13,7 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 
-from glasslog.audit.tiles import TrustedTiles
+from glasslog.audit.tile_check import TrustedTiles
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import ProtocolError
 from glasslog.policy import Policy
@@ -21,12 +21,12 @@ from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.tiles import TILE_WIDTH, entries_path, tile_path, tile_width
 from glasslog_host.errors import ForkedError, StoreError
 from glasslog_host.log_folder import LogFolder
+from glasslog_reader.mirror.explorer_site import Site, SiteOptions, choose_copies, update_site
 from glasslog_reader.mirror.side_files import copy_dates, copy_epochs, copy_witnessed, read_witnessed_size
-from glasslog_reader.mirror.site import Site, SiteOptions, choose_copies, update_site
 from glasslog_reader.mirror.verified_copy import has_hashes, require_entries
 from glasslog_reader.sources import Upstream
 from glasslog_reader.sources.entry_reader import SourceReader, read_published
-from glasslog_reader.sources.tlog import BUNDLE_BYTES_MAX
+from glasslog_reader.sources.static_tiles import BUNDLE_BYTES_MAX
 
 CHECKPOINT = "checkpoint"
 _AHEAD = 16  # entry bundles to prefetch

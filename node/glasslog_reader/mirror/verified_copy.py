@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import lru_cache
 
 from glasslog import merkle
-from glasslog.audit.tiles import TrustedTiles
+from glasslog.audit.tile_check import TrustedTiles
 from glasslog.bundle.builder import read_epoch_history
 from glasslog.entry import MEMBERSHIP_START, Genesis
 from glasslog.errors import MissingError, ProofError, ProtocolError
@@ -13,7 +13,7 @@ from glasslog.membership import read_genesis
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.tiles import entries_path, split_complete_entries, split_entries, tile_width
 from glasslog_reader.sources.entry_reader import SourceReader, read_published
-from glasslog_reader.sources.tlog import TlogSource
+from glasslog_reader.sources.static_tiles import TlogSource
 
 _KEPT = 16  # cached entry bundles: building a small range of the search index reads each twice
 

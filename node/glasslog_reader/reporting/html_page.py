@@ -16,7 +16,7 @@ from glasslog.claims.lineage import PartKind
 from glasslog.report import ReportDocument
 from glasslog.sentences import format_log_indices, say
 from glasslog_reader.lineage.svg import draw_svg
-from glasslog_reader.reporting import labels
+from glasslog_reader.reporting import shared_wording
 from glasslog_reader.reporting.safe_text import SHOWN_MAX, show, show_lines
 
 _ENDS = re.compile(
@@ -33,18 +33,20 @@ def render_page(document: ReportDocument, signature: bytes | None = None) -> byt
     )
     filters: dict[str, Any] = {
         "show": _show, "plain": show, "lines": show_lines, "say": say, "places": format_log_indices,
-        "heading": labels.title_section, "read": labels.read_dates, "date": labels.show_date,
-        "dated": labels.describe_date, "newest": labels.describe_newest,
-        "describe": labels.RESULTS.__getitem__, "about": labels.describe_about, "compared": labels.COMPARED.__getitem__,
-        "grade": labels.grade, "kind": lambda kind: PartKind(kind).label,
-        "tested": labels.title_tests, "tests": labels.list_tests, "verdict": labels.name_verdict,
-        "tabulate": labels.tabulate_claims, "points": labels.title_points,
+        "heading": shared_wording.title_section, "read": shared_wording.read_dates, "date": shared_wording.show_date,
+        "dated": shared_wording.describe_date, "newest": shared_wording.describe_newest,
+        "describe": shared_wording.RESULTS.__getitem__, "about": shared_wording.describe_about, "compared": shared_wording.COMPARED.__getitem__,
+        "grade": shared_wording.grade, "kind": lambda kind: PartKind(kind).label,
+        "tested": shared_wording.title_tests, "tests": shared_wording.list_tests, "verdict": shared_wording.name_verdict,
+        "tabulate": shared_wording.tabulate_claims, "points": shared_wording.title_points,
     }  # fmt: skip
     environment.filters.update(filters)
     style = _load(_STYLE)
     drawing = None
     if document.lineage is not None:
-        svg = draw_svg(document.lineage, parts_max=labels.DRAWN_MAX, row_max=labels.ABREAST_MAX, alone=False)
+        svg = draw_svg(
+            document.lineage, parts_max=shared_wording.DRAWN_MAX, row_max=shared_wording.ABREAST_MAX, alone=False
+        )
         drawing = Markup(svg)  # noqa: S704 - escaped there
     text = environment.get_template(_TEMPLATE).render(
         document=document,
@@ -53,9 +55,9 @@ def render_page(document: ReportDocument, signature: bytes | None = None) -> byt
         style_digest=b64encode(sha256(style.encode()).digest()).decode(),
         source=b64encode(document.to_json()).decode(),
         drawing=drawing,
-        drawn_max=labels.DRAWN_MAX,
-        sections=labels.SECTIONS,
-        rules=labels.order_rules(document.custody_rules),
+        drawn_max=shared_wording.DRAWN_MAX,
+        sections=shared_wording.SECTIONS,
+        rules=shared_wording.order_rules(document.custody_rules),
         signatures=[] if signature is None else json.loads(signature)["signatures"],
     )
     return text.encode()

@@ -13,7 +13,7 @@ from glasslog.entry import STATEMENT_START
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.registry import read_statement
-from glasslog.search_index.keys import Role, list_searchable, list_words, read_entry
+from glasslog.search_index.search_keys import Role, list_searchable, list_words, read_entry
 from glasslog.statement import Statement
 
 DIGEST_ROLES = frozenset((Role.SUBJECT, Role.MENTION, Role.ID))

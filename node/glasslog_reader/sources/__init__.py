@@ -60,7 +60,7 @@ def open_source(target: str, *, patience: float | None = None, is_proven: bool =
             read.
     """
     if target.startswith(("http://", "https://")):
-        from glasslog_reader.sources.remote import LogAddress
+        from glasslog_reader.sources.http_log import LogAddress
 
         yield LogAddress(target, patience)
         return
@@ -71,12 +71,12 @@ def open_source(target: str, *, patience: float | None = None, is_proven: bool =
     except OSError as error:
         raise cannot_read(path, error) from error
     if kind == "data.mdb":
-        from glasslog_reader.sources.replica import ReplicaFolder
+        from glasslog_reader.sources.lmdb_store import ReplicaFolder
 
         with closing(ReplicaFolder.open(path, is_proven=is_proven)) as replica:
             yield replica
     elif kind == "checkpoint":
-        from glasslog_reader.sources.tlog import TilesFolder
+        from glasslog_reader.sources.static_tiles import TilesFolder
 
         yield TilesFolder(path)
     else:
@@ -91,7 +91,7 @@ def open_side(target: str) -> Generator[Side]:
         OperatingError: as ``open_source``; SOURCE-04, the bundle or proof is malformed.
     """
     if not target.startswith(("http://", "https://")) and Path(target).is_file():
-        from glasslog_reader.files import read_note_file
+        from glasslog_reader.trust_files import read_note_file
 
         yield Side(target, read_note_file(Path(target)))
         return

@@ -27,8 +27,8 @@ from glasslog.signed_note import Note
 from glasslog.tiles import TILE_WIDTH, split_entries, tile_width
 from glasslog.timestamps import DateList, find_clock_declarations
 from glasslog_host.errors import refuse
-from glasslog_reader.files import read_checkpoint
 from glasslog_reader.sources import Upstream
+from glasslog_reader.trust_files import read_checkpoint
 
 _FOUNDING = GENESIS_START, MEMBERSHIP_START + b"\x01"  # prefixes of the genesis leaves, which precede the first height
 _KEPT = 8  # cached entry bundles: a proof reads adjacent leaves

@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from itertools import takewhile
 
-from glasslog.audit.tiles import TrustedTiles
+from glasslog.audit.tile_check import TrustedTiles
 from glasslog.bundle.builder import read_epoch_history
 from glasslog.checkpoint import Checkpoint
 from glasslog.consensus.cosigning import Cosigners
@@ -19,7 +19,7 @@ from glasslog.signed_note import Note
 from glasslog.tiles import HashReader, split_entries, tile_width
 from glasslog_reader.sources import Upstream, open_source
 from glasslog_reader.sources.entry_reader import SourceReader
-from glasslog_reader.sources.replica import ReplicaFolder
+from glasslog_reader.sources.lmdb_store import ReplicaFolder
 from glasslog_store.ledger import Ledger
 
 

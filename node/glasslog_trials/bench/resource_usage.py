@@ -14,8 +14,8 @@ import psutil  # type: ignore[import-untyped]  # publishes no types
 import trio
 
 from glasslog_host.errors import OperatingError
-from glasslog_trials.fleet import Fleet, open_client
 from glasslog_trials.testnet import TestnetNode
+from glasslog_trials.testnet_runner import Fleet, open_client
 
 SAMPLE_SECONDS = 0.5
 _ANSWER_SECONDS = 60.0  # a lagging node responds late

@@ -30,7 +30,7 @@ from glasslog_lab.detection.fingerprint.significance import MATCH
 from glasslog_lab.weights.dequantize import Array
 from glasslog_lab.weights.files import Progress
 from glasslog_lab.weights.measure import measure
-from glasslog_trials.calibration.labels import describe
+from glasslog_trials.calibration.condition_names import describe
 from glasslog_trials.calibration.weight_modifications import Weights, add_noise, prune, quantize_rows, save
 from glasslog_trials.digits.data import CLASSES, PIXELS, load_digits
 

@@ -16,7 +16,7 @@ from glasslog_lab.detection.fingerprint.matrix_sampling import Matrix, Rows, lis
 from glasslog_lab.locations import Location
 from glasslog_lab.weights.dequantize import Array, read_numbers
 from glasslog_lab.weights.measure import measure
-from glasslog_trials.calibration.labels import describe
+from glasslog_trials.calibration.condition_names import describe
 from glasslog_trials.digits.weights_file import write_encoded
 
 Weights: TypeAlias = dict[str, Array]

@@ -11,12 +11,12 @@ import trio
 
 from glasslog_host.errors import OperatingError
 from glasslog_lab.locations import Location, as_location
-from glasslog_trials.demo.commands import PATIENCE_SECONDS, PublishedBatch, glasslog, run, submit
-from glasslog_trials.demo.lineage import DemoLineage, follow
-from glasslog_trials.demo.screen import Screen
+from glasslog_trials.demo.cli_driver import PATIENCE_SECONDS, PublishedBatch, glasslog, run, submit
+from glasslog_trials.demo.lineage_trace import DemoLineage, follow
+from glasslog_trials.demo.progress_bar import Screen
 from glasslog_trials.demo.training import TrainingResult, replay, train
-from glasslog_trials.fleet import Fleet, open_client
 from glasslog_trials.testnet import Testnet, TestnetNode
+from glasslog_trials.testnet_runner import Fleet, open_client
 
 REPLAYED_SEGMENTS = 2
 

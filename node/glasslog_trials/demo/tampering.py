@@ -12,7 +12,7 @@ import trio
 from glasslog.block import Block, build_block
 from glasslog.checkpoint import Checkpoint
 from glasslog.consensus.cosigning import Cosigners
-from glasslog.consensus.evidence import decode_evidence, verify_evidence
+from glasslog.consensus.equivocation_evidence import decode_evidence, verify_evidence
 from glasslog.consensus.messages import BlockBody, Cosignature
 from glasslog.consensus.wire import encode_message
 from glasslog.entry import number_entry
@@ -29,11 +29,11 @@ from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Lane, PeerConnected
 from glasslog_node.node import make_transport, validator_keys
 from glasslog_store.store import Store
-from glasslog_trials.demo.commands import PATIENCE_SECONDS, CommandResult, glasslog, run
+from glasslog_trials.demo.cli_driver import PATIENCE_SECONDS, CommandResult, glasslog, run
 from glasslog_trials.demo.scenario import DemoResult
 from glasslog_trials.demo.training import PROGRAM, replay
-from glasslog_trials.fleet import Fleet
 from glasslog_trials.testnet import TestnetNode
+from glasslog_trials.testnet_runner import Fleet
 
 TAMPERED_STEPS, TAMPERED_SEGMENTS, TAMPERED_STEP = 60, 3, 33
 

@@ -13,8 +13,8 @@ from typing import Any
 import trio
 
 from glasslog_host.errors import OperatingError
-from glasslog_trials.demo.commands import CommandResult, run, submit
-from glasslog_trials.demo.screen import Screen
+from glasslog_trials.demo.cli_driver import CommandResult, run, submit
+from glasslog_trials.demo.progress_bar import Screen
 from glasslog_trials.testnet import Testnet
 
 PROGRAM = "glasslog_trials.digits.digits"

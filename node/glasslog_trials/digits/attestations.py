@@ -13,8 +13,8 @@ from glasslog.custody import Segment
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.dataset import Dataset, NormalForms
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
+from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Commitment, File, Resource
 from glasslog.predicates.release import Release
-from glasslog.predicates.values import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Commitment, File, Resource
 from glasslog.statement import Statement
 from glasslog_lab.datasets.measure import DatasetMeasurement
 from glasslog_lab.datasets.record import NORMAL_FORM

@@ -10,16 +10,16 @@ from typing import Any
 
 from glasslog.claims.digest_search import SEALED_ENTRY
 from glasslog.detection.grading import EVIDENCE_BOUND
+from glasslog.detection.watermark.g_value_scoring import derive_g_value, format_required_z_score
 from glasslog.detection.watermark.score_table import Table
-from glasslog.detection.watermark.scoring import derive_g_value, format_required_z_score
-from glasslog.predicates.examination import GradedFinding
+from glasslog.predicates.examiner_results import GradedFinding
+from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import TENSORS
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan
 from glasslog.timestamps import format_timestamp
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.plan_settings import find_root
-from glasslog_reader.listing import CheckedLog, EntryFilter, ListedEntry, list_entries
+from glasslog_reader.entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
 from glasslog_reader.sources import open_source
 from glasslog_trials.watermark_demo.scenario import Suspect, WatermarkDemo
 

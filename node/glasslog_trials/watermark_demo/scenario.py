@@ -18,12 +18,20 @@ import trio
 from glasslog.detection.grading import EVIDENCE_BOUND
 from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import format_command
-from glasslog_lab.detection.watermark.plan import Choice
-from glasslog_trials.demo.commands import PATIENCE_SECONDS, glasslog, make_environment
-from glasslog_trials.fleet import Fleet
+from glasslog_lab.detection.watermark.measurement_plan import Choice
+from glasslog_trials.demo.cli_driver import PATIENCE_SECONDS, glasslog, make_environment
 from glasslog_trials.testnet import TestnetNode
+from glasslog_trials.testnet_runner import Fleet
 from glasslog_trials.watermark_demo.classifier import Classifier
-from glasslog_trials.watermark_demo.labs import IMAGES, Answer, Labs, find_ambiguous, question, serve, write_plan
+from glasslog_trials.watermark_demo.simulated_labs import (
+    IMAGES,
+    Answer,
+    Labs,
+    find_ambiguous,
+    question,
+    serve,
+    write_plan,
+)
 
 SUSPECTS = "lab-2.example", "lab-3.example"
 _TESTED = (0, 1, 3, 4)  # exit statuses of `watermark test` that are verdicts

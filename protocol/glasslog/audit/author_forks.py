@@ -13,9 +13,9 @@ from itertools import islice
 
 from glasslog.audit.double_votes import read_vouched_epochs
 from glasslog.audit.fork_proof import Culprit, SignedCheckpoint
-from glasslog.audit.source import Source, estimate_epochs, runs_from
+from glasslog.audit.log_source import Source, estimate_epochs, runs_from
 from glasslog.block import Header
-from glasslog.consensus.evidence import of_headers
+from glasslog.consensus.equivocation_evidence import of_headers
 from glasslog.entry import HEADER_START
 from glasslog.errors import ProtocolError
 from glasslog.identity import verify_ed25519

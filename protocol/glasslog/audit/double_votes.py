@@ -14,8 +14,8 @@ from typing import TypeAlias
 
 from glasslog import merkle
 from glasslog.audit.fork_proof import Culprit, SignedCheckpoint, prove_prefix, read_tiles
-from glasslog.audit.source import Archive, Source, estimate_epochs, read_genesis_leaves
-from glasslog.consensus.evidence import Evidence, fault_of, of_votes, verify_evidence
+from glasslog.audit.log_source import Archive, Source, estimate_epochs, read_genesis_leaves
+from glasslog.consensus.equivocation_evidence import Evidence, fault_of, of_votes, verify_evidence
 from glasslog.consensus.messages import Certificate, Proposal, VoteKind
 from glasslog.consensus.vote_tally import Tally, votes_of
 from glasslog.consensus.wire import decode_certificate, decode_proposal

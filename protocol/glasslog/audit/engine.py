@@ -7,11 +7,12 @@ from dataclasses import replace
 from itertools import combinations
 from typing import TYPE_CHECKING, cast
 
-from glasslog.audit.clocks import LogClocks, report_clocks
-from glasslog.audit.comparison import Comparison, Side, compare, find_earlier
+from glasslog.audit.clock_skew import LogClocks, report_clocks
+from glasslog.audit.copy_comparison import Comparison, Side, compare, find_earlier
 from glasslog.audit.finality import FinalityCheck, check_evidence
 from glasslog.audit.leaf_scan import EVIDENCE_MAX, AuditState, LeafScan, ScanAbortedError
 from glasslog.audit.listeners import Listener, SplittableListener
+from glasslog.audit.log_source import Archive, LeafRun, Source, estimate_epochs, read_genesis_leaves, runs_from
 from glasslog.audit.missing_leaves import downgrade_after_gap
 from glasslog.audit.parallel_ranges import (
     RangeProvider,
@@ -24,9 +25,8 @@ from glasslog.audit.parallel_ranges import (
 from glasslog.audit.published_checkpoint import CheckpointCheck
 from glasslog.audit.reconfigurations import ProposalChain, check_epochs
 from glasslog.audit.report import FindingKind, ProvenEquivocation, Report
-from glasslog.audit.source import Archive, LeafRun, Source, estimate_epochs, read_genesis_leaves, runs_from
-from glasslog.audit.tiles import Tree
-from glasslog.consensus.evidence import decode_evidence
+from glasslog.audit.tile_check import Tree
+from glasslog.consensus.equivocation_evidence import decode_evidence
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.errors import ProtocolError
 from glasslog.ledger import Tip

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from glasslog.audit.listeners import ClosedHeight, Listener
+from glasslog.audit.log_source import Archive
 from glasslog.audit.report import FindingKind, Report
-from glasslog.audit.source import Archive
-from glasslog.consensus.evidence import Evidence, decode_evidence, verify_evidence
+from glasslog.consensus.equivocation_evidence import Evidence, decode_evidence, verify_evidence
 from glasslog.consensus.messages import Certificate, Proposal, VoteKind
 from glasslog.consensus.vote_tally import Tally
 from glasslog.consensus.wire import decode_certificate, decode_proposal

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from glasslog import merkle
-from glasslog.audit.source import Source
+from glasslog.audit.log_source import Source
 from glasslog.checkpoint import Checkpoint, check_line
 from glasslog.errors import ProofError, ProtocolError
 from glasslog.identity import TYPE_ED25519, VerifierKey

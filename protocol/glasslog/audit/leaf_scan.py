@@ -13,9 +13,9 @@ from hashlib import sha256
 
 from glasslog import merkle
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
+from glasslog.audit.log_source import LeafRun
 from glasslog.audit.report import FindingKind, Findings
-from glasslog.audit.source import LeafRun
-from glasslog.audit.tiles import Tree, differing
+from glasslog.audit.tile_check import Tree, differing
 from glasslog.block import Header, Ref, decode_header_leaf
 from glasslog.entry import (
     CHANGE_START,

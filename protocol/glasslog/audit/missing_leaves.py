@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
+from glasslog.audit.log_source import Source
 from glasslog.audit.report import Finding, FindingKind, Report
-from glasslog.audit.source import Source
-from glasslog.audit.tiles import TrustedTiles
+from glasslog.audit.tile_check import TrustedTiles
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import ENDING_START, GENESIS_START, Genesis, HeightEnd, decode_leaf
 from glasslog.errors import ProtocolError

@@ -14,14 +14,14 @@ from functools import lru_cache
 from typing import Protocol
 
 from glasslog import codec
-from glasslog.audit.clocks import ClockLead, ClockReader
+from glasslog.audit.clock_skew import ClockLead, ClockReader
 from glasslog.audit.finality import FinalityCheck
 from glasslog.audit.leaf_scan import AuditState, LeafScan, ScanAbortedError
 from glasslog.audit.listeners import ClosedHeight, Listener, SplittableListener
+from glasslog.audit.log_source import LeafRun, Source, estimate_epochs, read_genesis_leaves, runs_from
 from glasslog.audit.reconfigurations import HeightRecorder, RangeEvents
 from glasslog.audit.report import Report
-from glasslog.audit.source import LeafRun, Source, estimate_epochs, read_genesis_leaves, runs_from
-from glasslog.audit.tiles import Tree
+from glasslog.audit.tile_check import Tree
 from glasslog.codec import ArrayReader, Value
 from glasslog.entry import ENDING_START, ChangeLeaf, HeightEnd, decode_leaf, encode_leaf
 from glasslog.errors import DecodeError, ProtocolError

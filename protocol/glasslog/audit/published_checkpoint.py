@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from glasslog.audit.listeners import ClosedHeight, Listener
 from glasslog.audit.report import FindingKind, Report
-from glasslog.audit.tiles import Tree
-from glasslog.bundle.verifying import read_finalizers
+from glasslog.audit.tile_check import Tree
+from glasslog.bundle.verifier import read_finalizers
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import Genesis
 from glasslog.errors import ProtocolError

@@ -7,8 +7,8 @@ from itertools import pairwise
 from typing import TypeAlias
 
 from glasslog.audit.listeners import ClosedHeight, Listener
+from glasslog.audit.log_source import Source
 from glasslog.audit.report import AuditedEpoch, FindingKind, Findings, Report
-from glasslog.audit.source import Source
 from glasslog.consensus.messages import Proposal
 from glasslog.entry import Genesis, Member
 from glasslog.errors import ProtocolError

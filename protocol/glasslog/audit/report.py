@@ -6,9 +6,9 @@ from collections.abc import Callable
 from dataclasses import asdict, dataclass, field, replace
 from enum import Enum
 
-from glasslog.audit.comparison import Comparison, collect_culprits
+from glasslog.audit.copy_comparison import Comparison, collect_culprits
 from glasslog.audit.fork_proof import Culprit
-from glasslog.bundle.verifying import Finalizer
+from glasslog.bundle.verifier import Finalizer
 from glasslog.timestamps import DATE_WITHIN_SECONDS, ClockRuleTracker, Date
 
 NO_TRUTH = "No audit shows that an attestation is true."

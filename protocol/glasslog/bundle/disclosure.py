@@ -9,16 +9,16 @@ from hashlib import sha256
 from glasslog import codec
 from glasslog.block import decode_header_leaf
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, Bundle
-from glasslog.bundle.verifying import Verified, verify_bundle
+from glasslog.bundle.verifier import Verified, verify_bundle
 from glasslog.codec import ArrayReader
 from glasslog.entry import LeafKind, SealedEntry, decode_leaf, leaf_kind
 from glasslog.errors import DecodeError, ProofError, ProtocolError
 from glasslog.policy import Policy
-from glasslog.predicates import members as predicate
+from glasslog.predicates import network_members as predicate
 from glasslog.predicates.base import Subject
-from glasslog.predicates.values import Commitment
+from glasslog.predicates.field_types import Commitment
 from glasslog.sealing.commitments import Opening, compute_commitment
-from glasslog.sealing.envelope import ENVELOPE_BYTES_MAX, Envelope
+from glasslog.sealing.disclosure_encryption import ENVELOPE_BYTES_MAX, Envelope
 from glasslog.sealing.openings import (
     OPENINGS_BYTES_MAX,
     RevealedContent,

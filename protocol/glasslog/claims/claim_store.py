@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol, TypeAlias
 
-from glasslog.predicates.values import STATEMENT
+from glasslog.predicates.field_types import STATEMENT
 
 Digest: TypeAlias = tuple[str, bytes]  # algorithm, value
 

@@ -11,19 +11,19 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import TypeAlias
 
-from glasslog.claims.attestations import Claims
-from glasslog.claims.attribution import find_cited
-from glasslog.claims.claim import Claim
-from glasslog.claims.derivations import list_segments
+from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage import Lineage, PartKind
 from glasslog.claims.rules.releases import count_flop
-from glasslog.claims.terms import Trait, read_traits
+from glasslog.claims.typed_attestation import Claim
+from glasslog.claims.usage_terms import Trait, read_traits
+from glasslog.claims.weight_derivations import list_segments
+from glasslog.claims.weights_attribution import find_cited
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import ContentSummary, Release
 from glasslog.predicates.rights import Rights
-from glasslog.predicates.values import TENSORS
 
 SYSTEMIC_RISK = 10**25  # FLOP; presumed above this: Regulation (EU) 2024/1689 Article 51(2)
 

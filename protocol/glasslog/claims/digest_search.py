@@ -29,11 +29,11 @@ from glasslog.entry import (
 )
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import list_subjects, statement_id
-from glasslog.predicates.examination import GradedFinding
+from glasslog.predicates.examiner_results import GradedFinding
+from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment
-from glasslog.predicates.values import TENSORS
 from glasslog.statement import Statement, decode_statement
 
 HITS_MAX = 10_000

@@ -11,8 +11,9 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Generic, NamedTuple, TypeAlias
 
-from glasslog.claims.attestations import Claims
-from glasslog.claims.attribution import (
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.typed_attestation import Claim, P_co, digest_of
+from glasslog.claims.weights_attribution import (
     Basis,
     Candidate,
     Claimant,
@@ -25,13 +26,12 @@ from glasslog.claims.attribution import (
     name_reference,
     resolve,
 )
-from glasslog.claims.claim import Claim, P_co, digest_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model, PinnedBase
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
-from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.sentences import format_log_indices, say
 from glasslog.timestamps import DateOf

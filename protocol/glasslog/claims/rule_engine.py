@@ -9,13 +9,13 @@ from decimal import Decimal
 from enum import Enum
 from typing import TYPE_CHECKING, TypeAlias, cast
 
-from glasslog.claims.attribution import ALGORITHMS, Basis, Candidate, Resolution
-from glasslog.claims.claim import Claim, P
+from glasslog.claims.typed_attestation import Claim, P
+from glasslog.claims.weights_attribution import ALGORITHMS, Basis, Candidate, Resolution
 from glasslog.predicates.base import Predicate
 
 if TYPE_CHECKING:
     from glasslog.audit.report import Report
-    from glasslog.claims.attestations import Claims
+    from glasslog.claims.attestation_index import Claims
 
 KEPT_MAX = 100  # instances of one rule that are listed; all are counted
 RULE_SET = "glasslog-custody/1"

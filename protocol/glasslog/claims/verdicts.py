@@ -7,12 +7,9 @@ from dataclasses import dataclass, replace
 from enum import Enum
 
 from glasslog.audit.report import Report, Verdict
-from glasslog.bundle.verifying import name_finalizers
+from glasslog.bundle.verifier import name_finalizers
 from glasslog.claims import rules
-from glasslog.claims.attestations import Claims
-from glasslog.claims.attribution import list_contested
-from glasslog.claims.claim import Claim, digest_of
-from glasslog.claims.derivations import list_segments
+from glasslog.claims.attestation_index import Claims
 from glasslog.claims.rule_engine import (
     CUSTODY_RULES,
     RULE_SET,
@@ -24,11 +21,14 @@ from glasslog.claims.rule_engine import (
     RuleInstance,
     Severity,
 )
+from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.claims.weight_derivations import list_segments
+from glasslog.claims.weights_attribution import list_contested
 from glasslog.detection.finding_text import truncate
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog.predicates.values import HEAD, TENSORS
 from glasslog.sentences import say
 from glasslog.timestamps import Date, format_timestamp
 

@@ -9,7 +9,7 @@ from glasslog.block import Ref
 from glasslog.consensus.config import Timing
 from glasslog.consensus.epoch_transition import EpochTransition
 from glasslog.consensus.messages import BlockRequest, Proposal, VoteKind
-from glasslog.consensus.state import ReplicaState
+from glasslog.consensus.replica_state import ReplicaState
 from glasslog.errors import AdmissionError
 from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
 

@@ -7,7 +7,7 @@ happens one message delay later, and only to validators that have not shown prog
 from __future__ import annotations
 
 from glasslog.consensus.messages import Certificate, VoteKind
-from glasslog.consensus.state import ReplicaState
+from glasslog.consensus.replica_state import ReplicaState
 
 
 class Relay:

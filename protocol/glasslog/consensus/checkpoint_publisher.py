@@ -22,7 +22,7 @@ from glasslog.consensus.effects import (
     PublishedNote,
 )
 from glasslog.consensus.messages import CheckpointMessage, Cosignature, NoteRequest, Status
-from glasslog.consensus.state import ReplicaState
+from glasslog.consensus.replica_state import ReplicaState
 from glasslog.errors import SignatureError
 from glasslog.ledger import LedgerState
 

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 from typing import NamedTuple
 
+from glasslog.consensus.catch_up_sync import check_links
 from glasslog.consensus.checkpoint_publisher import CheckpointPublisher
 from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.consensus.durable_state import LastFinalized
@@ -44,8 +45,7 @@ from glasslog.consensus.messages import (
     VoteKind,
 )
 from glasslog.consensus.peer_state import VOTING
-from glasslog.consensus.state import ReplicaState
-from glasslog.consensus.sync import check_links
+from glasslog.consensus.replica_state import ReplicaState
 from glasslog.entry import HeightEnd, encode_leaf
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.identity import Verify

@@ -33,6 +33,7 @@ from collections.abc import Sequence
 
 from glasslog.block import Block, Ref, ref_of, verify_body
 from glasslog.consensus.block_fetcher import BlockFetcher, SentBlocks
+from glasslog.consensus.catch_up_sync import SyncClient
 from glasslog.consensus.certificate_relay import Relay
 from glasslog.consensus.checkpoint_publisher import CheckpointPublisher, TransitionCheckpoints
 from glasslog.consensus.config import ReplicaConfig
@@ -68,8 +69,7 @@ from glasslog.consensus.effects import (
     Undrain,
 )
 from glasslog.consensus.epoch_transition import EpochTransition, is_authored
-from glasslog.consensus.evidence import Evidence, decode_evidence, of_headers
-from glasslog.consensus.leader import NOTHING, Penalties, parent_of, select
+from glasslog.consensus.equivocation_evidence import Evidence, decode_evidence, of_headers
 from glasslog.consensus.messages import (
     NO_DIGEST,
     Announcement,
@@ -98,10 +98,10 @@ from glasslog.consensus.messages import (
     VoteKind,
     vote_bytes,
 )
-from glasslog.consensus.recovery import Recovery
+from glasslog.consensus.proposal_builder import NOTHING, Penalties, parent_of, select
+from glasslog.consensus.replica_state import ReplicaState
 from glasslog.consensus.rollback_detection import RollbackDetector
-from glasslog.consensus.state import ReplicaState
-from glasslog.consensus.sync import SyncClient
+from glasslog.consensus.state_loss_recovery import Recovery
 from glasslog.consensus.vote_tally import Round
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.ledger import BlockSummary, HeightPlan, HeightPosition, LedgerState, extend

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from glasslog.consensus.effects import RollbackDetected, StateLost
 from glasslog.consensus.messages import Certificate, Vote
-from glasslog.consensus.state import ReplicaState
+from glasslog.consensus.replica_state import ReplicaState
 from glasslog.consensus.vote_tally import votes_of
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
-from glasslog.consensus.evidence import Evidence, fault_of, of_votes
+from glasslog.consensus.equivocation_evidence import Evidence, fault_of, of_votes
 from glasslog.consensus.messages import Certificate, SignedProposal, Vote, VoteKind, vote_bytes
 from glasslog.errors import AdmissionError, SignatureError
 from glasslog.identity import Verify

@@ -5,8 +5,18 @@ transitions (``verify_run``), and a reader with only the log checks that the seg
 chain proves order and consistency. It does not prove that no other training took place.
 """
 
-from glasslog.custody.chain import Chain, Roots, StepProof, end_of, prove_step, verify_run, verify_segments, verify_step
-from glasslog.custody.records import (
+from glasslog.custody.hash_chain import (
+    Chain,
+    Roots,
+    StepProof,
+    end_of,
+    prove_step,
+    verify_run,
+    verify_segments,
+    verify_step,
+)
+from glasslog.custody.replay_sampling import Shard, choose_segments, detection_probability, merge_ranks, shards_root
+from glasslog.custody.run_records import (
     STATES,
     Counts,
     Event,
@@ -18,7 +28,6 @@ from glasslog.custody.records import (
     Segment,
     count_event,
 )
-from glasslog.custody.sampling import Shard, choose_segments, detection_probability, merge_ranks, shards_root
 
 __all__ = [
     "STATES", "Chain", "Counts", "Event", "EventKind", "Level", "Record", "Roots", "RunEnd", "RunStart", "Segment",

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 
 from glasslog.codes import list_families
 from glasslog.detection.grading import SupportedGrade, count_tries, format_count, format_odds, recompute_grade
-from glasslog.predicates.examination import GradedFinding, TestedRule
-from glasslog.predicates.values import Resource
+from glasslog.predicates.examiner_results import GradedFinding, TestedRule
+from glasslog.predicates.field_types import Resource
 from glasslog.sentences import say
 
 NAME_MAX = 80  # characters of a name in a sentence

@@ -10,8 +10,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Literal, TypeAlias
 
-from glasslog.detection.watermark.scoring import log10_p_bound
-from glasslog.predicates.examination import GradedFinding, Share, TestedRule, Tries
+from glasslog.detection.watermark.g_value_scoring import log10_p_bound
+from glasslog.predicates.examiner_results import GradedFinding, Share, TestedRule, Tries
 from glasslog.sentences import say
 
 Grade: TypeAlias = Literal["evidence", "lead", "nothing"]

@@ -8,12 +8,12 @@ from typing import Any
 
 from glasslog.codec import Map, Value
 from glasslog.errors import DecodeError
-from glasslog.gate.faults import Fault, Place
+from glasslog.gate.check_findings import Fault, Place
 from glasslog.gate.secret_scan import format_field_name, format_path, search, search_text
+from glasslog.predicates.field_types import DIGEST_BYTES
+from glasslog.predicates.name_suggestions import find_near
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import ListKind, RecordKind, TextKind, ValueKind, list_members, load_record
-from glasslog.predicates.typos import find_near
-from glasslog.predicates.values import DIGEST_BYTES
 from glasslog.statement import Statement
 
 _OUR_TYPE = re.compile(r"(?i)urn:glass?log:(?:predicates?:)?([^:]+)(?::.*)?")

@@ -19,7 +19,7 @@ import cbor2
 
 from glasslog.codec import read_head
 from glasslog.errors import DecodeError
-from glasslog.gate.credentials import LIKELY, names_secret
+from glasslog.gate.credential_patterns import LIKELY, names_secret
 from glasslog.gate.secret_scan import search_text
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.registry import BY_TYPE

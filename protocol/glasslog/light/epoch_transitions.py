@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
 from glasslog import codec, merkle
-from glasslog.bundle.verifying import Finalizer, read_finalizers
+from glasslog.bundle.verifier import Finalizer, read_finalizers
 from glasslog.checkpoint import Checkpoint
 from glasslog.codec import ArrayReader
 from glasslog.entry import HeightEnd, decode_leaf

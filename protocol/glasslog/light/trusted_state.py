@@ -16,7 +16,7 @@ from glasslog import codec, merkle
 from glasslog.audit.fork_proof import Fork
 from glasslog.bundle.builder import LedgerReader
 from glasslog.bundle.encoding import Bundle
-from glasslog.bundle.verifying import Verified, read_policy, verify_bundle
+from glasslog.bundle.verifier import Verified, read_policy, verify_bundle
 from glasslog.checkpoint import Checkpoint
 from glasslog.codec import ArrayReader, Value
 from glasslog.entry import MEMBERSHIP_START, Genesis, HeightEnd, LeafKind, MembershipLeaf, decode_leaf, leaf_kind

@@ -9,8 +9,8 @@ from typing import Any, ClassVar, Self, cast
 
 from glasslog.codec import Map, Value
 from glasslog.errors import DecodeError
+from glasslog.predicates.field_types import DigestSet, Resource
 from glasslog.predicates.schema import dump_record, load_record, member, record
-from glasslog.predicates.values import DigestSet, Resource
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import STATEMENT_TYPE, Statement, check_statement, encode_statement
 

@@ -9,8 +9,7 @@ from __future__ import annotations
 from typing import Literal, TypeAlias
 
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.schema import member, record
-from glasslog.predicates.values import (
+from glasslog.predicates.field_types import (
     Commitment,
     Count,
     Date,
@@ -27,6 +26,7 @@ from glasslog.predicates.values import (
     Text,
     Uri,
 )
+from glasslog.predicates.schema import member, record
 
 SourceCategory: TypeAlias = Literal[
     "public-dataset", "licensed-private", "other-private", "crawled", "user-data", "synthetic", "other"

@@ -8,8 +8,7 @@ from __future__ import annotations
 from typing import Literal, TypeAlias
 
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.schema import member, record
-from glasslog.predicates.values import (
+from glasslog.predicates.field_types import (
     Commitment,
     Date,
     Decimal,
@@ -21,6 +20,7 @@ from glasslog.predicates.values import (
     Text,
     Time,
 )
+from glasslog.predicates.schema import member, record
 
 Comparator: TypeAlias = Literal["lt", "lte", "gt", "gte", "eq"]
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Literal
 
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.field_types import Base64, Count, Name
 from glasslog.predicates.schema import member, record
-from glasslog.predicates.values import Base64, Count, Name
 
 
 @record

@@ -6,8 +6,7 @@ import re
 from typing import Literal, NamedTuple
 
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.schema import member, record
-from glasslog.predicates.values import (
+from glasslog.predicates.field_types import (
     TENSORS,
     Commitment,
     Count,
@@ -19,6 +18,7 @@ from glasslog.predicates.values import (
     SpdxExpression,
     Text,
 )
+from glasslog.predicates.schema import member, record
 
 _GIT_COMMIT = "gitCommit"
 _PURL = re.compile(r"pkg:huggingface/((?:[\w.-]{1,96}/)?[\w.-]{1,96})@([0-9a-f]{40})", re.ASCII)

@@ -9,8 +9,7 @@ from typing import Literal
 
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import SizeBand, SourceCategory
-from glasslog.predicates.schema import member, record
-from glasslog.predicates.values import (
+from glasslog.predicates.field_types import (
     Date,
     Domain,
     Flag,
@@ -25,6 +24,7 @@ from glasslog.predicates.values import (
     SpdxExpression,
     Text,
 )
+from glasslog.predicates.schema import member, record
 
 
 @record

@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import Literal, TypeAlias
 
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.schema import member, record
-from glasslog.predicates.values import (
+from glasslog.predicates.field_types import (
     Commitment,
     Decimal,
     Flag,
@@ -19,6 +18,7 @@ from glasslog.predicates.values import (
     SpdxExpression,
     Text,
 )
+from glasslog.predicates.schema import member, record
 
 Action: TypeAlias = Literal[
     "train",

@@ -5,8 +5,19 @@ from __future__ import annotations
 from typing import Literal
 
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.field_types import (
+    Commitment,
+    Count,
+    Name,
+    Natural,
+    Object,
+    Organisation,
+    Resource,
+    Text,
+    Time,
+    Uri,
+)
 from glasslog.predicates.schema import member, record
-from glasslog.predicates.values import Commitment, Count, Name, Natural, Object, Organisation, Resource, Text, Time, Uri
 
 BUILD_TYPE = "urn:glasslog:buildtype:training:v1"
 

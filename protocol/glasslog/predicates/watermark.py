@@ -8,8 +8,8 @@ from __future__ import annotations
 from typing import Annotated, Literal, TypeAlias
 
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.field_types import Commitment, Count, Decimal, Name, Resource
 from glasslog.predicates.schema import TextKind, member, record
-from glasslog.predicates.values import Commitment, Count, Decimal, Name, Resource
 
 Random: TypeAlias = Annotated[str, TextKind("32 bytes as base64", 44, "[A-Za-z0-9+/]{43}=")]
 

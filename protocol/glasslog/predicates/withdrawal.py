@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from typing import Literal, Protocol, TypeAlias
 
 from glasslog.predicates.base import Predicate, Subject, read_subjects, statement_id
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Date, Resource, Text
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.schema import member, record
-from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Date, Resource, Text
 from glasslog.statement import Statement
 
 Key: TypeAlias = tuple[str, bytes]  # algorithm, digest

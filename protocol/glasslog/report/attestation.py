@@ -6,8 +6,8 @@ from typing import Literal, TypeAlias, cast
 
 from glasslog.detection.finding_text import truncate
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examination import AuditReport, RuleResult
-from glasslog.predicates.values import TENSORS, Commitment, Organisation, Resource
+from glasslog.predicates.examiner_results import AuditReport, RuleResult
+from glasslog.predicates.field_types import TENSORS, Commitment, Organisation, Resource
 from glasslog.report.document import CustodyRuleResult, ReportDocument
 from glasslog.statement import Statement
 

@@ -7,18 +7,18 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from hashlib import sha256
 
-from glasslog.audit.comparison import Comparison
+from glasslog.audit.copy_comparison import Comparison
 from glasslog.audit.fork_proof import Culprit
 from glasslog.audit.report import RULES, FindingKind, Report, Verdict
 from glasslog.claims import RULE_SET, Claims, Judgement, Outcome, Result, assess, check_claims
-from glasslog.claims.attestations import count_unrevealed
-from glasslog.claims.attribution import Basis
-from glasslog.claims.claim import Claim, digest_of
-from glasslog.claims.findings import Examination, group_examinations, list_examinations, list_links
+from glasslog.claims.attestation_index import count_unrevealed
+from glasslog.claims.finding_descriptions import Examination, group_examinations, list_examinations, list_links
 from glasslog.claims.lineage import Lineage, Node
+from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.verdicts import WORLD
+from glasslog.claims.weights_attribution import Basis
 from glasslog.policy import Bft, Policy
-from glasslog.predicates.members import CompromiseNotice
+from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.report.document import (
     FORMAT,

@@ -7,24 +7,24 @@ from dataclasses import replace
 
 from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.report import NO_TRUTH, Report, Verdict
-from glasslog.bundle.verifying import Finalizer, name_finalizers
+from glasslog.bundle.verifier import Finalizer, name_finalizers
 from glasslog.claims import Judgement, Outcome, Question, Result, SignerVerdict, standing_sentence
-from glasslog.claims.answers import describe_base
-from glasslog.claims.assessment import Assessment
-from glasslog.claims.attribution import Claimant
-from glasslog.claims.claim import Claim
-from glasslog.claims.findings import Examination
+from glasslog.claims.finding_descriptions import Examination
 from glasslog.claims.lineage import Lineage
+from glasslog.claims.model_answers import describe_base
+from glasslog.claims.model_assessment import Assessment
+from glasslog.claims.typed_attestation import Claim
+from glasslog.claims.weights_attribution import Claimant
 from glasslog.detection.finding_text import truncate
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation
-from glasslog.predicates.examination import Finding
-from glasslog.predicates.members import ValidatorRules
+from glasslog.predicates.examiner_results import Finding
+from glasslog.predicates.field_types import TENSORS, Period, Resource
 from glasslog.predicates.model import Model
+from glasslog.predicates.network_members import ValidatorRules
 from glasslog.predicates.release import ContentSummary, Release
 from glasslog.predicates.rights import ApiUsage, Rights, Rule
 from glasslog.predicates.training import TrainingSegment
-from glasslog.predicates.values import TENSORS, Period, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.report.document import ShownAttestation, ShownClaim, ShownClaims, Summary, VerdictAnswer
 from glasslog.sentences import format_log_indices, say

@@ -20,7 +20,7 @@ from glasslog.merkle import HASH_BYTES, SIZE_MAX
 from glasslog.tlog_proof import PATH_HASHES_MAX
 
 if TYPE_CHECKING:
-    from glasslog.scitt.keys import ReceiptKey, ReceiptSigner
+    from glasslog.scitt.receipt_keys import ReceiptKey, ReceiptSigner
 
 RECEIPT_BYTES_MAX = 8_192
 ISSUER_BYTES_MAX = 255

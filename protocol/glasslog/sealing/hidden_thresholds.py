@@ -17,7 +17,7 @@ from glasslog.codec import Map, Value
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.evaluation import EvaluationBar, SealedBar
-from glasslog.predicates.values import SEALED, Commitment
+from glasslog.predicates.field_types import SEALED, Commitment
 from glasslog.sealing.commitments import compute_commitment, statement_root
 from glasslog.statement import Statement, check_statement, encode_statement
 

@@ -9,8 +9,8 @@ from typing import NamedTuple, TypeAlias
 
 from glasslog import codec, merkle
 from glasslog.errors import DecodeError
-from glasslog.search_index.keys import KEY_BYTES, TYPE_BYTES
 from glasslog.search_index.range_lists import RangeSummary, encode_list
+from glasslog.search_index.search_keys import KEY_BYTES, TYPE_BYTES
 from glasslog.search_index.shards import Range, cut_ranges
 
 LIST_BYTES_MAX = 1 << 18

@@ -10,8 +10,8 @@ from glasslog.codec import ArrayReader, Value
 from glasslog.entry import MEMBERSHIP_START, STATEMENT_START, MembershipLeaf, Role, decode_leaf
 from glasslog.errors import DecodeError
 from glasslog.limits import VALIDATORS_MAX
-from glasslog.predicates.members import SearchIndex
-from glasslog.search_index.keys import read_entry
+from glasslog.predicates.network_members import SearchIndex
+from glasslog.search_index.search_keys import read_entry
 from glasslog.search_index.shards import SMALL
 
 HEAD_PATH = "index/head"

@@ -9,7 +9,7 @@ from itertools import groupby
 from struct import Struct
 
 from glasslog import merkle
-from glasslog.search_index.keys import TERM_BYTES, list_terms
+from glasslog.search_index.search_keys import TERM_BYTES, list_terms
 from glasslog.tiles import TILE_WIDTH
 
 SMALL = 1 << 12

@@ -36,7 +36,7 @@ pub struct Normaliser {
 }
 
 impl Normaliser {
-    /// Takes what `glasslog_kernel.normal.describe_unicode` returns.
+    /// Takes what `glasslog_kernel.text_normalization.describe_unicode` returns.
     pub fn new(description: &[u8]) -> Result<Self, Misuse> {
         Ok(Self { unicode: Unicode::of(description)?, composed: Vec::new() })
     }

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.predicates.examination import AuditReport
+from glasslog.predicates.examiner_results import AuditReport
 from glasslog.statement import from_json
 from glasslog_reader.auditing.auditor import measure_software
 from support.audit_ledger import flip, write_tiles_folder

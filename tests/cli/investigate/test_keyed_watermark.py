@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from glasslog.detection.watermark.case_file import CaseFile
+from glasslog.detection.watermark.g_value_scoring import derive_key
 from glasslog.detection.watermark.score_table import Table, make_table
-from glasslog.detection.watermark.scoring import derive_key
 from glasslog.entry import HeightEnd, decode_leaf
-from glasslog.predicates.examination import GradedFinding
+from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.sealing.openings import encode_openings
 from glasslog.statement import from_json
 from glasslog_cli.__main__ import run

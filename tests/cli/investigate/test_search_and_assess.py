@@ -17,10 +17,10 @@ import pytest
 from prov.model import ProvDocument
 
 from glasslog.audit import Report
-from glasslog.bundle.verifying import read_policy, verify_bundle
+from glasslog.bundle.verifier import read_policy, verify_bundle
 from glasslog.claims import Lineage
 from glasslog.claims.lineage import Derivation, Node, PartKind
-from glasslog.predicates.values import TENSORS
+from glasslog.predicates.field_types import TENSORS
 from glasslog.report.builder import PARTS_MAX, truncate_lineage
 from glasslog_cli.investigate.assess_model import draw_text
 from glasslog_lab.weights.attestation import make_model, make_model_attestation

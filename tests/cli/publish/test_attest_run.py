@@ -12,11 +12,11 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from glasslog.predicates.base import statement_id
-from glasslog.predicates.examination import Replay
+from glasslog.predicates.examiner_results import Replay
+from glasslog.predicates.field_types import Resource
 from glasslog.predicates.model import Model, pin_base
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog.predicates.values import Resource
 from glasslog.statement import Statement, decode_statement, from_json
 from glasslog_cli.app import build_app
 from glasslog_lab.recorder import Memory, Recorder

@@ -14,14 +14,14 @@ from typer.testing import CliRunner, Result
 
 from glasslog.predicates.base import Predicate, statement_id
 from glasslog.predicates.evaluation import Evaluation
-from glasslog.predicates.examination import Replay
-from glasslog.predicates.references import ABOUT, REFERENCES, REPEATED
+from glasslog.predicates.examiner_results import Replay
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
+from glasslog.predicates.reference_fields import ABOUT, REFERENCES, REPEATED
 from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.release import ContentSummary, Release
 from glasslog.predicates.rights import ApiUsage, Rights
 from glasslog.predicates.schema import ListKind, RecordKind, list_members
 from glasslog.predicates.training import TrainingRun
-from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import encode_statement, from_json, to_json
 from glasslog_api.attest.references import References, parse_resource

@@ -16,10 +16,10 @@ import pytest
 from glasslog import codec
 from glasslog_host.errors import OperatingError
 from glasslog_lab.derivation import recipe as nodes
-from glasslog_lab.derivation.arithmetic import to_bits
-from glasslog_lab.derivation.linking import Link, Weights, link_average, link_model, redo
-from glasslog_lab.derivation.planner import Planner
+from glasslog_lab.derivation.model_linking import Link, Weights, link_average, link_model, redo
 from glasslog_lab.derivation.recipe import Node, Recipe, TensorSet
+from glasslog_lab.derivation.recipe_planner import Planner
+from glasslog_lab.derivation.rounding_bounds import to_bits
 from glasslog_lab.locations import Where, resolve
 from glasslog_lab.weights.measure import measure
 from support.weights_files import Given, make_safetensors

@@ -15,7 +15,7 @@ import pytest
 
 from glasslog.detection.finding_text import describe_grade
 from glasslog.detection.grading import recompute_grade
-from glasslog.predicates.examination import GradedFinding
+from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.statement import Statement, encode_statement
 from glasslog_host.errors import OperatingError

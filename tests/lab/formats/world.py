@@ -17,10 +17,20 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from glasslog.predicates.base import Subject
 from glasslog.predicates.dataset import Dataset, SizeBand
 from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.field_types import (
+    HEAD,
+    RECORDS,
+    STEPS,
+    TENSORS,
+    Commitment,
+    File,
+    Organisation,
+    Period,
+    Resource,
+)
 from glasslog.predicates.model import Model, RecordedState
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import BuildDefinition, TrainingRun, TrainingSegment
-from glasslog.predicates.values import HEAD, RECORDS, STEPS, TENSORS, Commitment, File, Organisation, Period, Resource
 from glasslog.statement import Statement
 from glasslog_lab.formats.to_attestations import make_attestations
 

@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog.custody import Level, choose_segments, detection_probability
-from glasslog.predicates.examination import Replay as ReplayPredicate
+from glasslog.predicates.examiner_results import Replay as ReplayPredicate
 from glasslog.predicates.registry import read_statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Memory, Recorder

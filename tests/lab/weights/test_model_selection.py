@@ -12,7 +12,7 @@ import numpy as np
 import pytest
 
 import glasslog
-from glasslog.predicates.values import TENSORS
+from glasslog.predicates.field_types import TENSORS
 from glasslog.tensors import content_root
 from glasslog_api.model_digests import read_model, read_roots, resolve_digests
 from glasslog_host.errors import OperatingError

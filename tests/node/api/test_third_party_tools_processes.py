@@ -15,7 +15,7 @@ from urllib.request import urlopen
 
 import pytest
 
-from glasslog.audit.tiles import TrustedTiles
+from glasslog.audit.tile_check import TrustedTiles
 from glasslog.checkpoint import Checkpoint
 from glasslog.policy import Policy
 from glasslog.signed_note import Note

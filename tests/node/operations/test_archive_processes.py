@@ -23,7 +23,7 @@ from glasslog_store import Store
 from glasslog_store.archive_writer import archive_store
 from glasslog_trials import testnet as testnets
 from glasslog_trials.bench.synthetic_log import make_replica
-from glasslog_trials.fleet import LOG_FILE, Fleet, open_client, open_fleet
+from glasslog_trials.testnet_runner import LOG_FILE, Fleet, open_client, open_fleet
 from node.test_runtime import batch
 from support.running_testnet import declared
 

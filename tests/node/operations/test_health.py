@@ -13,7 +13,7 @@ import trio
 import trio.testing
 
 from glasslog.consensus.effects import EvidenceFound, PeerUp
-from glasslog.consensus.evidence import Evidence, Fault
+from glasslog.consensus.equivocation_evidence import Evidence, Fault
 from glasslog.consensus.messages import Participation, Status
 from glasslog_node.network.transport import PeerState
 from glasslog_node.operations import health as views

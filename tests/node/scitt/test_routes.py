@@ -14,9 +14,9 @@ import trio
 from glasslog import codec
 from glasslog.checkpoint import Checkpoint
 from glasslog.codec import Map, Tagged
-from glasslog.scitt.keys import EdDsaSigner, Es256Signer, ReceiptKey, declare, decode_key_set
 from glasslog.scitt.receipt import CoseReceipt
-from glasslog.scitt.transparent import TransparentStatement
+from glasslog.scitt.receipt_keys import EdDsaSigner, Es256Signer, ReceiptKey, declare, decode_key_set
+from glasslog.scitt.transparent_statement import TransparentStatement
 from glasslog.statement import encode_statement
 from glasslog_node.api.scitt_routes import RegistrationPolicy
 from glasslog_node.scitt import relay

@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.predicates.examination import AuditReport
+from glasslog.predicates.examiner_results import AuditReport
+from glasslog.predicates.field_types import Resource
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog.predicates.values import Resource
 from glasslog.sealing.openings import encode_openings
 from glasslog.statement import Statement, decode_statement, to_json
 from glasslog_lab.recorder import Memory, Recorder

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from glasslog.audit import Report, Side, Verdict, audit, audit_against
-from glasslog.consensus.evidence import decode_evidence, verify_evidence
+from glasslog.consensus.equivocation_evidence import decode_evidence, verify_evidence
 from glasslog.consensus.messages import NO_DIGEST, Certificate, VoteKind, vote_bytes
 from glasslog.consensus.wire import decode_certificate, decode_proposal, encode_certificate
 from glasslog.entry import Member

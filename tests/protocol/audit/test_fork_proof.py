@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from glasslog.audit import Archive, Fork, LeafRun, Relation, Side, check_fork, find_equivocators
-from glasslog.audit.comparison import Comparison, compare
+from glasslog.audit.copy_comparison import Comparison, compare
 from glasslog.audit.fork_proof import first_difference, prove_prefix, read_signed, read_tiles
 from glasslog.checkpoint import Checkpoint, Cosigner, cosignature_lines
 from glasslog.errors import DecodeError, ProofError

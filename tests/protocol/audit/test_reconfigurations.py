@@ -9,18 +9,18 @@ from functools import cache
 import pytest
 
 from glasslog.audit import FindingKind, Relation, Report, Side, Verdict, audit, audit_against
-from glasslog.audit.comparison import compare
+from glasslog.audit.copy_comparison import compare
 from glasslog.audit.parallel_ranges import decode_range, encode_range
 from glasslog.claims import Claims, Outcome, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.codec import encode
-from glasslog.consensus.evidence import Evidence, Fault, of_votes
+from glasslog.consensus.equivocation_evidence import Evidence, Fault, of_votes
 from glasslog.consensus.messages import Vote, VoteKind, vote_bytes
 from glasslog.entry import CHANGE_START, ChangeLeaf, encode_leaf
 from glasslog.predicates.base import Subject
-from glasslog.predicates.members import CompromiseNotice
+from glasslog.predicates.field_types import RECORDS, Resource
 from glasslog.predicates.misbehaviour import evidence_statement
-from glasslog.predicates.values import RECORDS, Resource
+from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.reconfiguration.messages import Change, Decision, decode_decision
 from support.audit_ledger import (

@@ -14,10 +14,10 @@ from hypothesis import strategies as st
 from glasslog import codec, merkle
 from glasslog import policy as policy_module
 from glasslog.block import build_block
-from glasslog.bundle import verifying
+from glasslog.bundle import verifier
 from glasslog.bundle.builder import export_tlog_proof, make_bundle, make_dated_bundle
 from glasslog.bundle.encoding import BUNDLE_DOMAIN, DATED_DOMAIN, Bundle, DateProof, PlacedLeaf
-from glasslog.bundle.verifying import read_policy, verify_bundle
+from glasslog.bundle.verifier import read_policy, verify_bundle
 from glasslog.checkpoint import Checkpoint, check_line
 from glasslog.entry import LeafKind
 from glasslog.errors import ProofError, ProtocolError
@@ -80,7 +80,7 @@ def dated_bundle() -> bytes:
 @pytest.fixture
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     """Verify equal checkpoints and lines once: the checks are pure functions, and a flip changes one line at most."""
-    monkeypatch.setattr(verifying, "_check_checkpoint", cache(verifying._check_checkpoint))
+    monkeypatch.setattr(verifier, "_check_checkpoint", cache(verifier._check_checkpoint))
     monkeypatch.setattr(policy_module, "check_line", cache(check_line))
     monkeypatch.setattr(Policy, "bft", cache(Policy.bft))
 

@@ -11,12 +11,12 @@ import pytest
 from glasslog import codec
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.bundle.encoding import Bundle, DateProof
-from glasslog.bundle.verifying import Verified, verify_bundle
+from glasslog.bundle.verifier import Verified, verify_bundle
 from glasslog.entry import HeightEnd, decode_leaf
 from glasslog.errors import ProofError
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.members import state_rules
-from glasslog.predicates.values import STATEMENT, Resource
+from glasslog.predicates.field_types import STATEMENT, Resource
+from glasslog.predicates.network_members import state_rules
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.timestamps import Date
 from support.audit_ledger import LAB, World, make_dated_world, make_keys, make_world

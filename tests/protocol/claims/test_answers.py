@@ -9,8 +9,8 @@ import pytest
 from glasslog.audit import audit
 from glasslog.claims import Answer, Claims, ClaimsVerdict, assess
 from glasslog.claims.claim_store import MemoryClaimStore
+from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Operation
-from glasslog.predicates.values import TENSORS
 from glasslog.statement import decode_statement
 from support.audit_ledger import LAB, OTHER_LAB, flip, make_statement
 from support.claims_ledger import Step, Story, model, names, root, withdrawal, withdrawal_of

@@ -12,15 +12,15 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from glasslog.claims import Claims, ClaimsReader, Judgement, Outcome, assess
-from glasslog.claims.claim import read_entry
 from glasslog.claims.claim_store import Height, MemoryClaimStore, SealedCommitment
+from glasslog.claims.typed_attestation import read_entry
 from glasslog.entry import STATEMENT_START, number_entry
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examination import GradedFinding, Replay
+from glasslog.predicates.examiner_results import GradedFinding, Replay
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Quantity, Resource
 from glasslog.predicates.model import pin_base
 from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.rights import Rule as Term
-from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Quantity, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement, encode_statement
 from support import claims_ledger as told

@@ -14,13 +14,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog.claims import Answer, Judgement, Outcome, assess
-from glasslog.claims.findings import Examination, list_examinations
+from glasslog.claims.finding_descriptions import Examination, list_examinations
 from glasslog.detection.grading import count_tries, format_odds, recompute_grade
-from glasslog.detection.watermark.scoring import log10_p_bound
-from glasslog.gate.check import find_statement_faults
+from glasslog.detection.watermark.g_value_scoring import log10_p_bound
+from glasslog.gate.submission_check import find_statement_faults
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examination import Finding, GradedFinding, Share, Tries
-from glasslog.predicates.values import RECORDS, STATEMENT, TENSORS, Resource
+from glasslog.predicates.examiner_results import Finding, GradedFinding, Share, Tries
+from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Said, Step, Story, names, root, subject, withdrawal_of

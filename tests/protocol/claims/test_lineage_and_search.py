@@ -29,10 +29,10 @@ from glasslog.claims import (
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.claims.digest_search import HITS_MAX
 from glasslog.claims.lineage import PartKind
-from glasslog.claims.terms import Trait, read_traits
+from glasslog.claims.usage_terms import Trait, read_traits
 from glasslog.codec import Value
+from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import Operation, RecordedState
-from glasslog.predicates.values import HEAD, RECORDS, TENSORS, Resource
 from glasslog.statement import decode_statement
 from glasslog.timestamps import format_timestamp
 from support import claims_ledger as told

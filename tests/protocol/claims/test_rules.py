@@ -14,7 +14,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from glasslog.audit import Report, Verdict, audit, audit_against
-from glasslog.audit.comparison import Side
+from glasslog.audit.copy_comparison import Side
 from glasslog.block import build_block
 from glasslog.claims import (
     CUSTODY_RULES,
@@ -31,12 +31,7 @@ from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.claims.rule_engine import failed, undetermined
 from glasslog.entry import number_entry
 from glasslog.predicates.base import Predicate, Subject
-from glasslog.predicates.members import CompromiseNotice, SearchIndex, ValidatorRules
-from glasslog.predicates.registry import PREDICATES
-from glasslog.predicates.release import Source
-from glasslog.predicates.rights import Constraint
-from glasslog.predicates.rights import Rule as Term
-from glasslog.predicates.values import (
+from glasslog.predicates.field_types import (
     HEAD,
     RECORDS,
     STATEMENT,
@@ -45,6 +40,11 @@ from glasslog.predicates.values import (
     Period,
     Resource,
 )
+from glasslog.predicates.network_members import CompromiseNotice, SearchIndex, ValidatorRules
+from glasslog.predicates.registry import PREDICATES
+from glasslog.predicates.release import Source
+from glasslog.predicates.rights import Constraint
+from glasslog.predicates.rights import Rule as Term
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 from glasslog.timestamps import day_of, format_timestamp

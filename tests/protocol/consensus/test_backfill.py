@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from glasslog.consensus.catch_up_sync import Backfill
 from glasslog.consensus.durable_state import LastFinalized
 from glasslog.consensus.effects import Effect, Halt, PeerMisbehaved, Send
 from glasslog.consensus.messages import Certificate, Chain, ChainRequest, Participation, Proposal, Status, VoteKind
-from glasslog.consensus.sync import Backfill
 from support.replica_harness import ONE, TIMING, Bench, body, certify, sent
 
 PIECE = 3  # heights in an answer here

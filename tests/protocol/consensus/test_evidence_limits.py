@@ -7,7 +7,7 @@ from hashlib import sha256
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import Effect, EvidenceFound, Now, PeerMessage, Persist
-from glasslog.consensus.evidence import Evidence, Fault, decode_evidence, verify_evidence
+from glasslog.consensus.equivocation_evidence import Evidence, Fault, decode_evidence, verify_evidence
 from glasslog.consensus.messages import Announcement, BlockBody, Message, Vote, VoteKind, vote_bytes
 from glasslog.consensus.replica import Replica
 from system.simulation.stage import Stage

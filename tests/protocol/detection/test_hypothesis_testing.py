@@ -15,14 +15,11 @@ import pytest
 
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.disclosure import open_bundle
-from glasslog.claims.watermark_case import count_attempts
+from glasslog.claims.watermark_test_inputs import count_attempts
 from glasslog.detection.grading import count_tries, recompute_grade
 from glasslog.detection.watermark.case_file import add_entry, open_case
 from glasslog.detection.watermark.finding import make_finding
-from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, evaluate, read_digests
-from glasslog.detection.watermark.multiple_testing import KEYS, SUSPECTS
-from glasslog.detection.watermark.score_table import Table, make_table
-from glasslog.detection.watermark.scoring import (
+from glasslog.detection.watermark.g_value_scoring import (
     Correlation,
     correlate,
     derive_g_values,
@@ -32,10 +29,13 @@ from glasslog.detection.watermark.scoring import (
     max_z_score,
     required_z_score,
 )
+from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, evaluate, read_digests
+from glasslog.detection.watermark.multiple_testing import KEYS, SUSPECTS
+from glasslog.detection.watermark.score_table import Table, make_table
 from glasslog.errors import DecodeError, ProofError
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examination import GradedFinding
-from glasslog.predicates.values import STATEMENT, TENSORS, Commitment, Organisation
+from glasslog.predicates.examiner_results import GradedFinding
+from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, Organisation
 from glasslog.predicates.watermark import WatermarkCommitment, WatermarkSecret
 from glasslog.sentences import say
 from support.audit_ledger import seed

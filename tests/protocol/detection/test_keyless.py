@@ -24,9 +24,9 @@ from glasslog.detection.watermark.keyless import (
     sum_fits,
 )  # fmt: skip
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examination import GradedFinding
+from glasslog.predicates.examiner_results import GradedFinding
+from glasslog.predicates.field_types import TENSORS, Commitment, Organisation, Period, Resource
 from glasslog.predicates.rights import ApiUsage, Sketch
-from glasslog.predicates.values import TENSORS, Commitment, Organisation, Period, Resource
 
 CHANCES = (0.5, 0.3, 0.2)
 DAY = [("Red?", "No"), ("Blue?", "Yes"), ("Blue?", "Yes")]

@@ -14,8 +14,7 @@ from hypothesis import strategies as st
 from glasslog import codec
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.detection.watermark.case_file import CASE_DOMAIN, CaseFile, open_case
-from glasslog.detection.watermark.score_table import G_VALUES_MAX, LARGEST, TABLE_HEAD, TOKENS_MAX, Table, make_table
-from glasslog.detection.watermark.scoring import (
+from glasslog.detection.watermark.g_value_scoring import (
     apply_tournament,
     correlate,
     derive_g_value,
@@ -23,6 +22,7 @@ from glasslog.detection.watermark.scoring import (
     derive_key,
     max_z_score,
 )
+from glasslog.detection.watermark.score_table import G_VALUES_MAX, LARGEST, TABLE_HEAD, TOKENS_MAX, Table, make_table
 from glasslog.errors import DecodeError, ProofError
 from support.audit_ledger import make_world, seed
 from support.example_counts import few

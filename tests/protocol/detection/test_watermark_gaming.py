@@ -11,21 +11,21 @@ from typing import Any
 import pytest
 
 from glasslog.bundle.builder import make_dated_bundle
-from glasslog.claims.watermark_case import count_attempts
+from glasslog.claims.watermark_test_inputs import count_attempts
 from glasslog.detection.finding_text import describe_grade
 from glasslog.detection.grading import recompute_grade
 from glasslog.detection.watermark.case_file import open_case
 from glasslog.detection.watermark.finding import make_finding
+from glasslog.detection.watermark.g_value_scoring import Correlation, derive_key, required_z_score
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, evaluate, read_digests
 from glasslog.detection.watermark.multiple_testing import SUSPECTS
 from glasslog.detection.watermark.score_table import Table
-from glasslog.detection.watermark.scoring import Correlation, derive_key, required_z_score
 from glasslog.entry import SealedEntry, encode_leaf
 from glasslog.errors import MissingError
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.examination import GradedFinding
+from glasslog.predicates.examiner_results import GradedFinding
+from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, Organisation, Resource
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import STATEMENT, TENSORS, Commitment, Organisation, Resource
 from glasslog.predicates.watermark import Beacon, WatermarkSecret
 from glasslog.statement import Statement
 from support.audit_ledger import seed

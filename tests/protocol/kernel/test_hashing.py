@@ -16,7 +16,7 @@ pytestmark = needs_kernel
 
 @pytest.mark.parametrize("portable", [False, True])
 def test_sha256_is_that_of_hashlib(portable: bool) -> None:
-    from glasslog_kernel.records import hash_messages
+    from glasslog_kernel.record_keys import hash_messages
 
     random = Random(1)
     sizes = [*range(300), *(random.randrange(1 << random.randrange(17)) for _ in range(500))]
@@ -26,7 +26,7 @@ def test_sha256_is_that_of_hashlib(portable: bool) -> None:
 
 
 def test_keys_are_those_of_python_under_one_secret_after_another() -> None:
-    from glasslog_kernel.records import blind
+    from glasslog_kernel.record_keys import blind
 
     random = Random(2)
     digests = [bytes(32), b"\xff" * 32, *(random.randbytes(32) for _ in range(999))]

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from packaging.licenses import InvalidLicenseExpression, canonicalize_license_expression
 
 from glasslog.predicates.licences import check_licence, correct_licence, is_expression
-from glasslog.predicates.typos import find_near
+from glasslog.predicates.name_suggestions import find_near
 from support.paths import ROOT
 
 WORDS = (

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.consensus.evidence import Evidence, Fault, decode_evidence
+from glasslog.consensus.equivocation_evidence import Evidence, Fault, decode_evidence
 from glasslog.errors import DecodeError
 from glasslog.limits import HEADER_LEAF_BYTES_MAX
 from glasslog.predicates.misbehaviour import EVIDENCE_TYPE, evidence_statement, read_evidence

@@ -11,9 +11,9 @@ import pytest
 from glasslog.audit.report import RULES
 from glasslog.claims import CUSTODY_RULES
 from glasslog.predicates.base import Subject, list_subjects
-from glasslog.predicates.examination import AuditReport
-from glasslog.predicates.members import CompromiseNotice
-from glasslog.predicates.values import RECORDS, TENSORS, Commitment
+from glasslog.predicates.examiner_results import AuditReport
+from glasslog.predicates.field_types import RECORDS, TENSORS, Commitment
+from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.report import builder, make_statement
 from glasslog.report.summary import DESCRIPTION_MAX
 from glasslog.statement import from_json, to_json

@@ -13,7 +13,6 @@ from glasslog import codec
 from glasslog.checkpoint import Checkpoint
 from glasslog.codec import Tagged, Value
 from glasslog.errors import DecodeError, ProofError, ProtocolError, SignatureError
-from glasslog.scitt.keys import EdDsaSigner, Es256Signer, ReceiptKey, ReceiptSigner, decode_key_set, encode_key_set
 from glasslog.scitt.receipt import (
     CONSISTENCY,
     INCLUSION,
@@ -22,6 +21,14 @@ from glasslog.scitt.receipt import (
     count_signers,
     sign_root,
     with_proof,
+)
+from glasslog.scitt.receipt_keys import (
+    EdDsaSigner,
+    Es256Signer,
+    ReceiptKey,
+    ReceiptSigner,
+    decode_key_set,
+    encode_key_set,
 )
 from support.example_counts import few
 from support.small_log import ORIGIN, SmallLog, seed

@@ -15,10 +15,10 @@ from glasslog import codec
 from glasslog.bundle.builder import make_bundle
 from glasslog.bundle.disclosure import Disclosure, disclosure_statement, open_bundle
 from glasslog.bundle.encoding import Bundle
-from glasslog.bundle.verifying import verify_bundle
+from glasslog.bundle.verifier import verify_bundle
 from glasslog.errors import ProtocolError
 from glasslog.sealing.commitments import decode_item, encode_item, seal_item
-from glasslog.sealing.envelope import Envelope, Reader, ReaderKey, make_envelope
+from glasslog.sealing.disclosure_encryption import Envelope, Reader, ReaderKey, make_envelope
 from glasslog.sealing.escrow import Share, check_secret, check_shares, commit_secret, digest_share
 from glasslog.sealing.field_commitments import (
     FieldContent,

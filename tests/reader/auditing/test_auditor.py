@@ -23,13 +23,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog.audit import RangeTask
-from glasslog.audit.source import read_genesis_leaves
-from glasslog.bundle.verifying import read_policy
+from glasslog.audit.log_source import read_genesis_leaves
+from glasslog.bundle.verifier import read_policy
 from glasslog.claims import Outcome, check_claims
 from glasslog.claims.claim_store import Batch, ClaimStore, Height, MemoryClaimStore, SealedCommitment, StoredClaim
 from glasslog.entry import Genesis, decode_leaf, encode_leaf
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.values import HEAD, STATEMENT, Resource
+from glasslog.predicates.field_types import HEAD, STATEMENT, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import decode_statement
 from glasslog_host.errors import OperatingError, StoreError
@@ -134,7 +134,7 @@ def test_killed_audit_goes_on_where_it_was(replica: Path, tmp_path: Path) -> Non
     program = f"""
 import os, signal
 from pathlib import Path
-from glasslog.bundle.verifying import read_policy
+from glasslog.bundle.verifier import read_policy
 from glasslog_reader.auditing.auditor import AuditOptions, open_auditor
 from glasslog_reader.sources import open_source
 target = {str(replica / "replica")!r}

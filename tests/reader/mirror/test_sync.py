@@ -20,7 +20,7 @@ from typing import Any, ClassVar
 import pytest
 
 from glasslog import merkle
-from glasslog.audit.tiles import TrustedTiles
+from glasslog.audit.tile_check import TrustedTiles
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import StatementEntry, decode_leaf
@@ -29,7 +29,7 @@ from glasslog.signed_note import Note
 from glasslog.tiles import entries_path, split_entries, tile_path
 from glasslog_reader.mirror.sync import sync_mirror
 from glasslog_reader.sources import open_source
-from glasslog_reader.sources.tlog import BUNDLE_BYTES_MAX, TilesFolder
+from glasslog_reader.sources.static_tiles import BUNDLE_BYTES_MAX, TilesFolder
 from glasslog_store import Store, create_guard, default_guard_path
 from support.audit_ledger import LAB, World, flip, write_tiles_folder
 from support.claims_ledger import Story, root

@@ -14,13 +14,13 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from glasslog.predicates.values import TENSORS
+from glasslog.predicates.field_types import TENSORS
 from glasslog.report import ReportDocument
 from glasslog.report.document import Clock, ShownLineage, ShownPart
 from glasslog_reader.lineage.layout import lay_out
 from glasslog_reader.lineage.svg import draw_svg
-from glasslog_reader.reporting.labels import DRAWN_MAX, describe_date, read_dates
 from glasslog_reader.reporting.safe_text import SHOWN_MAX, show, show_lines
+from glasslog_reader.reporting.shared_wording import DRAWN_MAX, describe_date, read_dates
 from support.claims_ledger import Said, Step, Story, names
 from support.reports import HOSTILE, report_story
 

@@ -19,7 +19,7 @@ import pytest
 
 from glasslog.audit import Report, audit
 from glasslog.bundle.builder import make_bundle
-from glasslog.bundle.verifying import verify_bundle
+from glasslog.bundle.verifier import verify_bundle
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_reader.sources import open_source
 from glasslog_store import Store, backup_replica, create_guard, default_guard_path, open_replica, schema

@@ -17,7 +17,7 @@ import httpx
 import psutil  # type: ignore[import-untyped]  # publishes no types
 import trio
 
-from glasslog.consensus.evidence import Evidence, decode_evidence, verify_evidence
+from glasslog.consensus.equivocation_evidence import Evidence, decode_evidence, verify_evidence
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.identity import verify_ed25519
 from glasslog.membership import read_genesis
@@ -26,8 +26,8 @@ from glasslog.predicates.misbehaviour import EVIDENCE_TYPE, read_evidence
 from glasslog.statement import decode_statement
 from glasslog_store.store import Store
 from glasslog_trials.bench.resource_usage import anonymous_rss
-from glasslog_trials.fleet import Fleet, open_client
 from glasslog_trials.testnet import Testnet
+from glasslog_trials.testnet_runner import Fleet, open_client
 from system.chaos.rig import Load, Node, check_exactly_once, glasslog, peer_faults
 
 SAMPLE_SECONDS = 1.0

@@ -31,7 +31,7 @@ from glasslog_host.node_address import split_address
 from glasslog_node.network.frames import FRAME_BYTES_MAX
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Endpoint, Lane, PeerAddress
-from glasslog_trials.fleet import Fleet
+from glasslog_trials.testnet_runner import Fleet
 from system.chaos.rig import PATIENCE, Node, statement_of
 
 

@@ -22,8 +22,8 @@ from glasslog.statement import STATEMENT_TYPE, encode_statement
 from glasslog.timestamps import read_clock_declarer
 from glasslog_host.keys import read_token
 from glasslog_store.store import Store
-from glasslog_trials.fleet import LOG_FILE, Fleet, open_client, open_fleet
 from glasslog_trials.testnet import Testnet, TestnetNode, new_testnet
+from glasslog_trials.testnet_runner import LOG_FILE, Fleet, open_client, open_fleet
 
 Node: TypeAlias = TestnetNode  # under its own name pytest would take it for a test class
 

@@ -15,7 +15,7 @@ from glasslog.cose import sign1
 from glasslog.statement import STATEMENT_TYPE
 from glasslog_cli.output import EXIT_AGAIN
 from glasslog_host.keys import read_token
-from glasslog_trials.fleet import Fleet, open_client
+from glasslog_trials.testnet_runner import Fleet, open_client
 from system.chaos.rig import (
     PATIENCE,
     Load,

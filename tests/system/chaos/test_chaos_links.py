@@ -16,7 +16,7 @@ import trio
 
 from glasslog.merkle import hash_leaves, root
 from glasslog_store.store import Store
-from glasslog_trials.fleet import Fleet
+from glasslog_trials.testnet_runner import Fleet
 from system.chaos.campaign import FULL, schedule
 from system.chaos.faults import FAULTS, KILLS, LINKS, PARTITIONS
 from system.chaos.history import History, ViolationError, percentile, read_ledger

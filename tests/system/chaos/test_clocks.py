@@ -19,7 +19,7 @@ import pytest
 from glasslog.timestamps import DATE_WITHIN_SECONDS, format_timestamp
 from glasslog_store.store import Store
 from glasslog_trials import testnet as testnets
-from glasslog_trials.fleet import Fleet
+from glasslog_trials.testnet_runner import Fleet
 from support.paths import ROOT
 from surface.stored import RELEASE
 from system.chaos.rig import PATIENCE, Node, found, glasslog, report, run, until, until_declared

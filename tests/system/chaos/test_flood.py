@@ -20,7 +20,7 @@ from glasslog.consensus.messages import (
     Vote,
     VoteKind,
 )
-from glasslog_trials.fleet import Fleet, open_client
+from glasslog_trials.testnet_runner import Fleet, open_client
 from system.chaos.mallory import Mallory
 from system.chaos.rig import (
     Load,

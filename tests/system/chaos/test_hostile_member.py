@@ -15,7 +15,7 @@ from glasslog.consensus.wire import encode_message
 from glasslog_node.network.transport import Lane
 from glasslog_store.store import Store
 from glasslog_trials.bench.resource_usage import anonymous_rss
-from glasslog_trials.fleet import Fleet, open_client
+from glasslog_trials.testnet_runner import Fleet, open_client
 from system.chaos.mallory import OVERSIZED, Mallory
 from system.chaos.rig import (
     Load,

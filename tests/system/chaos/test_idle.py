@@ -7,7 +7,7 @@ from pathlib import Path
 import trio
 
 from glasslog_trials.bench.resource_usage import anonymous_rss
-from glasslog_trials.fleet import open_fleet
+from glasslog_trials.testnet_runner import open_fleet
 from system.chaos.rig import Load, check_exactly_once, found, report, run, settle, until, wait_for_height
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from glasslog_store.rollback_guard import default_guard_path
 from glasslog_store.store import Store
-from glasslog_trials.fleet import Fleet
+from glasslog_trials.testnet_runner import Fleet
 from system.chaos.rig import (
     PATIENCE,
     Load,

@@ -11,7 +11,7 @@ import trio
 
 from glasslog.statement import decode_statement, to_json
 from glasslog_trials import testnet as testnets
-from glasslog_trials.fleet import Fleet, open_client
+from glasslog_trials.testnet_runner import Fleet, open_client
 from support.audit_ledger import make_statement
 from support.running_testnet import declared
 from system.chaos.rig import Load, Node, found, glasslog, network, report, run, settle, until

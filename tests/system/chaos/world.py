@@ -19,8 +19,8 @@ import trio
 
 from glasslog_node.config import load_config
 from glasslog_store.rollback_guard import default_guard_path
-from glasslog_trials.fleet import LOG_FILE, Fleet
 from glasslog_trials.testnet import Testnet, load_testnet
+from glasslog_trials.testnet_runner import LOG_FILE, Fleet
 from support.paths import ROOT
 from system.chaos.history import History
 from system.chaos.hosts import MARK, PORT, Hosts, Pair, address_of, address_seen, open_hosts

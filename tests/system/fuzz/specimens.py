@@ -11,14 +11,14 @@ from glasslog.block import Block, Ref
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.consensus import messages as m
 from glasslog.consensus import wire
-from glasslog.consensus.evidence import Evidence, Fault, of_headers, of_votes
+from glasslog.consensus.equivocation_evidence import Evidence, Fault, of_headers, of_votes
 from glasslog.entry import number_entry
 from glasslog.ledger import Tip
 from glasslog.merkle import hash_leaf
 from glasslog.predicates.base import Subject
+from glasslog.predicates.field_types import Commitment, File
 from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import Commitment, File
 from glasslog.sealing.commitments import (
     FieldOpening,
     Opening,

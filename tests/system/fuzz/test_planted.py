@@ -11,7 +11,7 @@ import pytest
 
 from glasslog import codec, merkle, statement, tiles, validation_cache
 from glasslog.block import Header
-from glasslog.bundle import verifying
+from glasslog.bundle import verifier
 from glasslog.consensus import replica
 from glasslog.errors import ProtocolError
 from glasslog_node import config
@@ -84,7 +84,7 @@ PLANTED: list[tuple[str, str, Plant]] = [
     ("evidence", "no signatures", lambda m: m.setattr(agreement_targets, "verify", lambda *_: True)),
     ("replica", "a fault that is not caught", lambda m: m.setattr(replica.Replica, "_drive", fail_on_certificates)),
     ("merkle", "no root", lambda m: m.setattr(merkle, "verify_inclusion", nothing)),
-    ("verify", "no places", lambda m: m.setattr(verifying, "_check_places", nothing)),
+    ("verify", "no places", lambda m: m.setattr(verifier, "_check_places", nothing)),
     ("tile-path", "a second spelling", lambda m: m.setattr(tiles, "parse_tile_path", any_path)),
     ("frames", "lost bytes", lambda m: m.setattr(frames.FrameReader, "feed", forget_what_waits)),
     (

@@ -16,12 +16,12 @@ from glasslog.consensus.wire import encode_message
 from glasslog.cose import signature_structure
 from glasslog.entry import number_entry
 from glasslog.identity import Ed25519Key
-from glasslog.scitt.transparent import CWT_CLAIMS, ISS, SUB
+from glasslog.scitt.transparent_statement import CWT_CLAIMS, ISS, SUB
 from glasslog_host.genesis import load_genesis
 from glasslog_host.keys import Purpose, read_key
 from glasslog_node.node import make_transport
 from glasslog_store.store import Store
-from glasslog_trials.fleet import open_client
+from glasslog_trials.testnet_runner import open_client
 from system.chaos.rig import PATIENCE, peer_faults, statement_of, until
 from system.lifecycle.door import LAB
 from system.lifecycle.life import Life

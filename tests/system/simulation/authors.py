@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from glasslog.block import Block
 from glasslog.consensus.effects import OwnBlock
-from glasslog.consensus.evidence import decode_evidence
+from glasslog.consensus.equivocation_evidence import decode_evidence
 from glasslog.consensus.messages import BlockBody, Have
 from glasslog.rule_versions import EpochRules
 from glasslog.tiles import split_entries

@@ -36,7 +36,7 @@ from glasslog.consensus.effects import (
     Serve,
     Tick,
 )
-from glasslog.consensus.evidence import Fault, decode_evidence
+from glasslog.consensus.equivocation_evidence import Fault, decode_evidence
 from glasslog.consensus.messages import BlockRequest, ChainRequest, Cosignature, Message, RunRequest
 from glasslog.consensus.replica import Replica
 from system.simulation.authors import Desk, Forker, Lab

@@ -11,7 +11,7 @@ import pytest
 
 from glasslog.consensus import messages, wire
 from glasslog.consensus.block_fetcher import BlockFetcher
-from glasslog.consensus.evidence import Fault
+from glasslog.consensus.equivocation_evidence import Fault
 from glasslog.consensus.messages import Vote, VoteKind, vote_bytes
 from glasslog.consensus.replica import Replica
 from glasslog.consensus.vote_tally import VIEWS_AHEAD_MAX, Tally

@@ -20,8 +20,8 @@ from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.entry import number_entry
 from glasslog.predicates.base import Predicate, Subject, statement_id
 from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.release import Release
-from glasslog.predicates.values import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.rule_versions import FIRST_TERM, EpochRules
 from glasslog.statement import Statement, encode_statement
 from support.audit_ledger import MemorySource, rebuild_tiles

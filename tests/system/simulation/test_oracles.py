@@ -20,7 +20,7 @@ from glasslog.consensus.effects import (
     SavedProposal,
     StateRecovered,
 )
-from glasslog.consensus.evidence import Fault, of_votes
+from glasslog.consensus.equivocation_evidence import Fault, of_votes
 from glasslog.consensus.messages import (
     Certificate,
     Chain,

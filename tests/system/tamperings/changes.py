@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from glasslog import codec
 from glasslog.audit import audit
 from glasslog.bundle.builder import make_dated_bundle
-from glasslog.bundle.verifying import verify_bundle
+from glasslog.bundle.verifier import verify_bundle
 from glasslog.errors import ProtocolError
 from glasslog.tiles import join_entries, split_entries
 from glasslog_host.errors import OperatingError

@@ -9,8 +9,8 @@ from glasslog.block import Block, build_block
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import number_entry
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.members import state_rules
-from glasslog.predicates.values import STATEMENT, Resource
+from glasslog.predicates.field_types import STATEMENT, Resource
+from glasslog.predicates.network_members import state_rules
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.signed_note import Note
 from support.audit_ledger import LAB, MemorySource, World, make_dated_world, make_keys, make_statement

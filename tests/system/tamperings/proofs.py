@@ -9,13 +9,13 @@ from functools import cache
 from glasslog import merkle
 from glasslog.bundle.builder import export_tlog_proof, make_bundle, make_dated_bundle
 from glasslog.bundle.encoding import Bundle
-from glasslog.bundle.verifying import read_policy, verify_bundle
+from glasslog.bundle.verifier import read_policy, verify_bundle
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import HeightEnd, decode_leaf, encode_leaf
 from glasslog.policy import Policy
-from glasslog.predicates.members import state_rules
-from glasslog.scitt.keys import Es256Signer, ReceiptKey
+from glasslog.predicates.network_members import state_rules
 from glasslog.scitt.receipt import CONSISTENCY, INCLUSION, CoseReceipt, count_signers, sign_root, with_proof
+from glasslog.scitt.receipt_keys import Es256Signer, ReceiptKey
 from glasslog.sealing.commitments import StatementOpening
 from glasslog.tlog_proof import TlogProof
 from support.audit_ledger import (

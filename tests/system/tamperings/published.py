@@ -16,10 +16,10 @@ from glasslog.light.trusted_state import TrustedLog
 from glasslog.policy import Policy
 from glasslog.tiles import entries_path, join_entries, tile_path
 from glasslog_reader.mirror.sync import sync_mirror
-from glasslog_reader.reporting.bundle import examine, open_bundle
+from glasslog_reader.reporting.report_bundle import examine, open_bundle
 from glasslog_reader.reporting.signature import ExaminerKeys, verify_signature
 from glasslog_reader.sources.entry_reader import SourceReader
-from glasslog_reader.sources.tlog import TlogSource
+from glasslog_reader.sources.static_tiles import TlogSource
 from support.audit_ledger import LAB, World, flip, seed
 from support.claims_ledger import Story
 from support.forked_ledger import make_branches

@@ -10,7 +10,7 @@ from functools import cache
 from glasslog import codec
 from glasslog.audit import Report, Source, audit
 from glasslog.checkpoint import Checkpoint
-from glasslog.consensus.evidence import Fault, of_votes
+from glasslog.consensus.equivocation_evidence import Fault, of_votes
 from glasslog.consensus.messages import NO_DIGEST, Vote, VoteKind, vote_bytes
 from glasslog.consensus.wire import encode_certificate
 from glasslog.entry import number_entry

@@ -11,7 +11,7 @@ from glasslog import codec
 from glasslog.bundle.builder import make_bundle
 from glasslog.bundle.disclosure import DISCLOSURE_PURPOSE, Disclosure
 from glasslog.sealing.commitments import FieldOpening, Opening, seal_item
-from glasslog.sealing.envelope import ReaderKey, make_envelope
+from glasslog.sealing.disclosure_encryption import ReaderKey, make_envelope
 from glasslog.sealing.escrow import Share, check_secret, check_shares, commit_secret, digest_share
 from glasslog.sealing.field_commitments import FieldContent, seal_statement
 from glasslog.statement import Statement, from_json

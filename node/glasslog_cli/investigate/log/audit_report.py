@@ -26,7 +26,7 @@ from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import write_atomically
 from glasslog_host.installation import advise_extra
-from glasslog_reader.reporting.labels import name_verdict
+from glasslog_reader.reporting.shared_wording import name_verdict
 from glasslog_reader.reporting.signature import ExaminerKeys, open_examiner_keys
 
 EXIT_DIFFERS = 3  # the reproduced report differs from the one in the bundle

@@ -22,7 +22,7 @@ from glasslog.claims.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
 from glasslog.detection.grading import recompute_grade
 from glasslog.policy import Evaluation
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examination import GradedFinding
+from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.timestamps import day_of
 from glasslog_cli.log_options import LOG_HELP, PolicyOption
@@ -31,9 +31,9 @@ from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_error, p
 from glasslog_host.contexts import PolicyUsed, Setting, describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
-from glasslog_reader.files import load_policy
-from glasslog_reader.listing import CheckedLog, EntryFilter, ListedEntry, list_entries
+from glasslog_reader.entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
 from glasslog_reader.sources import open_source
+from glasslog_reader.trust_files import load_policy
 
 _SHOWN, _IN_JSON = 100, 10_000  # the default --limit for text and JSON; CSV has none
 _DAY_MS = 86_400_000

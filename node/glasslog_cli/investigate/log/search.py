@@ -10,9 +10,9 @@ import typer
 
 from glasslog.audit import Report, Verdict
 from glasslog.claims import Hit, Search, standing_sentence, trace
+from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.predicates.values import TENSORS
 from glasslog.report.summary import show_claims
 from glasslog.timestamps import format_timestamp
 from glasslog_api.arguments import OnProgress

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog.audit.tiles import TrustedTiles
+from glasslog.audit.tile_check import TrustedTiles
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import UnconfirmedError
 from glasslog.policy import Evaluation, Policy, select_validators
@@ -21,10 +21,10 @@ from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.files import read_small
 from glasslog_host.shell_commands import format_command
-from glasslog_reader.files import read_checkpoint, read_policy_file
 from glasslog_reader.mirror.side_files import locate_witnessed, read_witnessed
 from glasslog_reader.sources import Upstream, open_source
 from glasslog_reader.sources.entry_reader import SourceReader, read_published
+from glasslog_reader.trust_files import read_checkpoint, read_policy_file
 
 if TYPE_CHECKING:
     from glasslog_store.witness_config import Witnessing

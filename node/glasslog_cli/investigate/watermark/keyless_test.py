@@ -23,7 +23,7 @@ from glasslog_host.text_files import quote
 if TYPE_CHECKING:
     from glasslog.detection.watermark.keyless import GroupMeasurement, KeylessResult
     from glasslog.predicates.base import Subject
-    from glasslog.predicates.examination import TestedRule
+    from glasslog.predicates.examiner_results import TestedRule
     from glasslog.statement import Statement
     from glasslog_lab.detection.watermark.keyless_measurement import ServedOutputs
 
@@ -172,11 +172,11 @@ def _read_day(bundle: Path, policy: Path | None) -> Callable[[Sequence[tuple[str
         OperatingError: COINS-18 if there is no policy or the bundle commits to no outputs; as ``verify_bundle``.
     """
     from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
-    from glasslog.bundle.verifying import verify_bundle
+    from glasslog.bundle.verifier import verify_bundle
     from glasslog.detection.watermark.keyless import DAY_METHOD, check_day
     from glasslog.predicates.registry import read_statement
     from glasslog.predicates.rights import ApiUsage
-    from glasslog_reader.files import about_file, load_policy
+    from glasslog_reader.trust_files import about_file, load_policy
 
     if policy is None:
         refuse("COINS-18", "--day needs a trust policy to verify the bundle", "add --policy FILE")
@@ -205,7 +205,7 @@ class _Measurement:
 def _measure(files: Sequence[Path], serving: Serving, model: str, reference: str, suspect: str) -> _Measurement:
     """Measure the suspect's fit to the outputs in the first file, and to those in the second if there is one."""
     from glasslog.predicates.base import Subject
-    from glasslog.predicates.values import TENSORS
+    from glasslog.predicates.field_types import TENSORS
     from glasslog_lab.cache import Cache, find_cache_folder
     from glasslog_lab.detection.watermark.keyless_measurement import (
         KeylessMeasurement,
@@ -244,7 +244,7 @@ def _measure(files: Sequence[Path], serving: Serving, model: str, reference: str
 
 def _make_finding(measured: _Measurement, judged: KeylessResult, serving: Serving, examiner: str) -> Statement:
     from glasslog.detection.watermark.keyless import make_finding
-    from glasslog.predicates.values import Organisation, Resource
+    from glasslog.predicates.field_types import Organisation, Resource
 
     group, *others = measured.files
     own, reference = (

@@ -59,7 +59,7 @@ class RegularRowSyntax:
     def find_run(self, data: bytes, start: int, limit: int) -> RowRun:
         """Return the run of regular rows from ``start``, a row boundary, up to at most ``limit``."""
         if has_native_extension():
-            from glasslog_kernel.tables import find_run
+            from glasslog_kernel.csv_records import find_run
 
             size, lines, last = find_run(memoryview(data)[start:limit], self.as_bytes())
             return RowRun(start + size, lines, None if last is None else start + last)
@@ -150,7 +150,7 @@ class RegularRowsChunk:
         request = make_native_request(keying, making.list_members(), making.list_members(meant=True), making.field)
         if request is None:
             return key_records(self.name, self.records(), keying)
-        from glasslog_kernel.tables import key_table
+        from glasslog_kernel.csv_records import key_table
 
         native = key_table(self.data, self.regular.as_bytes(), request, decimal_comma=making.columns.decimal_comma)
         make = making.choose_maker()

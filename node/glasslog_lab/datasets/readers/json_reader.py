@@ -26,7 +26,7 @@ from glasslog_lab.datasets.readers.text_encoding import TEXT_HEAD_BYTES, read_ut
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX, Record, in_lists, read_field, read_value
 
 if TYPE_CHECKING:
-    from glasslog_kernel.lines import KeyedLines, Wanted
+    from glasslog_kernel.line_records import KeyedLines, Wanted
 
 _SPACE = re.compile(r"[ \t\r\n]*")
 _BY_LINE = {".jsonl", ".ndjson"}
@@ -92,7 +92,7 @@ class _JsonReader:
             return None
 
     def key_natively(self, data: bytes, request: Wanted) -> KeyedLines | None:
-        from glasslog_kernel.lines import key_json_lines
+        from glasslog_kernel.line_records import key_json_lines
 
         try:
             above = write(order_members(dict(self.above).items()))

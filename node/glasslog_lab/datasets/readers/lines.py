@@ -21,7 +21,7 @@ from glasslog_lab.datasets.record_schema import SHAPES_MAX, ShapeCollector
 from glasslog_lab.datasets.software import has_native_extension
 
 if TYPE_CHECKING:
-    from glasslog_kernel.lines import KeyedLines, Wanted
+    from glasslog_kernel.line_records import KeyedLines, Wanted
 
 _BLANK = b" \t\r"
 _LAST_COMMA = re.compile(rb",[ \t\r\v\f]*\n")
@@ -93,7 +93,7 @@ class LinesChunk:
 
 
 def _want(keying: DigestOptions) -> Wanted:
-    from glasslog_kernel.lines import Wanted
+    from glasslog_kernel.line_records import Wanted
 
     secret = b"" if keying.blinding is None else keying.blinding.secret
     texts = keying.sequences is not None
@@ -125,7 +125,7 @@ class _TextReader:
             return None
 
     def key_natively(self, data: bytes, request: Wanted) -> KeyedLines | None:
-        from glasslog_kernel.lines import key_text_lines
+        from glasslog_kernel.line_records import key_text_lines
 
         return key_text_lines(data, request) if self.end == b"\n" else None
 
@@ -170,7 +170,7 @@ def split_lines(
 def _count_lines(data: bytes, end: bytes) -> tuple[int, bool]:
     """Return the number of lines, and whether any ends with a comma."""
     if end == b"\n" and has_native_extension():
-        from glasslog_kernel.lines import count_lines
+        from glasslog_kernel.line_records import count_lines
 
         count, with_commas = count_lines(data)
         return count, with_commas > 0

@@ -76,7 +76,7 @@ def _key(
     """Return a chunk's keys, from the native extension if available; Python handles the records that it skips."""
     if keying.sequences is not None or not has_native_extension():
         return key_records(chunk.name, chunk.records(), keying)
-    from glasslog_kernel.contents import key_contents
+    from glasslog_kernel.file_records import key_contents
 
     secret = b"" if keying.blinding is None else keying.blinding.secret
     fields = keying.normal_fields if keying.normal else None
@@ -103,7 +103,7 @@ def describe_small_files(
 ) -> list[bytes]:
     """Classify small files, add the notes of ``note_whole``, and return the SHA-256 of each."""
     if has_native_extension():
-        from glasslog_kernel.files import describe_files
+        from glasslog_kernel.file_hashing import describe_files
 
         digests, texts = describe_files(contents, HEAD_BYTES)
     else:

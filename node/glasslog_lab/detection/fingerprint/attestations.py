@@ -10,8 +10,8 @@ import numpy as np
 
 from glasslog.claims import Claims
 from glasslog.predicates.base import Subject, list_subjects
+from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.fingerprint import MatricesLeftOut, MatrixSize, WeightFingerprint
-from glasslog.predicates.values import TENSORS
 from glasslog.statement import Statement
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote

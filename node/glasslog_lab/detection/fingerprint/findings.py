@@ -8,8 +8,8 @@ from dataclasses import dataclass
 
 from glasslog.detection.grading import grade
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examination import GradedFinding, Method, NullCalibration, TestedRule
-from glasslog.predicates.values import TENSORS, Organisation, Resource
+from glasslog.predicates.examiner_results import GradedFinding, Method, NullCalibration, TestedRule
+from glasslog.predicates.field_types import TENSORS, Organisation, Resource
 from glasslog.sentences import say
 from glasslog.statement import Statement
 from glasslog_host.installation import NAME, read_version

@@ -11,8 +11,8 @@ from typing import Literal, TypeAlias
 
 from glasslog.claims import Claims
 from glasslog.custody import RunStart
+from glasslog.predicates.field_types import HEAD
 from glasslog.predicates.training import TrainingRun
-from glasslog.predicates.values import HEAD
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.detection.fingerprint.attestations import LoggedFingerprint, LoggedFingerprints

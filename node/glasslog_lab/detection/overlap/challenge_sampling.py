@@ -8,7 +8,6 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from glasslog.detection.overlap.case import AttestedIndex, OverlapCase, Side
 from glasslog.detection.overlap.challenge import (
     QUESTIONS_BYTES_MAX,
     Challenge,
@@ -17,6 +16,7 @@ from glasslog.detection.overlap.challenge import (
     Question,
     rank,
 )
+from glasslog.detection.overlap.overlap_inputs import AttestedIndex, OverlapCase, Side
 from glasslog.records import Blinding, encode_proof
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.datasets.execution.scheduler import OnRecords

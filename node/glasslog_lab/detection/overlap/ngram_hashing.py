@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     import numpy as np
     from numpy.typing import NDArray
 
-    from glasslog_kernel.words import Sequences
+    from glasslog_kernel.word_ngrams import Sequences
 
 _PROSE = re.compile(rb"[A-DF-HJ-MO-Z]")  # no JSON token begins with one of these
 _KNOWN_WORDS_MAX = 1 << 20
@@ -126,14 +126,16 @@ def _pack(texts: Sequence[str]) -> bytes:
 
 def find_packed(texts: bytes, epoch: bytes, largest: int, reading: int) -> Sequences:
     """Hash the n-grams of packed texts in the native extension, using this Python's Unicode tables."""
-    from glasslog_kernel import words
+    from glasslog_kernel import word_ngrams
 
-    folded, characters = fold(words.list_unfolded(texts), reading), _classes.characters
-    while isinstance(found := words.find_sequences(texts, folded, characters, epoch, largest), str):
+    folded, characters = fold(word_ngrams.list_unfolded(texts), reading), _classes.characters
+    while isinstance(found := word_ngrams.find_sequences(texts, folded, characters, epoch, largest), str):
         more = bytearray(characters.ljust(sys.maxunicode + 1, b"\0"))
         for character in found:
             becomes, length = classify_character(character)
-            more[ord(character)] = {" ": words.SPACE, "": words.NOTHING}.get(becomes, length or words.LETTER)
+            more[ord(character)] = {" ": word_ngrams.SPACE, "": word_ngrams.NOTHING}.get(
+                becomes, length or word_ngrams.LETTER
+            )
         _classes.characters = characters = bytes(more)
     return found
 

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, BinaryIO, Self
 
 from glasslog import codec
 from glasslog.errors import DecodeError
-from glasslog.predicates.values import RECORDS
+from glasslog.predicates.field_types import RECORDS
 from glasslog.records import Blinding, Exclusion, Inclusion
 from glasslog.records.unicode import PINNED_READING
 from glasslog_host.errors import OperatingError

@@ -9,13 +9,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from glasslog.detection.watermark.score_table import Table
-from glasslog.predicates.values import TENSORS
+from glasslog.predicates.field_types import TENSORS
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.detection.watermark.input_files import Row, find_field, read_number, read_rows
-from glasslog_lab.detection.watermark.plan import Choice, Plan, describe_plan, make_table_header
+from glasslog_lab.detection.watermark.measurement_plan import Choice, Plan, describe_plan, make_table_header
 from glasslog_lab.progress import Steps
-from glasslog_lab.watermark.labels import tabulate_choices
+from glasslog_lab.watermark.classifier_labels import tabulate_choices
 
 if TYPE_CHECKING:
     from glasslog_lab.detection.watermark.language_models import LanguageModel

@@ -14,9 +14,9 @@ from glasslog_lab.datasets.canonical_json import Json, write
 from glasslog_lab.datasets.options import ReaderNotes
 from glasslog_lab.detection.watermark.input_files import read_values
 from glasslog_lab.detection.watermark.key_file import ServingKey
-from glasslog_lab.detection.watermark.plan import FILE_BYTES_MAX, INPUTS, Choice, read_plan
+from glasslog_lab.detection.watermark.measurement_plan import FILE_BYTES_MAX, INPUTS, Choice, read_plan
 from glasslog_lab.locations import Location
-from glasslog_lab.watermark.labels import pick_candidate
+from glasslog_lab.watermark.classifier_labels import pick_candidate
 
 
 class PickCounts(NamedTuple):

@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any, Literal, Self, TypeAlias, get_args
 
-from glasslog.detection.watermark.scoring import LAYERS_MAX
+from glasslog.detection.watermark.g_value_scoring import LAYERS_MAX
 from glasslog_host.errors import refuse
 from glasslog_host.files import write_private
 from glasslog_lab.sealing.vault import read_private

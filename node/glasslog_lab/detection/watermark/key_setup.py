@@ -19,19 +19,19 @@ from typing import Any, Self
 from glasslog.bundle.disclosure import check_openings
 from glasslog.bundle.encoding import Bundle
 from glasslog.detection.watermark.case_file import Announcement, read_announcement, read_beacon_value
-from glasslog.detection.watermark.scoring import derive_key
+from glasslog.detection.watermark.g_value_scoring import derive_key
 from glasslog.entry import SealedEntry, decode_leaf
 from glasslog.errors import ProtocolError
 from glasslog.policy import Policy
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.values import SEALED, STATEMENT, TENSORS, Commitment, Resource
+from glasslog.predicates.field_types import SEALED, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan, WatermarkSecret
 from glasslog.statement import from_json, to_json
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import make_private_folder, write_private
 from glasslog_lab.client import Client, Receipt
 from glasslog_lab.detection.watermark.key_file import ServingKey, Use
-from glasslog_lab.detection.watermark.plan import Plan, attest_plan, list_differences
+from glasslog_lab.detection.watermark.measurement_plan import Plan, attest_plan, list_differences
 from glasslog_lab.detection.watermark.randomness_beacon import BeaconSearch
 from glasslog_lab.sealing.vault import Vault, read_private
 from glasslog_lab.spool import MEDIA_TYPES, Waiting

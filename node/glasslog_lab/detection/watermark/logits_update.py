@@ -11,7 +11,7 @@ from typing import Any, Self, TypeAlias, cast
 import numpy as np
 from numpy.typing import NDArray
 
-from glasslog.detection.watermark.scoring import derive_g_values
+from glasslog.detection.watermark.g_value_scoring import derive_g_values
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Vocabulary
 

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any, NamedTuple, NoReturn, cast
 
 from glasslog.errors import ProtocolError
+from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import TENSORS
 from glasslog.statement import JSON_BYTES_MAX, from_json
 from glasslog_host.errors import refuse
 from glasslog_host.files import read_small

@@ -12,7 +12,7 @@ from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.language_models import LanguageModel, Torch, load_tokenizer
 from glasslog_lab.detection.watermark.logits_update import Array, Watermarker
 from glasslog_lab.detection.watermark.model_outputs import read_output
-from glasslog_lab.detection.watermark.quality import EntropyTotals
+from glasslog_lab.detection.watermark.quality_evaluation import EntropyTotals
 from glasslog_lab.detection.watermark.token_eligibility import Vocabulary
 from glasslog_lab.watermark.huggingface import WatermarkProcessor
 

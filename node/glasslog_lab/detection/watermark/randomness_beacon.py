@@ -18,7 +18,7 @@ from glasslog.bundle.encoding import Bundle
 from glasslog.entry import HeightEnd, StatementEntry, decode_leaf
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.values import STATEMENT, Commitment
+from glasslog.predicates.field_types import STATEMENT, Commitment
 from glasslog.predicates.watermark import Beacon
 from glasslog.statement import Statement, decode_statement, encode_statement
 from glasslog_host.errors import OperatingError

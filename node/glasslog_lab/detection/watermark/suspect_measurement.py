@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from glasslog.detection.watermark.score_table import Table
-from glasslog.predicates.values import TENSORS, Commitment
+from glasslog.predicates.field_types import TENSORS, Commitment
 from glasslog.predicates.watermark import WatermarkPlan
 from glasslog_host.errors import refuse
 from glasslog_host.files import write_atomically
@@ -25,6 +25,7 @@ from glasslog_lab.detection.watermark.api_client import SAMPLES_MAX, ApiEndpoint
 from glasslog_lab.detection.watermark.candidate_scores import measure_labels, measure_versions
 from glasslog_lab.detection.watermark.language_models import LanguageModel
 from glasslog_lab.detection.watermark.logprob_alignment import align_logprobs
+from glasslog_lab.detection.watermark.measurement_plan import TOKENIZER, Plan, describe_plan, make_table_header
 from glasslog_lab.detection.watermark.model_outputs import (
     SavedOutputs,
     count_problems,
@@ -32,7 +33,6 @@ from glasslog_lab.detection.watermark.model_outputs import (
     read_usable_outputs,
 )
 from glasslog_lab.detection.watermark.pair_scores import Passage, Scorer, measure_passages
-from glasslog_lab.detection.watermark.plan import TOKENIZER, Plan, describe_plan, make_table_header
 from glasslog_lab.detection.watermark.tokenization import PASSAGE_TOKENS, Tokenizer, split_outputs, split_texts
 from glasslog_lab.locations import is_url
 from glasslog_lab.progress import Steps, ignore_progress

@@ -12,10 +12,17 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
 from glasslog_trials.bench.compare.process_cost import run
-from glasslog_trials.bench.compare.rows import BenchSettings, MissingPrerequisiteError, Outcome, Pairs, Row, Trial
+from glasslog_trials.bench.compare.result_types import (
+    BenchSettings,
+    MissingPrerequisiteError,
+    Outcome,
+    Pairs,
+    Row,
+    Trial,
+)
 from glasslog_trials.bench.compare.synthetic_data import make_model
-from glasslog_trials.fleet import Installation, open_fleet
 from glasslog_trials.testnet import Testnet, new_testnet
+from glasslog_trials.testnet_runner import Installation, open_fleet
 
 _MODEL_BYTES = 1 << 30
 _START_SECONDS = 120.0

@@ -9,11 +9,11 @@ from pathlib import Path
 
 from glasslog_host.installation import advise_packages
 from glasslog_lab.datasets.software import SWITCH, why_no_native_extension
-from glasslog_trials.bench.compare import baselines
+from glasslog_trials.bench.compare import dataset_baselines
 from glasslog_trials.bench.compare.process_cost import Cost, run
-from glasslog_trials.bench.compare.rows import BenchSettings, MissingPrerequisiteError
+from glasslog_trials.bench.compare.result_types import BenchSettings, MissingPrerequisiteError
 from glasslog_trials.bench.compare.synthetic_data import SHORT, make_dataset
-from glasslog_trials.fleet import Installation
+from glasslog_trials.testnet_runner import Installation
 
 EXACT = "--no-normal"
 _SECRET = "5a" * 32  # fixed, so that runs are comparable; it protects nothing
@@ -67,7 +67,7 @@ def warm_up(setting: BenchSettings, form: str, *options: object, kernel: bool = 
 
 def time_baseline(setting: BenchSettings, baseline: str, path: Path) -> float:
     """Return the CPU seconds of a named baseline on a file."""
-    python = Installation((sys.executable, "-P", "-m", baselines.__name__), setting.ours.environment)
+    python = Installation((sys.executable, "-P", "-m", dataset_baselines.__name__), setting.ours.environment)
     few = [] if baseline == "sha256" else [make_dataset(setting.data, baseline, 10, SHORT)]
     return float(run(python, baseline, *few, path).output)
 

@@ -10,7 +10,7 @@ from statistics import median
 from glasslog_host.executors import count_processors
 from glasslog_lab.datasets.software import why_no_native_extension
 from glasslog_trials.bench.compare.dataset_timing import EXACT, attest, need, time_baseline, warm_up
-from glasslog_trials.bench.compare.rows import (
+from glasslog_trials.bench.compare.result_types import (
     FLAT,
     BenchSettings,
     MissingPrerequisiteError,

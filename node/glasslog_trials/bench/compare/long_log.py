@@ -15,11 +15,11 @@ from glasslog.statement import STATEMENT_TYPE
 from glasslog_host.errors import OperatingError
 from glasslog_trials.bench.compare.network import ENTRY_BYTES, START_SECONDS, connected, create_network
 from glasslog_trials.bench.compare.process_cost import run
-from glasslog_trials.bench.compare.rows import FLAT, BenchSettings, Outcome, Pairs, Row, Trial, Unmeasured
-from glasslog_trials.bench.load import fill
+from glasslog_trials.bench.compare.result_types import FLAT, BenchSettings, Outcome, Pairs, Row, Trial, Unmeasured
+from glasslog_trials.bench.load_generator import fill
 from glasslog_trials.bench.resource_usage import Gauges, anonymous_rss
-from glasslog_trials.fleet import Fleet, open_fleet
 from glasslog_trials.testnet import Testnet
+from glasslog_trials.testnet_runner import Fleet, open_fleet
 
 _ATTESTATIONS = 2_000_000
 _SUBMISSIONS = 5

@@ -17,10 +17,10 @@ import trio
 
 from glasslog_host.errors import OperatingError
 from glasslog_trials.bench.compare.process_cost import run
-from glasslog_trials.bench.compare.rows import NO_RELEASE, BenchSettings, Outcome, Pairs, Row, Trial, Unmeasured
-from glasslog_trials.bench.load import Load, LoadResult, measure
-from glasslog_trials.fleet import Fleet, Installation, open_fleet
+from glasslog_trials.bench.compare.result_types import NO_RELEASE, BenchSettings, Outcome, Pairs, Row, Trial, Unmeasured
+from glasslog_trials.bench.load_generator import Load, LoadResult, measure
 from glasslog_trials.testnet import Testnet, load_testnet
+from glasslog_trials.testnet_runner import Fleet, Installation, open_fleet
 
 ENTRY_BYTES = 256
 START_SECONDS = 300.0  # 26 nodes on two processors, and no bytecode yet

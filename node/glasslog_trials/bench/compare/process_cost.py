@@ -18,7 +18,7 @@ from typing import IO
 
 from glasslog_host.errors import OperatingError
 from glasslog_trials.bench.resource_usage import anonymous_rss, list_family
-from glasslog_trials.fleet import Installation
+from glasslog_trials.testnet_runner import Installation
 
 _PR_SET_CHILD_SUBREAPER = 36
 _LOOK_SECONDS = 0.05

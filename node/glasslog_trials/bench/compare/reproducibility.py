@@ -16,11 +16,11 @@ from glasslog_host.errors import OperatingError
 from glasslog_trials.bench.compare.dataset_timing import find_secret, make_attest_arguments, need
 from glasslog_trials.bench.compare.datasets import RECORDS
 from glasslog_trials.bench.compare.process_cost import run
-from glasslog_trials.bench.compare.rows import BenchSettings, Outcome, Pairs, Row, Trial, Unmeasured
+from glasslog_trials.bench.compare.result_types import BenchSettings, Outcome, Pairs, Row, Trial, Unmeasured
 from glasslog_trials.bench.compare.synthetic_data import LONG, SHORT, list_records, make_dataset, make_model
 from glasslog_trials.bench.resource_usage import cpu_seconds
-from glasslog_trials.fleet import Installation
 from glasslog_trials.local_cluster import open_local_cluster
+from glasslog_trials.testnet_runner import Installation
 
 # Large enough for several chunks, and small enough for the earlier release.
 _DATASETS = {

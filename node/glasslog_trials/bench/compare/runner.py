@@ -8,9 +8,9 @@ from collections.abc import Iterator, Sequence
 import httpx
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_trials.bench.compare import command_line, datasets, files, long_log, network, reproducibility
+from glasslog_trials.bench.compare import command_line, datasets, file_hashing, long_log, network, reproducibility
 from glasslog_trials.bench.compare.process_cost import OtherWork, adopt_orphans
-from glasslog_trials.bench.compare.rows import (
+from glasslog_trials.bench.compare.result_types import (
     BenchSettings,
     MissingPrerequisiteError,
     Outcome,
@@ -21,7 +21,7 @@ from glasslog_trials.bench.compare.rows import (
 )
 
 TRIALS: tuple[Trial, ...] = (
-    *network.TRIALS, *datasets.TRIALS, *reproducibility.TRIALS, *files.TRIALS, *command_line.TRIALS, *long_log.TRIALS,
+    *network.TRIALS, *datasets.TRIALS, *reproducibility.TRIALS, *file_hashing.TRIALS, *command_line.TRIALS, *long_log.TRIALS,
 )  # fmt: skip
 
 

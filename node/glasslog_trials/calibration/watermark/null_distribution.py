@@ -8,8 +8,8 @@ from hashlib import sha256
 import numpy as np
 from numpy.typing import NDArray
 
+from glasslog.detection.watermark.g_value_scoring import TEXT_LAYERS, derive_g_values, derive_key
 from glasslog.detection.watermark.score_table import Table, read_columns
-from glasslog.detection.watermark.scoring import TEXT_LAYERS, derive_g_values, derive_key
 
 
 def derive_all_g_values(key: bytes, size: int) -> NDArray[np.uint8]:

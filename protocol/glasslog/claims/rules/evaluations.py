@@ -6,9 +6,7 @@ from collections.abc import Iterator, Mapping
 from decimal import Decimal
 from functools import partial
 
-from glasslog.claims.attestations import Claims
-from glasslog.claims.attribution import Candidate, find_cited, resolve
-from glasslog.claims.claim import Claim, digest_of
+from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage import follow
 from glasslog.claims.rule_engine import (
     COMPARE,
@@ -22,11 +20,13 @@ from glasslog.claims.rule_engine import (
     rule,
     undetermined,
 )
+from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.claims.weights_attribution import Candidate, find_cited, resolve
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
+from glasslog.predicates.field_types import RECORDS, SEALED, STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.predicates.values import RECORDS, SEALED, STATEMENT, TENSORS
 from glasslog.sealing.hidden_thresholds import HiddenThreshold, LoggedAttestation, ThresholdState, list_thresholds
 from glasslog.timestamps import day_of
 

@@ -5,11 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from glasslog.claims.attestations import Claims, count_unrevealed
-from glasslog.claims.attribution import find_first_entries, list_producing_runs, resolve
-from glasslog.claims.claim import Claim, Mention, digest_of, list_mentions
-from glasslog.claims.derivations import is_first_state
-from glasslog.claims.findings import describe_link, examine
+from glasslog.claims.attestation_index import Claims, count_unrevealed
+from glasslog.claims.finding_descriptions import describe_link, examine
 from glasslog.claims.lineage import Node, PartKind, follow
 from glasslog.claims.rule_engine import (
     Case,
@@ -22,15 +19,18 @@ from glasslog.claims.rule_engine import (
     rule,
     undetermined,
 )
+from glasslog.claims.typed_attestation import Claim, Mention, digest_of, list_mentions
+from glasslog.claims.weight_derivations import is_first_state
+from glasslog.claims.weights_attribution import find_first_entries, list_producing_runs, resolve
 from glasslog.detection.grading import recompute_grade
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.examination import Finding, GradedFinding
-from glasslog.predicates.members import SearchIndex, ValidatorRules
+from glasslog.predicates.examiner_results import Finding, GradedFinding
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.model import Model
+from glasslog.predicates.network_members import SearchIndex, ValidatorRules
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment
-from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS
 
 
 @rule(

@@ -5,10 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from functools import partial
 
-from glasslog.claims.attestations import Claims
-from glasslog.claims.attribution import Candidate, resolve
-from glasslog.claims.claim import Claim
-from glasslog.claims.derivations import derives, is_closed, lacks_segments, list_outputs, list_segments
+from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage import Lineage, PartKind, follow
 from glasslog.claims.rule_engine import (
     Case,
@@ -22,10 +19,13 @@ from glasslog.claims.rule_engine import (
     rule,
     undetermined,
 )
+from glasslog.claims.typed_attestation import Claim
+from glasslog.claims.weight_derivations import derives, is_closed, lacks_segments, list_outputs, list_segments
+from glasslog.claims.weights_attribution import Candidate, resolve
 from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.release import ContentSummary, Release, Source
 from glasslog.predicates.training import TrainingRun
-from glasslog.predicates.values import TENSORS
 
 THRESHOLDS = {
     10**23: "10^23, above which a model counts as general-purpose",

@@ -7,10 +7,7 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from functools import lru_cache, partial
 
-from glasslog.claims.attestations import Claims
-from glasslog.claims.attribution import ALGORITHMS, Basis, Candidate, find_cited, resolve
-from glasslog.claims.claim import Claim
-from glasslog.claims.derivations import is_first_state
+from glasslog.claims.attestation_index import Claims
 from glasslog.claims.rule_engine import (
     COMPARE,
     Case,
@@ -23,14 +20,17 @@ from glasslog.claims.rule_engine import (
     rule,
     undetermined,
 )
-from glasslog.claims.terms import Trait, read_traits, rights_in
+from glasslog.claims.typed_attestation import Claim
+from glasslog.claims.usage_terms import Trait, read_traits, rights_in
+from glasslog.claims.weight_derivations import is_first_state
+from glasslog.claims.weights_attribution import ALGORITHMS, Basis, Candidate, find_cited, resolve
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.field_types import TENSORS, Organisation, Resource
 from glasslog.predicates.model import Model, read_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.rights import ApiUsage, Rights, Rule
 from glasslog.predicates.training import TrainingRun
-from glasslog.predicates.values import TENSORS, Organisation, Resource
 
 _MODEL_ACTIONS = {
     "finetune": {"finetune", "derive"},

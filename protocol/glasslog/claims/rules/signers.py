@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from hashlib import sha256
 
 from glasslog.audit.author_forks import AUTHOR_FORK
-from glasslog.audit.comparison import collect_culprits
-from glasslog.claims.attestations import Claims
-from glasslog.claims.claim import Claim, digest_of
+from glasslog.audit.copy_comparison import collect_culprits
+from glasslog.claims.attestation_index import Claims
 from glasslog.claims.rule_engine import Case, Question, RuleInstance, Severity, failed, passed, rule, undetermined
+from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.members import CompromiseNotice
+from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.reconfiguration.epoch_history import EpochHistory, epoch_at
 from glasslog.timestamps import format_timestamp
 

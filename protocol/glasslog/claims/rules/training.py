@@ -6,9 +6,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
-from glasslog.claims.attribution import Basis, Candidate, resolve
-from glasslog.claims.claim import Claim, digest_of
-from glasslog.claims.derivations import derive_start, is_closed, list_segments
 from glasslog.claims.rule_engine import (
     Case,
     RuleInstance,
@@ -19,13 +16,16 @@ from glasslog.claims.rule_engine import (
     rule,
     undetermined,
 )
+from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.claims.weight_derivations import derive_start, is_closed, list_segments
+from glasslog.claims.weights_attribution import Basis, Candidate, resolve
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.examination import Replay
+from glasslog.predicates.examiner_results import Replay
+from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog.predicates.values import HEAD, ORDER, RECORDS, TENSORS, Resource
 
 
 @rule(

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from typing import Literal
 
 from glasslog.detection.grading import grade
-from glasslog.detection.overlap.case import PUBLIC_EPOCH, AttestedIndex, CaseAttestation, OverlapCase, Side, draw_from
 from glasslog.detection.overlap.challenge import Challenge
 from glasslog.detection.overlap.confidence_interval import (
     COMMON,
@@ -19,9 +18,17 @@ from glasslog.detection.overlap.confidence_interval import (
     is_rare,
     write_share,
 )
+from glasslog.detection.overlap.overlap_inputs import (
+    PUBLIC_EPOCH,
+    AttestedIndex,
+    CaseAttestation,
+    OverlapCase,
+    Side,
+    draw_from,
+)
 from glasslog.errors import MissingError, ProofError
-from glasslog.predicates.examination import GradedFinding, Method, Share, TestedRule, Tries
-from glasslog.predicates.values import RECORDS, Commitment, Organisation, Resource
+from glasslog.predicates.examiner_results import GradedFinding, Method, Share, TestedRule, Tries
+from glasslog.predicates.field_types import RECORDS, Commitment, Organisation, Resource
 from glasslog.records.unicode import PINNED_READING
 from glasslog.sentences import say
 

@@ -12,17 +12,17 @@ from typing import NamedTuple
 
 from glasslog import codec
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, PlacedLeaf
-from glasslog.bundle.verifying import Verified, verify_bundle
+from glasslog.bundle.verifier import Verified, verify_bundle
 from glasslog.codec import ArrayReader
-from glasslog.detection.watermark.scoring import derive_key
+from glasslog.detection.watermark.g_value_scoring import derive_key
 from glasslog.entry import LeafKind
 from glasslog.errors import DecodeError, ProofError
 from glasslog.merkle import HASH_BYTES, hash_leaf, root_up_to, split_path
 from glasslog.policy import Policy
 from glasslog.predicates.base import Predicate, Subject, list_subjects, statement_id
-from glasslog.predicates.examination import TestedRule
+from glasslog.predicates.examiner_results import TestedRule
+from glasslog.predicates.field_types import SEALED, STATEMENT
 from glasslog.predicates.registry import read_statement
-from glasslog.predicates.values import SEALED, STATEMENT
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan, WatermarkSecret
 from glasslog.sentences import say
 from glasslog.statement import Statement

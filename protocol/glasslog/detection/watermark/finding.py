@@ -8,13 +8,13 @@ from typing import Any, Literal, TypeAlias, cast, get_args
 
 from glasslog.detection.grading import LEAD_BOUND, count_tries
 from glasslog.detection.watermark.case_file import VerifiedCase
+from glasslog.detection.watermark.g_value_scoring import log10_p_bound, required_z_score
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, read_digests
 from glasslog.detection.watermark.score_table import Table
-from glasslog.detection.watermark.scoring import log10_p_bound, required_z_score
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examination import GradedFinding, Method
-from glasslog.predicates.values import STATEMENT, Commitment, Organisation, Resource
+from glasslog.predicates.examiner_results import GradedFinding, Method
+from glasslog.predicates.field_types import STATEMENT, Commitment, Organisation, Resource
 from glasslog.sentences import say
 from glasslog.statement import Statement
 

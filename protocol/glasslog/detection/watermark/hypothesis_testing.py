@@ -13,9 +13,7 @@ from typing import Any, Literal, cast
 from glasslog.codec import Value
 from glasslog.detection.grading import LEAD_BOUND, Grade, count_tries, format_count, format_odds, grade
 from glasslog.detection.watermark.case_file import CaseEntry, VerifiedCase
-from glasslog.detection.watermark.multiple_testing import LogCounts, is_for_case, list_tries
-from glasslog.detection.watermark.score_table import Table
-from glasslog.detection.watermark.scoring import (
+from glasslog.detection.watermark.g_value_scoring import (
     Correlation,
     correlate,
     format_required_z_score,
@@ -23,10 +21,12 @@ from glasslog.detection.watermark.scoring import (
     max_z_score,
     required_z_score,
 )
+from glasslog.detection.watermark.multiple_testing import LogCounts, is_for_case, list_tries
+from glasslog.detection.watermark.score_table import Table
 from glasslog.errors import DecodeError
-from glasslog.predicates.examination import GradedFinding, TestedRule, Tries
+from glasslog.predicates.examiner_results import GradedFinding, TestedRule, Tries
+from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.schema import dump_record
-from glasslog.predicates.values import TENSORS
 from glasslog.sentences import say
 from glasslog.timestamps import format_timestamp
 

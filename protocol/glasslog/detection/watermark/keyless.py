@@ -16,9 +16,9 @@ from typing import Any, Literal, NamedTuple, TypeAlias
 from glasslog.detection.grading import LEAD_BOUND, Grade, grade
 from glasslog.merkle import hash_leaf, root
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examination import GradedFinding, Method, TestedRule, Tries
+from glasslog.predicates.examiner_results import GradedFinding, Method, TestedRule, Tries
+from glasslog.predicates.field_types import Commitment, Organisation, Resource
 from glasslog.predicates.rights import ApiUsage
-from glasslog.predicates.values import Commitment, Organisation, Resource
 from glasslog.sentences import say
 from glasslog.statement import Statement
 from glasslog.timestamps import format_timestamp

@@ -10,8 +10,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from glasslog.detection.watermark.case_file import CaseEntry, VerifiedCase
-from glasslog.predicates.examination import GradedFinding, Tries
-from glasslog.predicates.values import STATEMENT
+from glasslog.predicates.examiner_results import GradedFinding, Tries
+from glasslog.predicates.field_types import STATEMENT
 from glasslog.sentences import say
 
 SUSPECTS = 1 << 21  # a generous count of all public models, which an owner can test privately

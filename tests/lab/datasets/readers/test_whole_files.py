@@ -120,7 +120,7 @@ def test_small_files_are_taken_as_each_would_be(tmp_path: Path, monkeypatch: pyt
 
 @needs_kernel
 def test_kernel_calls_text_only_what_python_does() -> None:
-    from glasslog_kernel.files import describe_files
+    from glasslog_kernel.file_hashing import describe_files
 
     ends = [*(bytes([byte]) for byte in range(256)), *(one.encode() for one in "é東😀"), b"\xed\xa0\x80", b"\xe6\x9d"]
     contents = [b"", *(b"a" * size + end + more for size in range(28, 34) for end in ends for more in (b"", b"z"))]

@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner, Result
 
-from glasslog.detection.watermark.scoring import derive_g_value
+from glasslog.detection.watermark.g_value_scoring import derive_g_value
 from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_lab.detection.watermark.candidate_selection import find_difference
 from glasslog_lab.detection.watermark.key_file import ServingKey
-from glasslog_lab.detection.watermark.plan import Choice, read_plan
+from glasslog_lab.detection.watermark.measurement_plan import Choice, read_plan
 
 RECORDS = 40
 

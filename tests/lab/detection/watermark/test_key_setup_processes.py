@@ -21,8 +21,8 @@ import pytest
 from glasslog import merkle
 from glasslog.entry import HeightEnd, SealedEntry, StatementEntry, decode_leaf
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.registry import read_statement
-from glasslog.predicates.values import STATEMENT
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan, WatermarkSecret
 from glasslog.statement import decode_statement
 from glasslog_cli.publish.beacon import list_beacons, open_own_log
@@ -33,7 +33,7 @@ from glasslog_lab.detection.watermark import key_setup
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.randomness_beacon import PERIOD_MS, BeaconEntry, publish_hourly, submit_beacon
 from glasslog_lab.sealing.vault import Vault
-from glasslog_reader.listing import CheckedLog
+from glasslog_reader.entry_listing import CheckedLog
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from support.running_testnet import run_testnet, wait_until

@@ -12,8 +12,8 @@ import numpy as np
 import pytest
 from typer.testing import CliRunner, Result
 
+from glasslog.detection.watermark.g_value_scoring import apply_tournament, derive_g_values
 from glasslog.detection.watermark.keyless import KeylessResult, digest_day, evaluate, skip_day_check, sum_fits
-from glasslog.detection.watermark.scoring import apply_tournament, derive_g_values
 from glasslog.predicates.rights import ApiUsage
 from glasslog.statement import from_json
 from glasslog_cli.app import build_app

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from glasslog.detection.watermark.scoring import apply_tournament, derive_g_values
+from glasslog.detection.watermark.g_value_scoring import apply_tournament, derive_g_values
 from glasslog_host.errors import OperatingError
 from glasslog_lab.detection.watermark import logits_update
 from glasslog_lab.detection.watermark.key_file import ServingKey

@@ -10,14 +10,14 @@ from glasslog_lab.coins import choices, picking
 from glasslog_lab.coins.huggingface import CoinsProcessor
 from glasslog_lab.detection.watermark.logits_update import Watermarker
 from glasslog_lab.detection.watermark.token_eligibility import Vocabulary
-from glasslog_lab.watermark import labels, vllm
+from glasslog_lab.watermark import classifier_labels, vllm
 
 
 def test_coins_argument_still_switches_the_watermark() -> None:
     def generate(**options: Any) -> dict[str, Any]:
         return options
 
-    key = labels.ServingKey(bytes(32), bytes(32), "text", 6)
+    key = classifier_labels.ServingKey(bytes(32), bytes(32), "text", 6)
     processor = CoinsProcessor(Watermarker(key, Vocabulary([" a", " b"])))
     model = SimpleNamespace(generate=generate, generation_config=None)
     assert processor.generate(model, do_sample=True) == {"do_sample": True, "watermarking_config": processor}
@@ -30,5 +30,5 @@ def test_released_vllm_command_line_string_loads_the_processor() -> None:
 
 
 def test_label_functions_keep_their_import_paths() -> None:
-    assert picking.pick_candidate is labels.pick_candidate
-    assert choices.tabulate_choices is labels.tabulate_choices
+    assert picking.pick_candidate is classifier_labels.pick_candidate
+    assert choices.tabulate_choices is classifier_labels.tabulate_choices

@@ -17,20 +17,20 @@ import pytest
 import tenacity
 from typer.testing import CliRunner, Result
 
+from glasslog.detection.watermark.g_value_scoring import correlate, derive_g_value
 from glasslog.detection.watermark.score_table import Table
-from glasslog.detection.watermark.scoring import correlate, derive_g_value
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examination import GradedFinding
+from glasslog.predicates.examiner_results import GradedFinding
+from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment
 from glasslog.predicates.model import Model
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.schema import dump_record
-from glasslog.predicates.values import STATEMENT, TENSORS, Commitment
 from glasslog.statement import from_json, to_json
 from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_lab.detection.watermark.api_client import ApiEndpoint, collect_outputs
+from glasslog_lab.detection.watermark.measurement_plan import attest_plan, read_plan
 from glasslog_lab.detection.watermark.model_outputs import read_usable_outputs
-from glasslog_lab.detection.watermark.plan import attest_plan, read_plan
 from glasslog_lab.detection.watermark.plan_settings import Settings
 from glasslog_lab.sealing.vault import Vault
 from support.web_server import run_server

@@ -18,7 +18,7 @@ from unittest.mock import Mock
 import pytest
 from blake3 import blake3
 
-from glasslog.predicates.values import File
+from glasslog.predicates.field_types import File
 from glasslog_host.errors import OperatingError
 from glasslog_lab import cache as cache_module
 from glasslog_lab import file_listing

@@ -12,7 +12,7 @@ from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import Broadcast, Effect, Now, PeerMessage, PeerUp, Send, Tick
-from glasslog.consensus.evidence import decode_evidence, verify_evidence
+from glasslog.consensus.equivocation_evidence import decode_evidence, verify_evidence
 from glasslog.consensus.replica import Replica
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.membership import read_genesis

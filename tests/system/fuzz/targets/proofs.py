@@ -10,10 +10,10 @@ from unittest import mock
 from glasslog import codec, merkle, tiles
 from glasslog import policy as policies
 from glasslog.audit import audit, fork_proof
-from glasslog.bundle import verifying
+from glasslog.bundle import verifier
 from glasslog.bundle.builder import export_tlog_proof
 from glasslog.bundle.encoding import Bundle
-from glasslog.bundle.verifying import Verified, read_policy, verify_bundle
+from glasslog.bundle.verifier import Verified, read_policy, verify_bundle
 from glasslog.checkpoint import Checkpoint, check_line
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.identity import VerifierKey
@@ -232,7 +232,7 @@ def _without_checkpoint(data: bytes) -> bytes:
     return codec.encode(value[:-1])
 
 
-_check_checkpoint = lru_cache(512)(verifying._check_checkpoint)
+_check_checkpoint = lru_cache(512)(verifier._check_checkpoint)
 
 
 def run_verify(data: bytes) -> None:
@@ -240,7 +240,7 @@ def run_verify(data: bytes) -> None:
     bundle = Bundle.decode(data)
     with (
         mock.patch.object(policies, "check_line", _cached_line),
-        mock.patch.object(verifying, "_check_checkpoint", _check_checkpoint),
+        mock.patch.object(verifier, "_check_checkpoint", _check_checkpoint),
     ):
         verified = verify_bundle(data, _policy())
     assert Note.parse(bundle.checkpoint).text == Note.parse(_note()).text, "nobody signed this checkpoint"

@@ -13,9 +13,16 @@ from glasslog.cose import parse_signed_statement
 from glasslog.errors import DecodeError
 from glasslog.lenient_cbor import decode_wellformed
 from glasslog.merkle import hash_leaf
-from glasslog.scitt.keys import EdDsaSigner, Es256Signer, declare, format_keyring, parse_keyring, read_declaration
 from glasslog.scitt.receipt import CONSISTENCY, CoseReceipt, sign_root, with_proof
-from glasslog.scitt.transparent import TransparentStatement
+from glasslog.scitt.receipt_keys import (
+    EdDsaSigner,
+    Es256Signer,
+    declare,
+    format_keyring,
+    parse_keyring,
+    read_declaration,
+)
+from glasslog.scitt.transparent_statement import TransparentStatement
 from glasslog.statement import decode_statement, encode_statement
 from glasslog_host.errors import RequestError
 from glasslog_node.api.scitt_routes import locate_pending, read_entry_id

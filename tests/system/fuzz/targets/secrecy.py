@@ -8,9 +8,9 @@ from glasslog.bundle.disclosure import Disclosure
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.evaluation import EvaluationBar, SealedBar
-from glasslog.predicates.values import SEALED, Commitment
+from glasslog.predicates.field_types import SEALED, Commitment
 from glasslog.sealing.commitments import decode_item, encode_item
-from glasslog.sealing.envelope import Envelope, Reader, ReaderKey
+from glasslog.sealing.disclosure_encryption import Envelope, Reader, ReaderKey
 from glasslog.sealing.escrow import Share, commit_secret, digest_share
 from glasslog.sealing.field_commitments import FieldContent, seal_statement
 from glasslog.sealing.hidden_thresholds import LoggedAttestation, list_thresholds

@@ -78,7 +78,7 @@ MUTANTS = (
         "A9",
         (Edit(LEADER, "self._until[author] = view + 2 ** self._count[author]", "pass"),),
         ("failed",),
-        test="tests/protocol/consensus/test_leader.py::test_penalty_doubles_and_is_forgiven",
+        test="tests/protocol/consensus/test_proposal_builder.py::test_penalty_doubles_and_is_forgiven",
         needs=NEEDS_TEST,
     ),
     Mutant(

@@ -9,7 +9,7 @@ TRANSITION, CLOSING, REPLICA = "consensus/epoch_transition.py", "consensus/closi
 DURABLE, PUBLISHER, RECOVERY = (
     "consensus/durable_state.py",
     "consensus/checkpoint_publisher.py",
-    "consensus/recovery.py",
+    "consensus/state_loss_recovery.py",
 )
 VALIDATION = "reconfiguration/validation.py"
 TESTS = "tests/protocol/consensus/test_epoch_transition.py::test_"

@@ -69,7 +69,7 @@ MUTANTS = (
         "A14",
         (Edit(EVIDENCE, "if vote_a.view != vote_b.view or fault_of(vote_a, vote_b)", "if fault_of(vote_a, vote_b)"),),
         ("failed",),
-        test="tests/protocol/consensus/test_evidence.py::test_votes_of_different_views_voters_epochs_or_of_nobody_convict_nobody",
+        test="tests/protocol/consensus/test_equivocation_evidence.py::test_votes_of_different_views_voters_epochs_or_of_nobody_convict_nobody",
         needs="the judge of others' evidence stands outside consensus",
     ),
     Mutant(
@@ -77,7 +77,7 @@ MUTANTS = (
         "A14",
         (Edit(EVIDENCE, "if not verify(membership.vote_key(vote.voter), message, vote.signature):", "if False:"),),
         ("failed",),
-        test="tests/protocol/consensus/test_evidence.py::test_flipped_byte_never_convicts",
+        test="tests/protocol/consensus/test_equivocation_evidence.py::test_flipped_byte_never_convicts",
         needs="the judge of others' evidence stands outside consensus",
     ),
 )

@@ -6,10 +6,10 @@ from system.mutants import liars
 from system.mutants.mutant import Edit, Mutant
 from system.mutants.worlds import ASKED, LOST, lying
 
-REPLIES, REPLICA, RECOVERY = "consensus/peer_state.py", "consensus/replica.py", "consensus/recovery.py"
+REPLIES, REPLICA, RECOVERY = "consensus/peer_state.py", "consensus/replica.py", "consensus/state_loss_recovery.py"
 DURABLE, CHECKPOINTS = "consensus/durable_state.py", "consensus/checkpoint_publisher.py"
 
-STATE = "consensus/state.py"
+STATE = "consensus/replica_state.py"
 AHEAD = lying(liars.OnlyToOne, validators=7, lost=True)
 
 MUTANTS = (
@@ -18,7 +18,7 @@ MUTANTS = (
         "A10",
         (Edit(REPLIES, "if reply.nonce == self.nonce and not self.is_answered:", "if reply.nonce == self.nonce:"),),
         ("failed",),
-        test="tests/protocol/consensus/test_recovery.py::test_later_answers_do_not_move_the_goal",
+        test="tests/protocol/consensus/test_state_loss_recovery.py::test_later_answers_do_not_move_the_goal",
         needs="an answer that comes after enough have answered, from a later view",
     ),
     Mutant(
@@ -26,7 +26,7 @@ MUTANTS = (
         "A10",
         (Edit(DURABLE, "self.lost, self.closed = False, view", "self.lost = False"),),
         ("failed",),
-        test="tests/protocol/consensus/test_recovery.py::test_signs_nothing_in_the_views_it_may_have_signed_in_also_after_a_restart",
+        test="tests/protocol/consensus/test_state_loss_recovery.py::test_signs_nothing_in_the_views_it_may_have_signed_in_also_after_a_restart",
         needs="a crash after the recovery, and then something to sign in views that all others have left",
     ),
     Mutant(
@@ -68,7 +68,7 @@ MUTANTS = (
         "A10",
         (Edit(REPLIES, "default=0) + 2\n", "default=0) + 1\n"),),
         ("failed",),
-        test="tests/protocol/consensus/test_recovery.py::test_votes_again_once_a_view_two_above_all_answers_has_passed",
+        test="tests/protocol/consensus/test_state_loss_recovery.py::test_votes_again_once_a_view_two_above_all_answers_has_passed",
         needs="a certificate that the loser alone had, of a view that becomes final: one seed in thousands",
     ),
     Mutant(
@@ -89,7 +89,7 @@ MUTANTS = (
             Edit(REPLIES, "return len(self.replies) >= self.needed", "return len(self.replies) >= 1"),
         ),
         ("failed",),
-        test="tests/protocol/consensus/test_recovery.py::test_silent_until_all_of_n_minus_f_have_answered",
+        test="tests/protocol/consensus/test_state_loss_recovery.py::test_silent_until_all_of_n_minus_f_have_answered",
         needs="a liar among those who answer",
     ),
     Mutant(
@@ -103,7 +103,7 @@ MUTANTS = (
             ),
         ),
         ("failed",),
-        test="tests/protocol/consensus/test_recovery.py::test_silent_until_all_of_n_minus_f_have_answered",
+        test="tests/protocol/consensus/test_state_loss_recovery.py::test_silent_until_all_of_n_minus_f_have_answered",
         needs="a loser counts among the f: then 2f answers are enough, and n - f is one more than that",
     ),
     Mutant(
@@ -117,7 +117,7 @@ MUTANTS = (
             ),
         ),
         ("failed",),
-        test="tests/protocol/consensus/test_recovery.py::test_votes_again_once_a_view_two_above_all_answers_has_passed",
+        test="tests/protocol/consensus/test_state_loss_recovery.py::test_votes_again_once_a_view_two_above_all_answers_has_passed",
         needs="a liar among those who answer",
     ),
     Mutant(
@@ -139,7 +139,7 @@ MUTANTS = (
         "A10",
         (Edit(REPLIES, "if reply.nonce == self.nonce and not self.is_answered:", "if not self.is_answered:"),),
         ("failed",),
-        test="tests/protocol/consensus/test_recovery.py::test_answers_to_an_earlier_boot_count_for_nothing",
+        test="tests/protocol/consensus/test_state_loss_recovery.py::test_answers_to_an_earlier_boot_count_for_nothing",
         needs="answers that are older than the loss",
     ),
     Mutant(
@@ -178,7 +178,7 @@ MUTANTS = (
             ),
         ),
         ("failed",),
-        test="tests/protocol/consensus/test_recovery.py::test_author_that_lost_state_goes_on_after_the_last_block_that_anybody_shows",
+        test="tests/protocol/consensus/test_state_loss_recovery.py::test_author_that_lost_state_goes_on_after_the_last_block_that_anybody_shows",
         needs="authors of the simulation keep what they sealed outside the node",
     ),
     Mutant(

@@ -209,7 +209,7 @@ MUTANTS = (
     Mutant(
         "forgets its floor in a restart",
         "A5",
-        (Edit("consensus/state.py", "config.verify, durable.floor.view)", "config.verify, 0)"),),
+        (Edit("consensus/replica_state.py", "config.verify, durable.floor.view)", "config.verify, 0)"),),
         ("A5 ", "A8 "),
     ),
     Mutant(
@@ -337,7 +337,7 @@ MUTANTS = (
     Mutant(
         "does not check the certificate of a run",
         "A18",
-        (Edit("consensus/sync.py", "        r.tally.verify_certificate(run.certificate)\n", ""),),
+        (Edit("consensus/catch_up_sync.py", "        r.tally.verify_certificate(run.certificate)\n", ""),),
         ("A8 ", "A15 "),
         lying(liars.ForgedRuns),
         needs="only forgeries try this rule",

@@ -1,0 +1,73 @@
+"""Read an auditor's small input files: trust policies, and signed checkpoints alone or inside a proof."""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from contextlib import contextmanager
+from pathlib import Path
+
+from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, BUNDLE_HEADS, Bundle
+from glasslog.bundle.verifier import read_policy
+from glasslog.checkpoint import Checkpoint
+from glasslog.errors import MissingError, ProtocolError
+from glasslog.policy import POLICY_BYTES_MAX, Policy
+from glasslog.signed_note import Note
+from glasslog.tlog_proof import FIRST_LINE, PROOF_BYTES_MAX, TlogProof
+from glasslog_host.errors import OperatingError, StoreError
+from glasslog_host.files import read_small
+from glasslog_host.text_files import plain_lines
+
+
+def read_policy_file(path: Path) -> bytes:
+    """Return a trust policy file's text, without a byte order mark and with normalised line endings."""
+    return plain_lines(read_small(path, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
+
+
+def load_policy(path: Path) -> Policy:
+    """Load a trust policy from a file.
+
+    Raises:
+        OperatingError: FILE-nn, the file cannot be read; POLICY-nn, it is not a valid policy.
+    """
+    with about_file(path):
+        return read_policy(read_policy_file(path))
+
+
+@contextmanager
+def about_file(path: Path, next_step: str | None = None) -> Generator[None]:
+    """Turn a protocol error about a user's file into an operating error that names the file, not a failed proof."""
+    try:
+        yield
+    except ProtocolError as error:
+        raise OperatingError(error.code, f"{path}: {error.fact}", next_step or error.next_step) from error
+
+
+def read_checkpoint(data: bytes, where: str) -> tuple[Note, Checkpoint]:
+    """Parse a signed checkpoint into its signed note and its content; ``where`` names it in errors.
+
+    Raises:
+        MissingError: NOTE-nn or CHECKPOINT-nn, the data is not a signed checkpoint.
+    """
+    try:
+        note = Note.parse(data)
+        return note, Checkpoint.parse(note.text)
+    except ProtocolError as error:
+        raise MissingError(error.code, f"{where} is not a checkpoint: {error.fact}") from error
+
+
+def read_note_file(path: Path) -> bytes:
+    """Return the unverified signed checkpoint in a file: bare, in a bundle, or in a C2SP tlog-proof.
+
+    Raises:
+        OperatingError: FILE-nn, the file cannot be read; SOURCE-04, the bundle or proof is malformed.
+    """
+    data = read_small(path, max(BUNDLE_BYTES_MAX, PROOF_BYTES_MAX))
+    try:
+        if data.startswith(BUNDLE_HEADS):
+            return Bundle.decode(data).checkpoint
+        if data.startswith(FIRST_LINE.encode()):
+            return TlogProof.parse(data).checkpoint
+    except ProtocolError as error:
+        fact = f"{path} has no readable checkpoint: {error}"
+        raise StoreError("SOURCE-04", fact, "download or copy the file again") from error
+    return data

@@ -1,0 +1,82 @@
+"""Drive the demos as a user would: run commands as subprocesses, and submit attestations over HTTP."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+import trio
+
+from glasslog_host.contexts import CONTEXT_VARIABLE, NO_CONTEXT, VARIABLES
+from glasslog_host.errors import OperatingError
+from glasslog_host.keys import read_token
+from glasslog_trials.testnet import TestnetNode
+from glasslog_trials.testnet_runner import open_client
+
+PATIENCE_SECONDS = 60.0
+
+
+class CommandResult(NamedTuple):
+    """A finished command: its exit status, its JSON output if any, and the first line of its standard error."""
+
+    status: int
+    value: dict[str, Any]
+    complaint: str
+
+
+class PublishedBatch(NamedTuple):
+    """A published batch: its log indexes, the checkpoint size that covers it, and the seconds since acknowledgement."""
+
+    indices: list[int]
+    checkpoint: int
+    seconds: float
+
+
+def make_environment() -> dict[str, str]:
+    """Return the environment for the demo's commands, without the user's context, node, log, policy and spool."""
+    own = {*VARIABLES.values(), "GLASSLOG_SPOOL"}
+    return {name: value for name, value in os.environ.items() if name not in own} | {CONTEXT_VARIABLE: NO_CONTEXT}
+
+
+async def run(module: str, *arguments: str) -> CommandResult:
+    """Run ``python -m module arguments`` and return its result."""
+    command = [sys.executable, "-P", "-m", module, *arguments]
+    process: subprocess.CompletedProcess[bytes] = await trio.run_process(
+        command, capture_stdout=True, capture_stderr=True, check=False, env=make_environment()
+    )
+    lines = process.stderr.decode("utf-8", "replace").strip().splitlines()
+    try:
+        value: dict[str, Any] = json.loads(process.stdout)
+    except ValueError:
+        value = {}
+    return CommandResult(process.returncode, value, lines[0] if lines else "")
+
+
+async def glasslog(*arguments: str) -> CommandResult:
+    """Run a ``glasslog`` command."""
+    return await run("glasslog_node", *arguments)
+
+
+async def submit(author: TestnetNode, statements: Sequence[dict[str, Any]]) -> PublishedBatch:
+    """Submit attestations to their author's node as one batch, and wait until a checkpoint covers them.
+
+    Raises:
+        OperatingError: DEMO-05 if they are rejected or not published in time.
+    """
+    headers = {"authorization": f"Bearer {read_token(author.config.token_path)}", "content-type": "application/json"}
+    async with open_client(author.config, timeout=PATIENCE_SECONDS + 5) as client:
+        response = await client.post("/v1/submissions", content=json.dumps(list(statements)), headers=headers)
+        if response.status_code != 202:
+            raise OperatingError("DEMO-05", f"the node of {author.name} rejected the submission: {response.text[:200]}")
+        acknowledged = trio.current_time()
+        follow = f"{response.headers['location']}?wait=published&timeout={PATIENCE_SECONDS:g}"
+        state = (await client.get(follow)).json()
+        if state.get("state") != "published":
+            fact = f"nothing was published within {PATIENCE_SECONDS:g} s"
+            raise OperatingError("DEMO-05", fact, f"read node.log in {author.folder}")
+    indices = [run["index"] + place for run in state["runs"] for place in range(run["count"])]
+    return PublishedBatch(indices, state["checkpoint"], trio.current_time() - acknowledged)

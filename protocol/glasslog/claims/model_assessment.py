@@ -1,0 +1,187 @@
+"""Assess one model: trace its lineage, run the custody rules on it, and list missing information (Q5, Q10)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+
+from glasslog.audit.report import Report, Verdict
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.compliance_profiles import Coverage, Requirement, RequirementResult, Requirements
+from glasslog.claims.finding_descriptions import Examination, list_examinations
+from glasslog.claims.lineage import Lineage, Node, PartKind, follow, trace
+from glasslog.claims.model_answers import Answer, answer_about
+from glasslog.claims.rule_engine import Case
+from glasslog.claims.typed_attestation import Claim, list_mentions
+from glasslog.claims.usage_terms import Terms, list_terms
+from glasslog.claims.verdicts import ClaimsResult, Judgement, check_cases
+from glasslog.claims.weight_derivations import derive_start, derives, list_outputs, list_segments
+from glasslog.claims.weights_attribution import find_cited
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.examiner_results import Replay
+from glasslog.predicates.field_types import HEAD, STATEMENT
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
+from glasslog.predicates.rights import Rights
+from glasslog.predicates.training import TrainingRun
+from glasslog.timestamps import Date, day_of
+
+
+@dataclass(frozen=True, slots=True)
+class Assessment:
+    """The assessment of one author's claim on a model, at log size ``size`` and block time ``now`` (ms)."""
+
+    root: bytes
+    size: int
+    now: int
+    lineage: Lineage
+    terms: Mapping[bytes, Terms]
+    judgement: Judgement
+    answers: tuple[Answer, ...]
+    documented: tuple[tuple[Requirement, RequirementResult], ...]
+    concerned: frozenset[int]
+    examinations: tuple[Examination, ...] = ()
+
+    @property
+    def indices(self) -> tuple[int, ...]:
+        """The sorted log indices of all attestations that were checked or are named in a rule violation."""
+        failures = {
+            index for result in self.judgement.results for instance in result.kept for index in instance.indices
+        }
+        return tuple(sorted(self.concerned | failures | {test.index for test in self.examinations}))
+
+    @property
+    def date(self) -> Date:
+        """The date of the last height that the assessment covers."""
+        return self.judgement.report.date(self.size - 1, self.now)
+
+    @property
+    def known(self) -> bool:
+        """Whether the log has any attestation about these weights."""
+        return bool(self.lineage.indices)
+
+    @property
+    def result(self) -> ClaimsResult:
+        """Whether the claim is consistent, contradictory, incomplete or contested."""
+        return self.judgement.result
+
+    @property
+    def status(self) -> int:
+        """The exit status: 1 for a contradiction, 2 for a partial log, 3 if incomplete, contested or unconfirmed."""
+        judgement = self.judgement
+        if judgement.report.is_partial:
+            return judgement.report.status
+        if judgement.ledger is Verdict.BROKEN or self.result is ClaimsResult.CONTRADICTORY:
+            return 1
+        return 0 if judgement.ledger is Verdict.INTACT and self.result is ClaimsResult.CONSISTENT else 3
+
+    def to_value(self) -> dict[str, object]:
+        """Return the JSON object of a report."""
+        lineage = self.lineage.to_value(self.judgement.report.date)
+        return {
+            "content_root": self.root.hex(),
+            "size": self.size,
+            "as_of": day_of(self.now),
+            **self.date.to_value(),
+            "known": self.known,
+            "status": self.status,
+            "answers": [answer.to_value() for answer in self.answers],
+            "lineage": lineage,
+            "examinations": [test.to_value() for test in self.examinations],
+            "terms": {digest.hex(): terms.to_value() for digest, terms in self.terms.items()},
+            "requirements": [
+                {
+                    "requirement": requirement.name,
+                    "asks": requirement.asks,
+                    "cites": requirement.cites,
+                    "answer": answer.coverage.value,
+                    "indices": list(answer.indices),
+                    "note": answer.note or None,
+                }
+                for requirement, answer in self.documented
+            ],
+            **self.judgement.to_value(),
+            **{name: lineage[name] for name in ("publisher", "claims", "contested")},
+            "contested_weights": [self.root.hex()] if self.lineage.conflicts else [],
+            "dates": self.judgement.list_dates(self.indices),
+        }
+
+
+def assess(
+    claims: Claims, report: Report, root: bytes, profile: Requirements = (), *, publisher: str | None = None
+) -> Assessment:
+    """Trace one author's claim on a model, run all custody rules on it, and check a compliance profile.
+
+    Without ``publisher`` the earliest claim is used, and contested weights make the result *contested*.
+
+    Raises:
+        ProtocolError: as ``trace``.
+    """
+    claims = claims.effective()
+    lineage = trace(claims, root, publisher=publisher)
+    own = claims.by(lineage.publisher or "")
+    cases = _list_cases(own, report, lineage)
+    documented = tuple((requirement, requirement.check(own, lineage)) for requirement in profile)
+    judgement = replace(
+        check_cases(claims, report, cases),
+        contested=(root,) if publisher is None and lineage.conflicts else (),
+        has_gaps=bool(lineage.missing) or any(answer.coverage is Coverage.MISSING for _, answer in documented),
+    )
+    examinations, terms = tuple(list_examinations(claims, lineage)), list_terms(claims, lineage)
+    answers = answer_about(claims, report, lineage, examinations)
+    concerned = _list_concerned(claims, lineage, cases)
+    return Assessment(
+        root, claims.size, claims.now, lineage, terms, judgement, answers, documented, concerned, examinations
+    )
+
+
+def _list_cases(own: Claims, report: Report, lineage: Lineage) -> list[Case]:
+    """Return the scopes to run the rules on: the publisher's part of the lineage, and each cited author's (Q6)."""
+    scopes: dict[tuple[str | None, int | None], tuple[dict[int, Claim[Predicate]], ...]] = {}
+    logged = follow(own.logged, lineage.root) if own.has_errors else None
+    for traced in filter(None, (lineage, logged)):
+        for node, view in traced.cited:
+            scope, history = scopes.setdefault((view.author, view.before), ({}, {}))
+            found = {claim.index: claim for claim in _list_about(view, node, traced)}
+            history |= found
+            scope |= found if traced is lineage else {}
+    return [
+        Case(own.everyone.by(*key), report, *([found[index] for index in sorted(found)] for found in groups))
+        for key, groups in scopes.items()
+        if groups[1]
+    ]
+
+
+def _list_about(view: Claims, node: Node, lineage: Lineage) -> Iterator[Claim[Predicate]]:
+    """Yield one author's attestations about a node and those linked to them by id, but not the node's other uses."""
+    algorithm = node.kind.algorithm
+    for claim in (*view.about(algorithm, node.digest), *view.mentioning(Rights, algorithm, node.digest)):
+        named = (
+            view.by_id(mention.digest) for mention in list_mentions(claim.predicate) if mention.algorithm == STATEMENT
+        )
+        yield claim
+        for other in (*view.naming(STATEMENT, claim.id), *named):
+            if other is not None and not isinstance(other.predicate, Model | Dataset | TrainingRun | Release):
+                yield other
+        for reference in claim.predicate.evaluations if isinstance(claim.predicate, Release) else ():
+            yield from filter(None, [find_cited(view, claim, Evaluation, reference)])
+    for run in view.of(TrainingRun, HEAD, node.digest) if node.kind is PartKind.RUN else ():
+        yield from list_segments(view, run)
+        output = derives(view, list_outputs(view, run), lineage.root, authors={run.author})
+        for path in filter(None, (derive_start(view, run), output)):
+            yield from filter(None, map(view.at, path.indices))
+
+
+def _list_concerned(claims: Claims, lineage: Lineage, cases: list[Case]) -> frozenset[int]:
+    """Return the log indices of all attestations that were checked or are displayed, by any author."""
+    found = {*lineage.indices, *(claim.index for case in cases for claim in case.scope or ())}
+    for digest, node in lineage.nodes.items():
+        algorithm = node.kind.algorithm
+        found.update(claim.index for claim in claims.about(algorithm, digest))
+        found.update(claim.index for kind in (Rights, Replay) for claim in claims.mentioning(kind, algorithm, digest))
+    found.update(withdrawal.index for node, _ in lineage.cited for withdrawal in node.withdrawals)
+    found.update(withdrawal.index for claimant in lineage.claimants for withdrawal in claimant.withdrawals)
+    found.update(attested.withdrawal.index for attested in lineage.withdrawn if attested.withdrawal is not None)
+    return frozenset(found)

@@ -1,0 +1,185 @@
+"""Collect a watermark test's inputs from a complete log, and count the owner's attempts for multiple testing."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass
+from hashlib import sha256
+
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.detection.watermark.case_file import LOGGED_MAX, CaseEntry, VerifiedCase
+from glasslog.detection.watermark.multiple_testing import LogCounts
+from glasslog.errors import MissingError
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.examiner_results import GradedFinding
+from glasslog.predicates.field_types import SEALED, STATEMENT, Resource
+from glasslog.predicates.network_members import Author
+from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan, WatermarkSecret
+
+
+@dataclass(frozen=True, slots=True)
+class CaseIndices:
+    """The log indices of a watermark case's entries; ``drawn`` and ``logged`` are as in ``Case``."""
+
+    plan: int
+    commitment: int
+    secret: int
+    drawn: tuple[int, ...]
+    logged: tuple[int, ...]
+
+
+def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] = lambda _: True) -> CaseIndices:
+    """Return the log indices of a watermark case, given the id of the attestation that commits to its key.
+
+    Anybody can log a copy of the attestation and the sealed entry, even ahead of the owner in the same height.
+    ``opens`` tells whether a sealed entry can be decrypted, which is true only of the owner's.
+
+    Raises:
+        MissingError: COINS-15, an entry is not in the log.
+    """
+    stated = [claim for claim in claims.every(WatermarkCommitment) if claim.id == watermark_id]
+    if not stated:
+        raise MissingError("COINS-15", f"the log has no watermark key commitment with id {watermark_id.hex()}")
+    plan = claims.stated(WatermarkPlan, digest_of(stated[0].predicate.plan, STATEMENT))
+    commitment = digest_of(stated[0].predicate.secret, SEALED) or b""
+    sealed = [(claim, at) for claim in stated if (at := claims.store.sealed(claim.author, commitment)) is not None]
+    if plan is None or not sealed:
+        what = "plan" if plan is None else "sealed entry"
+        raise MissingError("COINS-15", f"the log does not have the {what} that the watermark key commitment names")
+    announced, secret = next((pair for pair in sealed if opens(pair[1])), sealed[0])
+    drawn = [beacon.index for beacon in _list_beacons(claims, announced.predicate.institute, announced.index)]
+    if announced.predicate.institute is not None and not drawn:
+        fact = f"the log has no randomness beacon from {announced.predicate.institute} after the key commitment"
+        raise MissingError("COINS-15", fact)
+    if len(drawn) == 1:
+        fact = (
+            f"the randomness beacon at log index {drawn[0]} follows no earlier one from {announced.predicate.institute}"
+        )
+        step = "commit a new key, with an institute that has already published a beacon"
+        raise MissingError("COINS-15", f"{fact}, so no key can be verified", step)
+    measured = {
+        claim.index: claim
+        for of in (watermark_id, plan.id)
+        for claim in claims.mentioning(GradedFinding, STATEMENT, of)
+    }
+    pending = [
+        claim for claim in measured.values() if claim.predicate.test == "coins" and claim.predicate.outcome == "pending"
+    ]
+    firsts = [
+        first for claim in pending if (first := _find_first(claims, _digests(claim.predicate.suspect))) is not None
+    ]
+    logged = sorted({claim.index for claim in (*pending, *firsts)})
+    return CaseIndices(plan.index, announced.index, secret, tuple(drawn), tuple(logged[-LOGGED_MAX:]))
+
+
+def count_attempts(
+    claims: Claims, case: VerifiedCase, suspect: Mapping[str, bytes], reference: Mapping[str, bytes]
+) -> LogCounts:
+    """Return the counts and dates from a complete log that a watermark test depends on (specs/watermark.md, B17)."""
+    owners = _list_owners(claims, case.owner)
+    shown = min(_list_reveals(claims, case), default=None)
+    until = claims.size if shown is None else shown
+    drawn = _list_beacons(claims, case.announced.predicate.institute, case.announced.verified.index)
+    findings = [claim for name, digest in suspect.items() for claim in claims.of(GradedFinding, name, digest)]
+    firsts = _find_first(claims, suspect), _find_first(claims, suspect, besides=owners)
+    entries = {claim.index: _to_entry(claim) for claim in (*findings, *firsts) if claim is not None}
+    compared = _find_first(claims, reference)
+    sealed = Counter(author for author, index, _ in claims.store.seals() if case.born < index < until)
+    return LogCounts(
+        size=claims.size,
+        owners=frozenset(owners),
+        statements=sum(claim.author in owners and claim.index < until for claim in claims.every(WatermarkCommitment)),
+        opened=None if shown is None else _find_height_start(claims, shown),
+        drawn=drawn[0].index if drawn else None,
+        suspect=tuple([entries[index] for index in sorted(entries)]),
+        reference=None if compared is None else _to_entry(compared),
+        tables=_count_tables(claims, case, until),
+        sealed=sealed,
+    )
+
+
+def _count_tables(claims: Claims, case: VerifiedCase, until: int) -> int:
+    """Count the distinct measurement tables that were committed for a watermark key or its plan."""
+    found = (
+        finding
+        for of in (case.announced.id, case.plan_id)
+        for finding in claims.mentioning(GradedFinding, STATEMENT, of)
+    )
+    return len(
+        {digest_of(finding.predicate.measurement, "sha256") for finding in found if finding.index < until} - {None}
+    )
+
+
+def _list_beacons(claims: Claims, institute: str | None, commitment: int) -> list[Claim[Beacon]]:
+    """Return the institute's first beacon drawn after the height of leaf ``commitment``, and the beacon before it.
+
+    Copies logged by other authors are ignored. Otherwise an owner who dislikes its key could log a copy in the same
+    height and get the next beacon.
+    """
+    height, entered = claims.store.height_of(commitment), dict[bytes, Claim[Beacon]]()
+    for beacon in claims.every(Beacon):
+        if height is None or beacon.author != institute:
+            continue
+        if beacon.predicate.seen_at(beacon.index) >= height.size:
+            before = entered.get(digest_of(beacon.predicate.previous, STATEMENT) or b"")
+            return [beacon] if before is None else [beacon, before]
+        entered.setdefault(beacon.id, beacon)
+    return []
+
+
+def _list_reveals(claims: Claims, case: VerifiedCase) -> Iterator[int]:
+    """Yield the log indices that prove the secret was revealed: tests that used it, and the plaintext secret.
+
+    A test counts only if it names the key's digest. Otherwise anybody could fake one to protect later suspects.
+    """
+    if case.key is not None:
+        shown = sha256(case.key).digest()
+        for finding in claims.mentioning(GradedFinding, STATEMENT, case.announced.id):
+            if shown in [digest_of(named, "sha256") for named in finding.predicate.evidence]:
+                yield finding.index
+    for revealed in claims.every(WatermarkSecret):
+        if revealed.predicate.secret == case.secret:
+            yield revealed.index
+
+
+def _find_height_start(claims: Claims, index: int) -> int:
+    """Return the first log index of a leaf's height.
+
+    Blocks are visible before a height ends, so it has no inner order.
+    """
+
+    def find_end(at: int) -> int:
+        height = claims.store.height_of(at)
+        return claims.size if height is None else height.size
+
+    return bisect_left(range(index), find_end(index), key=find_end)
+
+
+def _list_owners(claims: Claims, owner: str) -> set[str]:
+    """Return the authors that declare the same organisation as the owner, by name, domain or legal identifier."""
+    known: dict[str, set[str]] = {owner: {owner}}
+    for claim in claims.every(Author):
+        organisation = claim.predicate.organisation
+        names = {
+            name.casefold() for name in (organisation.name, organisation.domain, organisation.lei) if name is not None
+        }
+        known.setdefault(claim.author, {claim.author}).update(names)
+    return {author for author, names in known.items() if not names.isdisjoint(known[owner])}
+
+
+def _find_first(claims: Claims, digests: Mapping[str, bytes], besides: Collection[str] = ()) -> Claim[Predicate] | None:
+    """Return the earliest attestation of these digests that is not a finding and not by an author in ``besides``."""
+    about = (claim for name, digest in digests.items() for claim in claims.about(name, digest))
+    found = (claim for claim in about if not isinstance(claim.predicate, GradedFinding) and claim.author not in besides)
+    return min(found, key=lambda claim: claim.index, default=None)
+
+
+def _digests(resource: Resource) -> Mapping[str, bytes]:
+    return {name: digest for name, digest in (resource.digest or {}).items() if isinstance(digest, bytes)}
+
+
+def _to_entry(claim: Claim[Predicate]) -> CaseEntry:
+    return CaseEntry(claim.index, claim.author, claim.time, claim.id, claim.subjects, claim.predicate)

@@ -1,0 +1,174 @@
+"""Find how weights derive from other weights or from a training run's outputs, according to attestations (Q6, Q15)."""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Container, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.predicates.field_types import HEAD, TENSORS
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
+from glasslog.predicates.training import TrainingRun, TrainingSegment
+
+
+def list_segments(claims: Claims, run: Claim[TrainingRun]) -> list[Claim[TrainingSegment]]:
+    """Return a run's distinct segments, sorted by number and log index. Only the run's author can attest them."""
+    found: dict[bytes, Claim[TrainingSegment]] = {}
+    for claim in claims.by(run.author).mentioning(TrainingSegment, HEAD, run.digest(HEAD)):
+        if digest_of(claim.predicate.run, HEAD) == run.digest(HEAD):
+            found.setdefault(claim.id, claim)
+    return sorted(found.values(), key=lambda claim: (claim.predicate.number, claim.index))
+
+
+def is_closed(segments: Sequence[Claim[TrainingSegment]]) -> bool:
+    """Return whether the last of a run's segments ends the run."""
+    return bool(segments) and segments[-1].predicate.closed in ("finished", "aborted")
+
+
+def lacks_segments(segments: Sequence[Claim[TrainingSegment]]) -> bool:
+    """Return whether a segment before the last one is not in the log."""
+    return bool(segments) and len({segment.predicate.number for segment in segments}) < segments[-1].predicate.number
+
+
+def find_runs(claims: Claims, head: bytes | None) -> list[Claim[TrainingRun]]:
+    """Return the runs that a hash-chain head identifies: a run's initial head, or the head of one of its segments."""
+    runs = claims.of(TrainingRun, HEAD, head)
+    for segment in claims.of(TrainingSegment, HEAD, head):
+        owners = claims.by(segment.author).of(TrainingRun, HEAD, digest_of(segment.predicate.run, HEAD))
+        runs += [run for run in owners if run not in runs]
+    return runs
+
+
+def list_outputs(claims: Claims, run: Claim[TrainingRun]) -> set[bytes]:
+    """Return the content roots that a run produced: after a segment, at a checkpoint, or at a step inside a segment.
+
+    A root inside a segment comes from a model attestation by the run's author.
+    """
+    found: set[bytes | None] = set()
+    segments = list_segments(claims, run)
+    for segment in segments:
+        found |= {digest_of(segment.predicate.params_root, TENSORS), digest_of(segment.predicate.checkpoint, TENSORS)}
+        found |= set(segment.digests(TENSORS))
+    for model in claims.by(run.author).mentioning(Model, HEAD, run.digest(HEAD)):
+        for state in model.predicate.recorded:
+            is_inside = any(
+                segment.predicate.first_step <= state.step < segment.predicate.last_step for segment in segments
+            )
+            if is_inside and digest_of(state.run, HEAD) == run.digest(HEAD):
+                found.add(digest_of(state.params_root, TENSORS))
+    return {root for root in found if root is not None}
+
+
+@dataclass(frozen=True, slots=True)
+class DerivationPath:
+    """A chain of model attestations from a source to a target, as log indices starting at the target.
+
+    ``doubts`` lists the reasons why steps do not prove the derivation. ``parameters`` is the target's count, if
+    attested.
+    """
+
+    indices: tuple[int, ...] = ()
+    doubts: tuple[str, ...] = ()
+    new_parameters: int = 0
+    parameters: int | None = None
+
+    def describe_new(self) -> str:
+        """Return how many parameters come from no source, as a phrase."""
+        total = "" if self.parameters is None else f" of {self.parameters:,}"
+        return f"{self.new_parameters:,}{total} parameters are new"
+
+
+def derives(
+    claims: Claims, sources: Container[bytes], target: bytes, *, authors: Container[str], strict: bool = False
+) -> DerivationPath | None:
+    """Return the best path from any of ``sources`` to ``target`` through the attestations of ``authors``, if any.
+
+    The best path has the fewest doubts, then the fewest new parameters. With ``strict``, a base model that is only
+    declared and a step with several sources are doubts too.
+    """
+    claims, visited = claims.effective().by(None), set[bytes]()
+    queue, pushed = [(0, 0, 0, target, DerivationPath())], 0
+    while queue:
+        *_, root, path = heapq.heappop(queue)
+        if root in sources:
+            return path
+        if root in visited:
+            continue
+        visited.add(root)
+        for model in claims.of(Model, TENSORS, root):
+            for source, doubt in _list_sources(model.predicate, strict=strict) if model.author in authors else ():
+                longer, pushed = _extend(path, model, doubt), pushed + 1
+                heapq.heappush(queue, (len(longer.doubts), longer.new_parameters, pushed, source, longer))
+    return None
+
+
+def derive_start(claims: Claims, run: Claim[TrainingRun]) -> DerivationPath | None:
+    """Return the best path from a run's parent to its initial weights, if any."""
+    parent, first = digest_of(run.predicate.parent, TENSORS), digest_of(run.predicate.initial_weights, TENSORS)
+    if parent is None or first is None:
+        return None
+    return derives(claims, {parent}, first, authors={run.author}, strict=True)
+
+
+def is_first_state(claims: Claims, model: Claim[Model]) -> bool:
+    """Return whether an attestation only links a run of its author to the run's parent, and publishes no model."""
+    claims, root = claims.by(model.author), model.digest(TENSORS)
+    if model.predicate.derivation is None or _is_trained(model.predicate) or claims.of(Release, TENSORS, root):
+        return False
+    return any(
+        digest_of(run.predicate.initial_weights, TENSORS) == root != digest_of(run.predicate.parent, TENSORS)
+        for run in claims.logged.mentioning(TrainingRun, TENSORS, root)
+    )
+
+
+def _is_trained(model: Model) -> bool:
+    return any(state.step for state in model.recorded)
+
+
+def _extend(path: DerivationPath, model: Claim[Model], doubt: str | None) -> DerivationPath:
+    derivation = model.predicate.derivation
+    return DerivationPath(
+        (*path.indices, model.index),
+        path.doubts if doubt is None else (*path.doubts, f"the derivation of {model.predicate.name} {doubt}"),
+        path.new_parameters + (0 if derivation is None else derivation.new_parameters),
+        path.parameters if path.indices else model.predicate.parameters,
+    )
+
+
+def _list_sources(model: Model, *, strict: bool) -> Iterator[tuple[bytes, str | None]]:
+    """Yield a model's attested source roots, each with the reason to doubt that step, if any.
+
+    A ``derivation`` names all its sources, so the base model is an additional source only if the model was also
+    trained.
+    """
+    derivation = model.derivation
+    if derivation is None:
+        named = [state.params_root for state in model.recorded]
+        is_checked = bool(model.operations) and all(step.repeated != "no" for step in model.operations)
+    else:
+        named, is_checked = list(derivation.sources), derivation.checked != "no"
+    roots = _list_roots(named)
+    bases = _list_roots(model.base_model) if derivation is None or _is_trained(model) else []
+    if not is_checked:
+        doubt = "is self-reported, not checked"
+    elif derivation is None and not model.base_model and _has_other_tensors(model):
+        doubt = "omits tensors that have no source"
+    elif strict and len({*roots, *bases}) > 1:
+        doubt = "has other sources too"
+    else:
+        doubt = None
+    yield from ((root, doubt) for root in roots)
+    if strict and _is_trained(model):
+        doubt = "includes training"
+    yield from ((base, doubt if strict or derivation is not None else None) for base in bases)
+
+
+def _list_roots(references: Iterable[object]) -> list[bytes]:
+    return [root for reference in references if (root := digest_of(reference, TENSORS)) is not None]
+
+
+def _has_other_tensors(model: Model) -> bool:
+    return any(step.name == "part" and (step.parameters or {}).get("others") for step in model.operations)

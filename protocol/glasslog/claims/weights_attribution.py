@@ -1,0 +1,305 @@
+"""Attribute weights to the authors that claim them, and resolve references between attestations (Q5, Q6).
+
+Weights and datasets have no owner in the log. Each author's attestations of a digest are that author's claim, and a
+reference is resolved from the citing author's side.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from enum import Enum
+from typing import Generic, TypeVar
+
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.typed_attestation import Claim, P, P_co, digest_of
+from glasslog.claims.weight_derivations import find_runs, is_first_state, list_outputs
+from glasslog.errors import ProtocolError
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Resource
+from glasslog.predicates.model import Model, PinnedBase, read_pin
+from glasslog.predicates.release import Release
+from glasslog.predicates.training import TrainingRun, TrainingSegment
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.timestamps import DateOf
+
+Work = TypeVar("Work", bound=Model | Dataset | TrainingRun)
+ALGORITHMS: dict[type[Predicate], str] = {Model: TENSORS, Dataset: RECORDS, TrainingRun: HEAD}
+
+
+class Basis(Enum):
+    """The way a reference was resolved, in order of precedence."""
+
+    ID = "id"  # it carries the attestation's id
+    OWN = "own"  # the citing author attests the digest itself
+    PIN = "pin"  # the citing author pins the digest (Q13)
+    DIGEST = "digest"  # exactly one other author had attested the digest: matched, not cited
+    AMBIGUOUS = "ambiguous"  # several other authors had attested the digest
+    NONE = "none"
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate(Generic[P_co]):
+    """One author's attestations that a reference may point to, with the citing author's ``view`` of that author."""
+
+    view: Claims
+    attestations: tuple[Claim[P_co], ...]
+
+    @property
+    def author(self) -> str:
+        """The author of the attestations."""
+        return self.attestations[0].author
+
+
+@dataclass(frozen=True, slots=True)
+class Resolution(Generic[P_co]):
+    """The target of a reference. ``candidates`` has one entry for each possible author, in log order.
+
+    ``binds`` is true if the author is unambiguous. Only then do that author's attestations count against the citing
+    author.
+    """
+
+    digest: bytes | None
+    basis: Basis
+    candidates: tuple[Candidate[P_co], ...] = ()
+    binds: bool = False
+    pin: PinnedBase | None = None
+
+    @property
+    def attestation(self) -> Claim[P_co] | None:
+        """The cited or matched attestation; None if there is none, or if the reference is ambiguous."""
+        return self.candidates[0].attestations[0] if self.candidates and self.basis is not Basis.AMBIGUOUS else None
+
+
+def resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: object) -> Resolution[Work]:
+    """Resolve a reference from the attestation ``by`` to a model, dataset or run (Q6).
+
+    Other authors' attestations count only if logged before ``by``, so that nothing they log later changes the result.
+    """
+    algorithm, own, earlier = ALGORITHMS[kind], claims.by(by.author), claims.by(None, by.index)
+    digest, identifier = digest_of(reference, algorithm), digest_of(reference, STATEMENT)
+    pin = read_pin(reference) if kind is Model and isinstance(reference, Resource) else None
+    for view in (own, earlier) if identifier is not None else ():
+        entries = [entry for entry in view.logged.entries_of(identifier) if isinstance(entry.predicate, kind)]
+        roots = entries[0].digests(algorithm) if entries else []
+        if roots and digest in (None, *roots):
+            digest = digest or roots[0]
+            counted = {entry.index for entry in entries if view.counts(entry)}
+            authors = {entry.author for entry in entries} - {
+                entry.author for entry in entries if entry.index in counted
+            }
+            found = [  # the correction of an attestation that was withdrawn as an error takes its place
+                work for work in view.of(kind, algorithm, digest) if work.index in counted or work.author in authors
+            ]
+            candidates = _group(view, found)
+            if candidates:
+                return Resolution(digest, Basis.ID, candidates, len(candidates) == 1, pin)
+            break
+    if digest is None:
+        return Resolution(None, Basis.NONE)
+    if candidates := _group(own, _find_works(own, kind, digest, by)):
+        return Resolution(digest, Basis.OWN, candidates, binds=True, pin=pin)
+    if kind is Model and (pin is not None or own.find_pin(by.author, digest) is not None):
+        return Resolution(digest, Basis.PIN, pin=pin)
+    candidates = _group(earlier, (work for work in _find_works(earlier, kind, digest, by) if work.author != by.author))
+    basis = Basis.NONE if not candidates else Basis.DIGEST if len(candidates) == 1 else Basis.AMBIGUOUS
+    return Resolution(digest, basis, candidates)
+
+
+def _find_works(view: Claims, kind: type[Work], digest: bytes, by: Claim[Predicate]) -> list[Claim[Work]]:
+    found = view.of(kind, ALGORITHMS[kind], digest)
+    if kind is TrainingRun and not found:  # a run can also be named by the head of one of its segments
+        found = [
+            work for run in find_runs(view, digest) for work in view.by(run.author).of(kind, HEAD, run.digest(HEAD))
+        ]
+    return [work for work in found if work.index != by.index]
+
+
+def _group(view: Claims, works: Iterable[Claim[P]]) -> tuple[Candidate[P], ...]:
+    by_author: dict[str, list[Claim[P]]] = {}
+    for work in works:
+        by_author.setdefault(work.author, []).append(work)
+    return tuple(Candidate(view.by(author), tuple(found)) for author, found in by_author.items())
+
+
+def find_cited(claims: Claims, by: Claim[Predicate], kind: type[P], reference: object) -> Claim[P] | None:
+    """Return the attestation that ``by`` cites by id: its own author's copy if there is one, else the earliest.
+
+    Another author's withdrawal counts only if it was logged before the citation.
+    """
+    identifier, own = digest_of(reference, STATEMENT), claims.by(by.author)
+    if own.logged.by_id(identifier) is not None:
+        return own.stated(kind, identifier)
+    for entry in claims.by(None).logged.entries_of(identifier):
+        found = claims.by(entry.author, max(by.index, entry.index + 1)).stated(kind, identifier)
+        if found is not None:
+            return found
+    return None
+
+
+def list_producing_runs(own: Claims, root: bytes) -> list[tuple[Resolution[TrainingRun], Claim[Predicate]]]:
+    """Return the runs that, according to one author, produced the weights, each with the attestation that says so.
+
+    That attestation is a segment, a release, or a model whose recorded state the run reached. Only a release can name
+    another author's run.
+    """
+    named: list[tuple[object, Claim[Predicate]]] = [
+        (seg.predicate.run, seg) for seg in own.of(TrainingSegment, TENSORS, root)
+    ]
+    named += [(run, release) for release in own.of(Release, TENSORS, root) for run in release.predicate.runs]
+    for model in own.of(Model, TENSORS, root):
+        for state in model.predicate.recorded:
+            runs = own.of(TrainingRun, HEAD, digest_of(state.run, HEAD)) if state.step else []
+            if any(digest_of(state.params_root, TENSORS) in list_outputs(own, run) for run in runs):
+                named.append((state.run, model))
+    found: dict[bytes | None, tuple[Resolution[TrainingRun], Claim[Predicate]]] = {}
+    for reference, by in named:
+        run = resolve(own, by, TrainingRun, reference)
+        if run.candidates and (isinstance(by.predicate, Release) or run.candidates[0].author == by.author):
+            found.setdefault(run.candidates[0].attestations[0].digest(HEAD), (run, by))
+    return list(found.values())
+
+
+# --- competing claims on the same weights ---
+
+
+@dataclass(frozen=True, slots=True)
+class Claimant:
+    """One author's claim on a set of weights: its valid model and release attestations, in log order.
+
+    ``runs`` are the author's own runs that produced the weights. ``first`` is its earliest attestation, even if
+    withdrawn as an error, so that a correction does not lose priority.
+    """
+
+    author: str
+    models: tuple[Claim[Model], ...]
+    releases: tuple[Claim[Release], ...]
+    runs: tuple[Claim[TrainingRun], ...]
+    withdrawals: tuple[Claim[Withdrawal], ...]
+    first: Claim[Model] | Claim[Release]
+
+    @property
+    def name(self) -> str:
+        """The author's name for the weights."""
+        return self.models[0].predicate.name if self.models else self.releases[0].subjects[0].called
+
+    @property
+    def licences(self) -> tuple[str, ...]:
+        """The distinct licences that the author declares."""
+        return tuple(dict.fromkeys(claim.predicate.license for claim in self._attestations if claim.predicate.license))
+
+    @property
+    def bases(self) -> list[tuple[str, Resource]]:
+        """The declared base models, as pairs of relation (such as ``finetune``) and reference."""
+        return [
+            (m.predicate.base_model_relation or "base", base) for m in self.models for base in m.predicate.base_model
+        ]
+
+    @property
+    def _attestations(self) -> list[Claim[Model] | Claim[Release]]:
+        found: list[Claim[Model] | Claim[Release]] = [*self.models, *self.releases]
+        return sorted(found, key=lambda claim: claim.index)
+
+    def to_value(self, date: DateOf) -> dict[str, object]:
+        """Return the JSON object of a report."""
+        return {
+            "author": self.author,
+            "name": self.name,
+            "licences": list(self.licences),
+            "index": self.first.index,
+            **date(self.first.index, self.first.time).to_value(),
+            "released": bool(self.releases),
+            "runs": [{"name": run.predicate.name, "index": run.index} for run in self.runs],
+            "bases": [{"relation": relation, "name": name_reference(base) or None} for relation, base in self.bases],
+            "withdrawals": [describe_withdrawal(withdrawal) for withdrawal in self.withdrawals],
+        }
+
+
+def name_reference(reference: Resource) -> str:
+    """Return a reference's name or URI; empty if it has only digests."""
+    return reference.name or reference.uri or ""
+
+
+def describe_withdrawal(withdrawal: Claim[Withdrawal]) -> dict[str, object]:
+    """Return the JSON object of a report."""
+    return {"index": withdrawal.index, "reason": withdrawal.predicate.reason, "since": withdrawal.predicate.since}
+
+
+def list_claimants(claims: Claims, root: bytes) -> list[Claimant]:
+    """Return each author's claim on a content root, in order of first attestation."""
+    claims = claims.effective().everyone
+    models = [model for model in claims.of(Model, TENSORS, root) if not is_first_state(claims, model)]
+    releases = claims.of(Release, TENSORS, root)
+    entered: list[Claim[Predicate]] = sorted([*models, *releases], key=lambda claim: claim.index)
+    found: list[Claimant] = []
+    authors = {claim.author for claim in entered}
+    for author, first in find_first_entries(claims, root).items():
+        if author not in authors:
+            continue
+        own = claims.by(author)
+        runs = [
+            run
+            for resolved, _ in list_producing_runs(own, root)
+            if (run := resolved.attestation) and run.author == author
+        ]
+        withdrawals = {w.index: w for claim in entered if claim.author == author for w in own.withdrawing(claim)}
+        found.append(
+            Claimant(
+                author,
+                tuple(model for model in models if model.author == author),
+                tuple(release for release in releases if release.author == author),
+                tuple(runs),
+                tuple(withdrawals[index] for index in sorted(withdrawals)),
+                first,
+            )
+        )
+    return found
+
+
+def find_first_entries(claims: Claims, root: bytes) -> dict[str, Claim[Model] | Claim[Release]]:
+    """Return each author's first model or release attestation of a content root in log order, withdrawn or not."""
+    logged = claims.everyone.logged
+    entered: list[Claim[Model] | Claim[Release]] = [*logged.of(Release, TENSORS, root)]
+    entered += [model for model in logged.of(Model, TENSORS, root) if not is_first_state(claims, model)]
+    first: dict[str, Claim[Model] | Claim[Release]] = {}
+    for claim in sorted(entered, key=lambda claim: claim.index):
+        first.setdefault(claim.author, claim)
+    return first
+
+
+def list_conflicts(claimants: Sequence[Claimant]) -> tuple[str, ...]:
+    """Return why weights are contested: ``licences`` if they differ, ``runs`` if several authors claim training."""
+    licences = {frozenset(claimant.licences) for claimant in claimants if claimant.licences}
+    counts = {"licences": len(licences), "runs": sum(bool(claimant.runs) for claimant in claimants)}
+    return tuple(reason for reason, count in counts.items() if count > 1)
+
+
+def list_contested(claims: Claims) -> list[bytes]:
+    """Return every contested content root, in the order in which a second author attested it."""
+    first: dict[bytes, str] = {}
+    shared: dict[bytes, None] = {}
+    for kind in (Model, Release):
+        for claim in claims.every(kind):
+            root = claim.digest(TENSORS)
+            if root is not None and first.setdefault(root, claim.author) != claim.author:
+                shared[root] = None
+    return [root for root in shared if list_conflicts(list_claimants(claims, root))]
+
+
+def choose_publisher(claims: Claims, root: bytes, claimants: Sequence[Claimant], publisher: str | None) -> str | None:
+    """Return the author whose claim to trace: ``publisher``, else the earliest; None if the weights are unattested.
+
+    Authors that have only a segment, or only attestations withdrawn as errors, rank after the claimants.
+
+    Raises:
+        ProtocolError: ASSESS-03, other authors attest the weights and ``publisher`` does not.
+    """
+    attested = claims.everyone.logged.about(TENSORS, root)
+    others = [claim.author for claim in attested if isinstance(claim.predicate, Model | Release | TrainingSegment)]
+    authors = list(dict.fromkeys([*(claimant.author for claimant in claimants), *others]))
+    if authors and publisher is not None and publisher not in authors:
+        raise ProtocolError(
+            "ASSESS-03", f"{publisher} has not attested these weights; attested by: {', '.join(authors)}"
+        )
+    return None if not authors else publisher or authors[0]

@@ -1,0 +1,247 @@
+"""Predicates for examiners' results: findings that link two artifacts, training replays, and audit reports."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.field_types import (
+    Commitment,
+    Count,
+    Decimal,
+    Name,
+    Natural,
+    Organisation,
+    Resource,
+    Text,
+    Time,
+)
+from glasslog.predicates.schema import member, record
+
+
+@record
+class Method:
+    """The method of an examination, in enough detail to repeat it."""
+
+    name: Text = member("Name and version, with the paper or specification.")
+    program: Resource | None = member("The program, by digest.", default=None)
+    parameters: Text | None = member("Its parameters.", default=None)
+
+
+@record
+class NullCalibration:
+    """The test statistic's behaviour on unrelated pairs (its null distribution), which is needed to interpret it."""
+
+    pairs: Natural = member("Number of unrelated pairs measured.")
+    described: Text = member("Description of those pairs.")
+    false_positive_rate: Decimal = member(
+        "Fraction of those pairs beyond the threshold, or its upper bound if none was."
+    )
+    evidence: Resource | None = member("The measurements, by digest.", default=None)
+
+
+@record
+class Finding(Predicate):
+    """Attest the outcome of a test for a link between two artifacts. It is not a verdict on anybody."""
+
+    NAME = "finding"
+    SUBJECTS = "The suspect, by content root or another digest available to the examiner."
+    SHOWS = "That the examiner claims this test outcome, with this false positive rate."
+    DOES_NOT_SHOW = (
+        "Which artifact came first (see the log's dates), whether the use was licensed, or who is responsible."
+    )
+
+    suspect: Resource = member("The examined artifact.")
+    reference: Resource = member("The artifact that it may derive from.")
+    access: Literal["weights", "logits", "text", "metadata"] = member("The examiner's level of access to the suspect.")
+    method: Method = member("The test method.")
+    statistic: Decimal = member("The value of the test statistic.")
+    threshold: Decimal = member("The value from which the pair counts as linked, fixed in advance.")
+    null_calibration: NullCalibration = member("The statistic's behaviour on unrelated pairs.")
+    outcome: Literal["linked", "not-linked", "inconclusive"] = member("The outcome.")
+    examiner: Organisation = member("The examining organisation.")
+    limitations: Text = member("Limitations of the outcome.")
+
+
+@record
+class TestedRule:
+    """The result of one rule of the test procedure. Each rule prevents a specific kind of false accusation."""
+
+    rule: Name = member("The rule: a code, or its name in the specification.")
+    state: Literal["held", "broken", "unknown"] = member("Whether the rule was met.")
+    note: Text | None = member("An explanation.", default=None)
+
+
+@record
+class Tries:
+    """One multiple-testing factor: a number of attempts that the accuser had.
+
+    The p-value bound includes their product.
+    """
+
+    what: Name = member("The kind of attempt: statements, looks, suspects, keys.")
+    count: Natural = member("Number of attempts.")
+    note: Text | None = member("Where the number comes from.", default=None)
+
+
+@record
+class Share:
+    """An estimated fraction with its confidence interval."""
+
+    estimate: Decimal = member("The observed fraction.")
+    low: Decimal = member("Lower bound.")
+    high: Decimal = member("Upper bound.")
+    confidence: Decimal = member("Confidence level of the interval, such as 0.95.")
+    asked: Count | None = member("Sample size, so that anybody can recompute the interval.", default=None)
+    found: Count | None = member("Number of matches in the sample.", default=None)
+
+
+@record
+class GradedFinding(Predicate):
+    """Attest a test outcome that the testing program graded as *evidence*, *lead* or *nothing*. It is not a verdict."""
+
+    NAME = "finding"
+    VERSION = 2
+    SUBJECTS = "The suspect, by content root or another digest available to the examiner."
+    SHOWS = (
+        "That the examiner claims this outcome and p-value bound under these rules. Anybody with the named files can "
+        "repeat the test."
+    )
+    DOES_NOT_SHOW = (
+        "Which artifact came first (see the log's dates), whether the use was licensed, or who is responsible. A "
+        "negative result does not prove innocence."
+    )
+
+    test: Literal["coins", "imprint", "overlap", "draws"] = member(
+        "The kind of test: keyed watermark, weight fingerprint, dataset overlap or keyless sampling."
+    )
+    suspect: Resource = member("The examined artifact.")
+    reference: Resource = member(
+        "The artifact that was looked for: a model by content root, a dataset by records root, or a watermark key "
+        "commitment by id."
+    )
+    access: Literal["weights", "logits", "text", "records"] = member("The examiner's level of access to the suspect.")
+    method: Method = member("The test method.")
+    outcome: Literal["linked", "not-linked", "inconclusive", "unable", "pending"] = member(
+        "The outcome; pending if the suspect was measured but not yet tested."
+    )
+    grade: Literal["evidence", "lead", "nothing"] = member("The strength of the outcome, as determined by the rules.")
+    statistic: Decimal | None = member(
+        "The value of the test statistic, in standard deviations unless stated otherwise.", default=None
+    )
+    threshold: Decimal | None = member(
+        "The value from which the pair counts as linked, fixed in advance.", default=None
+    )
+    log10_bound: Decimal | None = member(
+        "Base-10 logarithm of the p-value bound, corrected for multiple testing.", default=None
+    )
+    tries: tuple[Tries, ...] = member("The multiple-testing factors in the bound.", default=())
+    share: Share | None = member("The estimated fraction, for tests that give one.", default=None)
+    null_calibration: NullCalibration | None = member(
+        "The measured null distribution, for tests without a proven bound.", default=None
+    )
+    plan: Resource | None = member("The pre-registered test plan, by id.", default=None)
+    measurement: Commitment | None = member(
+        "The digest of the measurement file, which is the same in a `pending` finding and in its later test.",
+        default=None,
+    )
+    rules: tuple[TestedRule, ...] = member("Each rule of the procedure, and whether it was kept.", default=())
+    examiner: Organisation = member("The examining organisation.")
+    says: Text = member("The outcome in words, with the reason if it is `unable` or `inconclusive`.")
+    does_not_show: Text = member("Limitations of the outcome.")
+
+
+@record
+class ReplayedSegment:
+    """The result of replaying one training segment."""
+
+    segment: Commitment = member("The segment, by its head (glasslogHeadV1).")
+    outcome: Literal["exact", "within-tolerance", "diverged", "unable"] = member("The outcome of the replay.")
+    largest_difference: Decimal | None = member("The largest absolute difference in any parameter.", default=None)
+    diverged_at: Count | None = member("The first step that differed.", default=None)
+    reason: Text | None = member("The reason why the segment could not be replayed.", default=None)
+
+
+@record
+class Replay(Predicate):
+    """Attest a replay of training segments, sampled with randomness that was unknown when the run was logged."""
+
+    NAME = "replay"
+    SUBJECTS = "The run, by the subject of its attestation."
+    SHOWS = (
+        "That the examiner claims these outcomes for the sampled segments. `detectionProbability` is the chance of "
+        "catching a run with one falsified segment."
+    )
+    DOES_NOT_SHOW = "Anything about unsampled segments beyond that probability, or that there was no unlogged training."
+
+    run: Commitment = member("The replayed run.")
+    examiner: Organisation | None = member("The organisation that ran the replay, if not the author.", default=None)
+    beacon: Resource = member("The checkpoint that seeded the sample; it must be later than the run's last segment.")
+    segments: Count = member("Number of segments in the run.")
+    sampled: tuple[ReplayedSegment, ...] = member("The outcome for each sampled segment.")
+    detection_probability: Decimal = member(
+        "The chance of catching one falsified segment when s of S are sampled: 1 - C(S-1, s) / C(S, s)."
+    )
+    tolerance: Decimal | None = member(
+        "The largest difference that counts as within-tolerance; `note` says how it was measured.", default=None
+    )
+    outcome: Literal["exact", "within-tolerance", "diverged", "unable"] = member(
+        "The worst outcome among the sampled segments."
+    )
+    environment: Commitment | None = member("Digest of the replay's environment.", default=None)
+    same_environment: Literal["same", "different", "unknown"] = member(
+        "Whether the replay's environment matches the run's."
+    )
+    note: Text | None = member("Notes on the procedure.", default=None)
+
+
+@record
+class RuleResult:
+    """The result of one custody rule."""
+
+    rule: Name = member("Name of the rule.")
+    severity: Literal["critical", "major", "minor", "note"] = member("The rule's severity.")
+    result: Literal["pass", "fail", "not-applicable", "unable"] = member("The rule's result.")
+    indices: tuple[Count, ...] = member("Log indices of the attestations involved.", default=())
+    note: Text | None = member("An explanation.", default=None)
+
+
+@record
+class AuditReport(Predicate):
+    """Attest an audit report by its digest, with its verdicts and the inputs needed to reproduce it."""
+
+    NAME = "audit-report"
+    SUBJECTS = "The report, by sha256, and the audited model, if any."
+    SHOWS = (
+        "That the examiner reached these verdicts with this software on this log at this size. Anybody can "
+        "repeat the audit."
+    )
+    DOES_NOT_SHOW = "That any attestation in the log is true: that is not assessed."
+
+    question: Text = member("The question that the audit answers.")
+    scope: Text = member("The scope of the audit.")
+    origin: Name = member("The log's origin.")
+    genesis: Commitment = member("sha256 of the genesis leaf.")
+    size: Count = member("Size of the log.")
+    root: Commitment = member("sha256: its root at that size.")
+    policy: Commitment = member("sha256 of the policy file.")
+    policy_source: Text = member("How the policy was obtained.")
+    ledger: Literal["intact", "broken", "unable"] = member(
+        "Verdict on the log's integrity: leaves, Merkle tree, signatures and hash chains."
+    )
+    signer: Literal["known", "unknown", "unable"] = member(
+        "Verdict on whether the trust policy confirms the signers' keys."
+    )
+    claims: Literal["consistent", "inconsistent", "unable"] = member(
+        "Verdict on whether the attestations are consistent."
+    )
+    world: Literal["not assessed"] = member("Verdict on whether the attestations are true; never assessed.")
+    rules: tuple[RuleResult, ...] = member(
+        "Results by rule, as far as they fit; the report has all of them.", default=()
+    )
+    rule_set: Name = member("Version of the rules.")
+    software: Resource = member("The auditing software, by digest.")
+    report: Resource = member("The report, by digest.")
+    examiner: Organisation = member("The examining organisation.")
+    finished: Time = member("Time when the audit finished, by the examiner's clock.")
+    reply: Resource | None = member("The audited party's reply, by digest.", default=None)

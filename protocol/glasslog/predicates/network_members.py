@@ -1,0 +1,167 @@
+"""Predicates about network members: identity, keys, compromises, voting rules, search indexes and disclosures."""
+
+from __future__ import annotations
+
+from hashlib import sha256
+from typing import Annotated, Literal
+
+from glasslog.predicates.base import Predicate, Subject
+from glasslog.predicates.field_types import (
+    Base64,
+    Commitment,
+    Count,
+    DigestSet,
+    Name,
+    Organisation,
+    Resource,
+    Text,
+    Time,
+)
+from glasslog.predicates.schema import UintKind, member, record
+from glasslog.statement import Statement
+
+
+@record
+class DisclosedTo:
+    """The recipient of a disclosure, identified by the key that decrypts it."""
+
+    name: Name = member("The organisation named in the recipient's key.")
+    digest: DigestSet = member("sha256: the fingerprint of its key.")
+
+
+@record
+class Disclosure(Predicate):
+    """Record that a sealed entry was disclosed to a recipient.
+
+    The entry's author submits it, also sealed (specs/secrecy.md, X9).
+    """
+
+    NAME = "disclosure"
+    SUBJECTS = "The sealed entry, as author/number, by the sha256 of its leaf."
+    SHOWS = "That the author had made this file for this recipient no later than the checkpoint."
+    DOES_NOT_SHOW = "That the recipient received it, or that nobody else was shown the same content."
+
+    to: DisclosedTo = member("The recipient.")
+    at: Time = member("Time of the disclosure, by the author's clock.")
+    fields: tuple[Text, ...] = member("The fields that were revealed; empty if all were.", default=())
+    file: Commitment = member("sha256 of the file that was handed over.")
+
+
+@record
+class SearchIndex(Predicate):
+    """Vouch for the search index served with the log (specs/search.md, J8).
+
+    A validator attests this after building the index from the leaves. Readers ignore such attestations by other
+    authors.
+    """
+
+    NAME = "search-index"
+    SUBJECTS = "First the index's list of ranges, by sha256; then, if the author serves one, the explorer's page."
+    SHOWS = "That the author claims the leaves below this size produce an index with this list of ranges."
+    DOES_NOT_SHOW = "That they do. Anybody can rebuild the index from the leaves and compare."
+
+    size: Count = member("Number of leaves that the list covers: a multiple of 4,096.")
+
+
+@record
+class Key:
+    """An author's public key, with its purpose and validity period."""
+
+    algorithm: Name = member("Ed25519, ECDSA-P256, ML-DSA-44, X25519, ML-KEM-768.")
+    public_key: Base64 = member("The raw public key; for ECDSA, the SubjectPublicKeyInfo in DER.")
+    digest: DigestSet = member("sha256 of the key's bytes: its fingerprint.")
+    use: Literal["blocks", "signed-statements", "models", "disclosure", "governance"] = member("The key's purpose.")
+    valid_from: Time = member("Start of validity.")
+    valid_until: Time | None = member("End of validity, if known.", default=None)
+    compromised_since: Time | None = member(
+        "The earliest time at which the key may have been compromised.", default=None
+    )
+
+
+@record
+class Author(Predicate):
+    """Declare an author's identity and keys. An author's latest declaration supersedes its earlier ones."""
+
+    NAME = "author"
+    SUBJECTS = "The author's name in the network, by the sha256 of each of its keys."
+    SHOWS = "That the holder of the key that signed the block claims this identity and these keys."
+    DOES_NOT_SHOW = "That the organisation exists or approves: the members checked that when they admitted the author."
+
+    organisation: Organisation = member("The organisation.")
+    roles: tuple[
+        Literal["provider", "deployer", "distributor", "data-provider", "evaluator", "auditor", "regulator"], ...
+    ] = member("The organisation's roles, in the terms of Regulation (EU) 2024/1689 where it has them.")
+    keys: tuple[Key, ...] = member("All of the author's keys, including expired ones.")
+
+
+@record
+class DeclaredReceiptKey(Predicate):
+    """Declare the key that signs a node's SCITT receipts, so that a trust policy leads to it (specs/scrapi.md, E9).
+
+    A replaced key stays declared, because old receipts need it.
+    """
+
+    NAME = "receipt-key"
+    SUBJECTS = "The member's name, by the sha256 thumbprint of the key, which is the `kid` of its receipts."
+    SHOWS = "That the member holds this key and accepts its signatures as its own receipts."
+    DOES_NOT_SHOW = "That nobody else holds it, or that a receipt it signed is true."
+
+    key: Base64 = member("The public key as a COSE_Key (RFC 9052 section 7), deterministic CBOR.")
+    proof: Base64 = member(
+        "The key's signature over the CBOR of `[\"glasslog/receipt-key/v1\", origin, member's name]`."
+    )
+
+
+@record
+class CompromiseNotice(Predicate):
+    """Report a compromised key, as its owner or as another member of the network."""
+
+    NAME = "compromise-notice"
+    SUBJECTS = "The key's owner by name, by the sha256 of the key."
+    SHOWS = "From which entry on the key's signatures must not be trusted. Entries finalized earlier are unaffected."
+    DOES_NOT_SHOW = "That later entries are false, or that earlier ones are true."
+
+    key: Commitment = member("sha256 of the public key's bytes; for a receipt key, its thumbprint.")
+    use: Literal[
+        "blocks", "votes", "cosignatures", "signed-statements", "network", "governance", "disclosure", "receipts"
+    ] = member("The key's purpose.")
+    since: Time = member("The earliest time at which the key may have been compromised.")
+    last_trusted_entry: Count | None = member(
+        "The number of the last entry that the key's owner vouches for.", default=None
+    )
+    cause: Literal["theft", "leak", "loss", "insider", "algorithm", "unknown"] = member("The cause of the compromise.")
+    successor: Commitment | None = member("sha256 of the replacement key.", default=None)
+    incident: Resource | None = member("The incident report, by digest.", default=None)
+    description: Text | None = member("A description of the incident.", default=None)
+
+    def covers(self, number: int, time: str) -> bool:
+        """Return whether the notice distrusts the owner's entry ``number``, logged at ``time`` (RFC 3339, UTC)."""
+        return time >= self.since if self.last_trusted_entry is None else number > self.last_trusted_entry
+
+
+CLOCK_RULE = 1  # O1 of specs/times.md
+
+
+@record
+class ValidatorRules(Predicate):
+    """Declare the clock rule that a validator votes by. Its latest declaration counts (specs/times.md, O5).
+
+    A node logs this when it first votes by the rule, and must withdraw it before a downgrade to software without the
+    rule.
+    """
+
+    NAME = "validator-rules"
+    SUBJECTS = "The validator's name, by the sha256 of its vote key."
+    SHOWS = "That the validator claims to reject heights whose time is far from the validators' common clock."
+    DOES_NOT_SHOW = (
+        "That it does. Dates rely on a quorum making this claim: any other quorum shares an honest validator with it."
+    )
+
+    times: Annotated[int, UintKind(least=CLOCK_RULE)] = member(
+        "Version of the clock rule for heights: 1 is O1 of specs/times.md."
+    )
+
+
+def state_rules(validator: str, vote_key: bytes) -> Statement:
+    """Return the statement in which a validator declares this software's clock rule."""
+    return ValidatorRules(times=CLOCK_RULE).statement(Subject(validator, {"sha256": sha256(vote_key).digest()}))

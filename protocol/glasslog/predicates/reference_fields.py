@@ -1,0 +1,108 @@
+"""Declare which attestation types each reference field accepts, and build such references (V5)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from glasslog.predicates.base import read_subjects, statement_id
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.evaluation import Evaluation, EvaluationBar
+from glasslog.predicates.examiner_results import Finding, Replay, ReplayedSegment
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Resource
+from glasslog.predicates.model import Derivation, Model, RecordedState
+from glasslog.predicates.registry import PredicateType, read_statement
+from glasslog.predicates.release import ContentSummary, Release, Source
+from glasslog.predicates.rights import ApiUsage, Rights
+from glasslog.predicates.training import BuildDefinition, TrainingRun, TrainingSegment
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.statement import Statement
+
+# These types are referenced by content digest, whoever attests them; all others by statement id (V6).
+CONTENT: Mapping[PredicateType, str] = {Model: TENSORS, Dataset: RECORDS, TrainingRun: HEAD, TrainingSegment: HEAD}
+
+
+@dataclass(frozen=True, slots=True)
+class ReferenceTarget:
+    """The attestation types (``kinds``; empty for any) that a reference field accepts.
+
+    With ``by_id`` the reference is to one specific attestation, not to its content. With ``cites`` it has the id beside
+    the content digest, to select the author (Q6).
+    """
+
+    kinds: tuple[PredicateType, ...] = ()
+    by_id: bool = False
+    cites: bool = False
+
+    @property
+    def algorithms(self) -> tuple[str, ...]:
+        """The distinct digest algorithms that such a reference may use."""
+        return (STATEMENT,) if self.by_id else tuple(dict.fromkeys(CONTENT.get(kind, STATEMENT) for kind in self.kinds))
+
+
+_MODEL, _DATASET, _RUN = ReferenceTarget((Model,)), ReferenceTarget((Dataset,)), ReferenceTarget((TrainingRun,))
+_CITED_MODEL, _CITED_DATASET = ReferenceTarget((Model,), cites=True), ReferenceTarget((Dataset,), cites=True)
+
+# Keyed by record and field. Other fields refer to files, programs and documents by their own digests.
+REFERENCES: Mapping[tuple[type[object], str], ReferenceTarget] = {
+    (ApiUsage, "agreement"): ReferenceTarget((Rights,)),
+    (BuildDefinition, "resolved_dependencies"): ReferenceTarget((Dataset, Model)),
+    (ContentSummary, "base_models"): _MODEL,
+    (Source, "datasets"): _CITED_DATASET,
+    (Source, "models"): _MODEL,
+    (Dataset, "sources"): _DATASET,
+    (Dataset, "generated_by"): _CITED_MODEL,
+    (Dataset, "derived_from"): _CITED_DATASET,
+    (Dataset, "rights"): ReferenceTarget((Rights,)),
+    (Derivation, "sources"): _MODEL,
+    (Evaluation, "dataset"): _DATASET,
+    (Evaluation, "bar"): ReferenceTarget((EvaluationBar,)),
+    (EvaluationBar, "dataset"): _DATASET,
+    (Finding, "suspect"): ReferenceTarget((Model, Dataset)),
+    (Finding, "reference"): ReferenceTarget((Model, Dataset)),
+    (Model, "base_model"): _CITED_MODEL,
+    (RecordedState, "run"): _RUN,
+    (Release, "model"): ReferenceTarget((Model,), by_id=True),
+    (Release, "runs"): ReferenceTarget((TrainingRun,), cites=True),
+    (Release, "evaluations"): ReferenceTarget((Evaluation,)),
+    (Release, "content_summary"): ReferenceTarget((ContentSummary,)),
+    (Replay, "run"): _RUN,
+    (ReplayedSegment, "segment"): ReferenceTarget((TrainingSegment,)),
+    (Rights, "target"): ReferenceTarget((Dataset, Model)),
+    (TrainingRun, "parent"): _CITED_MODEL,
+    (TrainingRun, "datasets"): _CITED_DATASET,
+    (TrainingSegment, "run"): _RUN,
+    (TrainingSegment, "checkpoint"): _MODEL,
+    (Withdrawal, "target"): ReferenceTarget(by_id=True),
+    (Withdrawal, "superseded_by"): ReferenceTarget(by_id=True),
+}
+
+# The types that can be the subject of each attestation type.
+ABOUT: Mapping[PredicateType, tuple[PredicateType, ...]] = {
+    ApiUsage: (Model,), ContentSummary: (Model,), Evaluation: (Model,), EvaluationBar: (Model, TrainingRun),
+    Finding: (Model, Dataset), Release: (Model,), Replay: (TrainingRun,), Rights: (Dataset, Model),
+    TrainingSegment: (TrainingRun,),
+}  # fmt: skip
+
+# The field that repeats the attestation's subject.
+REPEATED: Mapping[PredicateType, str] = {
+    Finding: "suspect", Release: "model", Replay: "run", Rights: "target", TrainingSegment: "run", Withdrawal: "target",
+}  # fmt: skip
+
+
+def refer_to(statement: Statement, accepted: ReferenceTarget) -> Resource:
+    """Return a reference to a statement: by its content digest if it has one, else by its id.
+
+    Raises:
+        DecodeError: STMT-nn or PRED-nn, the statement is malformed.
+    """
+    predicate = read_statement(statement)
+    name = getattr(predicate, "name", None)
+    algorithm = STATEMENT if predicate is None or accepted.by_id else CONTENT.get(type(predicate), STATEMENT)
+    digest = next(
+        (subject.digest[algorithm] for subject in read_subjects(statement) if algorithm in subject.digest), None
+    )
+    if algorithm == STATEMENT or not isinstance(digest, bytes):
+        algorithm, digest = STATEMENT, statement_id(statement)
+    cited = {STATEMENT: statement_id(statement)} if accepted.cites else {}
+    return Resource(name=name if isinstance(name, str) else None, digest={algorithm: digest, **cited})

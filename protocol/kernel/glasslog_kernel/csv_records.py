@@ -1,0 +1,21 @@
+"""Find runs of regular CSV rows, and compute their keys (specs/datasets.md, D3)."""
+
+from __future__ import annotations
+
+from typing import TypeAlias
+
+from glasslog_kernel.boundary import Bytes, call, unpack_numbers
+from glasslog_kernel.row_packing import KeyedRows, Wanted, read_answer
+
+Regular: TypeAlias = tuple[bytes, bytes, bytes, bytes, bool, bool]  # the fields of ``Regular`` in src/tables.rs
+
+
+def find_run(data: Bytes, regular: Regular) -> tuple[int, int, int | None]:
+    """Return the end offset and line count of the leading regular rows, and the offset of the last row."""
+    end, lines, *last = unpack_numbers(call("find_run", data, *regular)[0])
+    return end, lines, last[0] if last else None
+
+
+def key_table(data: Bytes, regular: Regular, wanted: Wanted, *, decimal_comma: bool) -> KeyedRows:
+    """Return the keys of regular rows; a row is identified by its byte offset."""
+    return read_answer(call("key_table", data, *regular, decimal_comma, *wanted.list_arguments()))
