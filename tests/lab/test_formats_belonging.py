@@ -13,9 +13,9 @@ from typer.testing import CliRunner, Result
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.statement import Statement, from_json, to_json
 from glasslog_cli.publish.export_formats import export
 from glasslog_host.errors import OperatingError
@@ -57,7 +57,7 @@ def release(*runs: Resource) -> Statement:
     [
         (evaluation_statement(), "evaluation of accuracy"),
         (release_statement(), "release pkg:huggingface/lab/tiny@1"),
-        (run_statement(), "run 'run 7' came to what no statement given here says"),
+        (run_statement(), "run 'run 7' has no attested final weights"),
     ],
 )
 def test_what_is_of_another_model_is_refused(tmp_path: Path, form: str, joined: Statement, said: str) -> None:

@@ -18,9 +18,9 @@ import pytest
 from glasslog.predicates.base import Subject
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.field_types import RECORDS, TENSORS, File
 from glasslog.predicates.model import Model
 from glasslog.predicates.registry import read_statement
-from glasslog.predicates.values import RECORDS, TENSORS, File
 from glasslog.statement import Statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.bom import Bom, collect_bom
@@ -93,7 +93,7 @@ def test_facts_of_a_bom_fill_a_measured_model_and_never_overrule_it() -> None:
     assert filled.content_root is None
     assert find_contradiction(measured, facts) is None
     other = change(write_bom(bill()), "metadata.component.components.0.hashes.0.content", "0" * 64)
-    assert "config.json was measured otherwise" in str(find_contradiction(measured, import_bom(other, "b").models[0]))
+    assert "config.json differs from the digest" in str(find_contradiction(measured, import_bom(other, "b").models[0]))
 
 
 @pytest.mark.parametrize(
@@ -377,7 +377,7 @@ def test_junk_hash_is_imported_as_declared_unverified(junk: Any) -> None:
     data = change(croissant(), "distribution.0.sha256", junk)
     imported = import_croissant(data, "croissant.json")
     assert imported.datasets[0].files[0].digests == {}
-    assert any("is no sha256 digest and was left out" in note for note in imported.notes) == (junk is not None)
+    assert any("is not a valid sha256 digest and was ignored" in note for note in imported.notes) == (junk is not None)
     statement = next(one for one in make_statements(imported) if one["predicateType"] == Dataset.type_uri())
     dataset = Dataset.read(statement)
     assert {"files", "license", "name", "sourceCategory"} <= set(dataset.declared_unverified)

@@ -14,8 +14,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog.predicates.base import list_subjects, statement_id
+from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.import_record import ImportRecord
-from glasslog.predicates.values import STATEMENT
 from glasslog.statement import from_json, to_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.bom import collect_bom
@@ -116,7 +116,7 @@ def test_keyid_is_empty_or_what_the_reader_calls_each_key() -> None:
     assert [one["keyid"] for one in json.loads(make(PRIVATE[:2]))["signatures"]] == ["", ""]
     named: Any = make_envelope(PAYLOAD, PRIVATE[:2], keyids=["a", "b"])
     assert [one["keyid"] for one in named["signatures"]] == ["a", "b"]
-    with pytest.raises(OperatingError, match="EXPORT-04 2 keys sign, and 1 of them"):
+    with pytest.raises(OperatingError, match="EXPORT-04 got 1 key IDs for 2 keys"):
         make_envelope(PAYLOAD, PRIVATE[:2], keyids=["a"])
 
 
@@ -167,7 +167,7 @@ def test_unverified_is_said_and_the_original_is_kept() -> None:
     assert imported.verdict() == "declared, unverified"
     assert imported.evidence[0].data == data
     assert imported.evidence[0].digest == sha256(data).digest()
-    assert "no signature over it was verified" in imported.notes[0]
+    assert "no signature was verified" in imported.notes[0]
     (statement,) = make_statements(imported)
     record = ImportRecord.read(statement)
     assert record.evidence[0].digest == {"sha256": sha256(data).digest()}
@@ -189,7 +189,7 @@ def test_signed_parameters_are_entered_only_where_they_are_listed() -> None:
     entered = make_attestations(import_envelope(make(PRIVATE[:1], slsa()), "e.json", PUBLIC))
     assert [one["predicateType"] for one in entered.statements] == [ImportRecord.type_uri()]
     assert {"learningRate", "epochs", "threads"} == set(entered.withheld)
-    assert "has names that are not published" in entered.notes[0]
+    assert "contains withheld values" in entered.notes[0]
     assert "learningRate" not in to_json(entered.statements[0])
 
 
@@ -216,7 +216,7 @@ def test_older_statement_and_payload_with_its_predicate_in_its_type_are_read(kin
     payload = change(slsa(), "_type", "https://in-toto.io/Statement/v0.1")
     imported = import_envelope(dump_json(make_envelope(payload, PRIVATE[:1], kind)), "e.json", PUBLIC)
     assert (imported.checked, len(imported.runs), imported.statements) == (Checked.SIGNED, 1, ())
-    assert "version 0.1, and the log carries version 1" in imported.notes[0]
+    assert "version 0.1, and the log accepts version 1" in imported.notes[0]
     with pytest.raises(OperatingError, match=r"IMPORT-07 .*'text/plain'"):
         import_envelope(dump_json(make_envelope(payload, PRIVATE[:1], "text/plain")), "e.json", PUBLIC)
 
@@ -243,7 +243,10 @@ def test_predicate_of_ours_never_becomes_the_importer_s_word(signed: bool) -> No
     assert imported.statements == ()
     assert [one["predicateType"] for one in make_statements(imported)] == [ImportRecord.type_uri()]
     if signed:
-        assert "kept as evidence only: urn:glasslog:predicate:withdrawal:v1 speaks for" in imported.notes[0]
+        assert (
+            "kept as evidence only: a urn:glasslog:predicate:withdrawal:v1 attestation must be submitted"
+            in imported.notes[0]
+        )
 
 
 def test_statement_that_the_ledger_cannot_carry_is_kept_as_evidence() -> None:

@@ -14,9 +14,9 @@ import pytest
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, File
 from glasslog.predicates.import_record import ImportRecord
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import STATEMENT, TENSORS, Commitment, File
 from glasslog.statement import Statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.bom import collect_bom
@@ -73,7 +73,7 @@ def test_files_that_agree_are_rehashed_and_the_rest_stays_declared(folder: Path,
 @pytest.mark.parametrize("make", [bom, croissant, spdx])
 def test_file_that_is_another_is_refused(folder: Path, make: Any) -> None:
     (folder / "a.csv").write_bytes(b"1,3\n")
-    with pytest.raises(OperatingError, match=r"IMPORT-13 a.csv: is here and is not what the document states"):
+    with pytest.raises(OperatingError, match=r"IMPORT-13 a.csv: does not match the digest or size in the document"):
         check_folder(make(), folder)
 
 
@@ -168,12 +168,12 @@ def test_record_lists_what_was_entered_from_the_original() -> None:
 
 def test_document_that_contradicts_what_was_measured_is_refused() -> None:
     other = replace(bom().models[0], digests={TENSORS: "0" * 64})
-    with pytest.raises(OperatingError, match=r"IMPORT-13 .*the content root was measured otherwise"):
+    with pytest.raises(OperatingError, match=r"IMPORT-13 .*its content root differs"):
         make_statements(replace(bom(), models=(other,)), MEASURED)
     wrong = change(
         write_bom(collect_bom(all_statements())), "metadata.component.components.0.hashes.0.content", "0" * 64
     )
-    with pytest.raises(OperatingError, match=r"IMPORT-13 .*config.json was measured otherwise"):
+    with pytest.raises(OperatingError, match=r"IMPORT-13 .*config.json differs from the digest"):
         make_statements(import_bom(wrong, "bom.json"), model_statement())
 
 
@@ -209,7 +209,7 @@ def hashed(value: str, algorithm: str = "SHA-256") -> list[dict[str, str]]:
 def test_another_model_s_hash_refuses_the_import() -> None:
     listed = [{"type": "file", "name": "model.safetensors", "hashes": hashed("ab" * 32)}]
     for members in ({"hashes": hashed("ab" * 32)}, {"hashes": hashed("ab" * 32), "name": "x"}, {"components": listed}):
-        with pytest.raises(OperatingError, match=r"IMPORT-13 .*(sha256|measured otherwise)"):
+        with pytest.raises(OperatingError, match=r"IMPORT-13 .*(sha256|differs from)"):
             make_attestations(describing(**members), ONE_FILE)
 
 
@@ -231,18 +231,21 @@ def test_result_is_ours_where_a_hash_or_the_name_ties_it() -> None:
     [
         ({"name": "x"}, "it gives no hash to compare, and calls its model 'x'"),
         ({"name": "x", "hashes": hashed("ab" * 16, "MD5")}, "it gives no hash to compare"),
-        ({"hashes": hashed("ab" * 64, "SHA-512")}, "it gives a sha512, and sha256 was measured"),
-        ({"components": [{"type": "file", "name": "y", "hashes": hashed("ab" * 32)}]}, "none was measured"),
+        ({"hashes": hashed("ab" * 64, "SHA-512")}, "it gives a sha512, but sha256 was hashed locally"),
+        (
+            {"components": [{"type": "file", "name": "y", "hashes": hashed("ab" * 32)}]},
+            "none of its file hashes matches",
+        ),
     ],
 )
 def test_nothing_is_said_of_our_model_where_nothing_ties_the_document_to_it(members: Any, why: str) -> None:
     entered = make_attestations(describing(**members), ONE_FILE)
     assert [one["predicateType"] for one in entered.statements] == [ImportRecord.type_uri()]
     assert why in entered.notes[0]
-    assert "1 results are left out: say --same-model" in entered.notes[0]
+    assert "1 results were omitted: use --same-model" in entered.notes[0]
     told = make_attestations(describing(**members), ONE_FILE, is_same=True)
     assert len(pick(told.statements, Evaluation)) == 1
-    assert "rests on your word" in told.notes[0]
+    assert "by --same-model alone" in told.notes[0]
 
 
 def test_results_of_the_document_s_other_models_are_left_out() -> None:
@@ -250,7 +253,7 @@ def test_results_of_the_document_s_other_models_are_left_out() -> None:
     both = replace(ours, models=ours.models + other.models, evaluations=ours.evaluations + other.evaluations)
     entered = make_attestations(both, ONE_FILE)
     assert len(pick(entered.statements, Evaluation)) == 1
-    assert "1 results are of other models" in entered.notes[0]
+    assert "1 results are for other models" in entered.notes[0]
     assert len(pick(make_attestations(both).statements, Evaluation)) == 2
 
 

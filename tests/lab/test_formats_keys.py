@@ -48,17 +48,17 @@ def test_private_key_is_read_in_the_forms_that_people_have(tmp_path: Path, data:
 @pytest.mark.parametrize(
     ("data", "said"),
     [
-        (b"-----BEGIN ENCRYPTED SIGSTORE PRIVATE KEY-----\neyJ9\n", "a key of cosign.* cosign import-key-pair --key"),
+        (b"-----BEGIN ENCRYPTED SIGSTORE PRIVATE KEY-----\neyJ9\n", "a cosign key.* cosign import-key-pair --key"),
         (b"-----BEGIN ENCRYPTED COSIGN PRIVATE KEY-----\neyJ9\n", "older cosign.* cosign import-key-pair --key"),
-        (KEY.private_bytes(PEM, PKCS8, PASSWORD), "under a password.*openssl pkey -in '.*a key' -out"),
-        (KEY.private_bytes(PEM, PrivateFormat.TraditionalOpenSSL, PASSWORD), "under a password.*openssl pkey"),
+        (KEY.private_bytes(PEM, PKCS8, PASSWORD), "password-protected.*openssl pkey -in '.*a key' -out"),
+        (KEY.private_bytes(PEM, PrivateFormat.TraditionalOpenSSL, PASSWORD), "password-protected.*openssl pkey"),
         (serialize_key_and_certificates(None, KEY, None, None, PASSWORD), "a PKCS #12 file.*openssl pkey"),
         (b'{"kty":"EC","crv":"P-256","d":"AA"}', "a JSON Web Key.*--new-key"),
         (KEY.public_key().public_bytes(PEM, PublicFormat.SubjectPublicKeyInfo), "is a public key.*the private key"),
         (b"ssh-ed25519 AAAA somebody", "a public SSH key.*the private key"),
         (b"\xfe\xed\xfe\xed\0\0\0\2", "a Java keystore.*keytool -importkeystore"),
-        (b"PuTTY-User-Key-File-3: ssh-ed25519\r\n", "a key of PuTTY.*puttygen '.*a key' -O private-openssh"),
-        (b"", "no private key in PEM or DER"),
+        (b"PuTTY-User-Key-File-3: ssh-ed25519\r\n", "a PuTTY key.*puttygen '.*a key' -O private-openssh"),
+        (b"", "not a private key in PEM or DER"),
     ],
 )  # fmt: skip
 def test_key_that_cannot_be_read_is_named_for_what_it_is(tmp_path: Path, data: bytes, said: str) -> None:

@@ -41,26 +41,26 @@ TRIED: dict[str, str | bytes] = {
     "https://spdx.org/rdf/4.0/": '{"@context": "https://spdx.org/rdf/4.0/x", "@graph": []}',
     "SARIF 2.1.0": '{"version": "2.1.0", "runs": []}',
     "the configuration of a model (llama)": '{"architectures": ["L"], "model_type": "llama"}',
-    "a pickled Python object": pickle.dumps({"a": 1}),
+    "a Python pickle": pickle.dumps({"a": 1}),
     "a web page (HTML)": "<!doctype html><title>Sign in</title>",
-    "the error message of a server": '{"error": "Invalid username or password."}',
-    "packed with gzip": gzip.compress(b"{}"),
+    "a server's error message": '{"error": "Invalid username or password."}',
+    "compressed with gzip": gzip.compress(b"{}"),
     "a PDF 1.7": b"%PDF-1.7\n",
     "empty": "",
-    "fenced as in Markdown": "```json\n{}\n```\n",
+    "wrapped in a Markdown code fence": "```json\n{}\n```\n",
     "JSON with comments": "// made by hand\n{}",
     "a ZIP archive": b"PK\x03\x04\x14\0",
-    "a file of weights": b"\x08\0\0\0\0\0\0\0{}      ",
-    "a file of data": b"PAR1",
+    "a weights file": b"\x08\0\0\0\0\0\0\0{}      ",
+    "a data file": b"PAR1",
     "PUBLIC KEY as PEM": "-----BEGIN PUBLIC KEY-----\n",
     "its first element is testsuites": "<testsuites/>",
     "a signature in cosign's older form": '{"base64Signature": "YQ=="}',
     "the meta.yaml of an MLflow run": "run_id: a\nartifact_uri: b\n",
     "the metadata of a W&B run": '{"startedAt": "x", "program": "train.py"}',
     "a dvc.yaml": "stages:\n  train:\n    cmd: python train.py\n",
-    "a binary file of no format": b"\x01\0\x02",
-    "JSON of no format that is known here: its members are a, b": '{"a": 1, "b": 2}',
-    "text of no format": "once upon a time",
+    "a binary file of unknown format": b"\x01\0\x02",
+    "JSON of unknown format: its fields are a, b": '{"a": 1, "b": 2}',
+    "text of unknown format": "once upon a time",
 }
 
 
@@ -70,7 +70,7 @@ def test_refusal_names_the_format_its_version_and_what_helps(tmp_path: Path, wha
     data = TRIED[what]
     path = tmp_path / "document"
     path.write_bytes(data.encode() if isinstance(data, str) else data)
-    is_known = "no format" not in what
+    is_known = "unknown format" not in what
     with pytest.raises(OperatingError) as caught:
         import_path(path, OPTIONS, as_format if is_known else None)
     assert caught.value.code == "IMPORT-04" or what.startswith("https")
@@ -94,14 +94,14 @@ def test_long_remarks_do_not_make_the_search_long(tmp_path: Path) -> None:
 
 def test_folder_without_a_run_names_what_could_be_given(tmp_path: Path) -> None:
     (tmp_path / "README.md").write_text("# hello")
-    with pytest.raises(OperatingError, match=r"IMPORT-04 .*holds no run .* such as .*README\.md"):
+    with pytest.raises(OperatingError, match=r"IMPORT-04 .*contains no MLflow or W&B run.* such as .*README\.md"):
         import_path(tmp_path, OPTIONS)
 
 
 def test_format_that_is_named_and_is_another_is_refused(tmp_path: Path) -> None:
     (tmp_path / "d").write_text('{"bomFormat": "CycloneDX", "specVersion": "1.6"}')
     with pytest.raises(
-        OperatingError, match=r"IMPORT-04 .*of the format cyclonedx, not spdx\. Next: say --as cyclonedx"
+        OperatingError, match=r"IMPORT-04 .*in the format cyclonedx, not spdx\. Next: use --as cyclonedx"
     ):
         import_path(tmp_path / "d", OPTIONS, "spdx")
 

@@ -55,7 +55,7 @@ def test_address_of_a_licence_is_entered_as_its_identifier_and_an_unknown_one_is
         dataset = Dataset.read(make_statements(imported)[0])
         assert dataset.license == meant
         assert ("license" in dataset.declared_unverified) is (meant is not None)
-        assert any(f"the licence {address!r} is none that SPDX lists" in one for one in imported.notes) is (
+        assert any(f"the licence {address!r} is not on the SPDX list" in one for one in imported.notes) is (
             meant is None
         )
 

@@ -166,10 +166,10 @@ def test_what_changed_in_the_folder_is_named(tmp_path: Path) -> None:
     (folder / "weights" / "model.bin").write_bytes(b"w" * 4999 + b"v")
     assert "weights/model.bin is not what was signed" in refused(data, "IMPORT-13", folder=folder)
     (folder / "weights" / "model.bin").unlink()
-    assert "weights/model.bin was signed and is not here" in refused(data, "IMPORT-13", folder=folder)
+    assert "weights/model.bin was signed but is missing" in refused(data, "IMPORT-13", folder=folder)
     (folder / "weights" / "model.bin").write_bytes(FILES["weights/model.bin"])
     (folder / "extra.py").write_text("import os\n")
-    assert "extra.py is here and was not signed" in refused(data, "IMPORT-13", folder=folder)
+    assert "extra.py is present but was not signed" in refused(data, "IMPORT-13", folder=folder)
     imported = import_bundle(data, "x", trust=TrustedSigners(keys=[PUBLIC]), folder=folder, allow_extra=True)
     assert "files that are in the folder and were not signed" in imported.unchecked
     (folder / "sub" / ".gitattributes").write_text("only at the top is it left out")
@@ -289,7 +289,7 @@ def test_keyid_decides_nothing(bundle: bytes, keyid: Any) -> None:
 def test_two_signatures_are_refused(bundle: bytes) -> None:
     one = json.loads(bundle)["dsseEnvelope"]["signatures"][0]
     other = {**one, "sig": base64.b64encode(sign(KEY, b"x")).decode()}
-    assert "stands twice" in refused(change(bundle, "dsseEnvelope.signatures", [one, one]), "IMPORT-08")
+    assert "duplicate signature" in refused(change(bundle, "dsseEnvelope.signatures", [one, one]), "IMPORT-08")
     refused(change(bundle, "dsseEnvelope.signatures", [one, other]), "IMPORT-08")
 
 
@@ -443,7 +443,7 @@ def chains() -> dict[str, tuple[list[x509.Certificate], TrustedSigners]]:
     return {
         "missing issuer": ([LEAF], trust),
         "another root of the same name": ([LEAF, MIDDLE], TrustedSigners(roots=[rogue])),
-        "issuer is no authority": ([LEAF, no_ca], trust),
+        "issuer is not a CA": ([LEAF, no_ca], trust),
         "path too long": ([make_certificate("lab", KEY, ("below", rogue_key)), below, MIDDLE], trust),
         "leaf forged": ([make_certificate("lab", KEY, ("middle", rogue_key)), MIDDLE], trust),
         "leaf may not sign": ([make_certificate("lab", KEY, ("root", CA_KEY), signs=False)], trust),
@@ -535,7 +535,7 @@ def test_key_is_made_once_and_kept_secret(tmp_path: Path) -> None:
     assert read_public_key(tmp_path / "k.pem.pub").fingerprint == made.fingerprint
     private = read_private_key(tmp_path / "k.pem")
     assert made.verifies(sign(private, b"m"), b"m")
-    with pytest.raises(OperatingError, match=r"FILE-10 .*is there already"):
+    with pytest.raises(OperatingError, match=r"FILE-10 .*already exists"):
         make_signing_key(tmp_path / "k.pem")
     with pytest.raises(OperatingError, match=r"EXPORT-04 .*is a public key"):
         read_private_key(tmp_path / "k.pem.pub")

@@ -71,7 +71,7 @@ def test_model_card_is_declared() -> None:
     assert [one.uri for one in model.datasets] == ["https://huggingface.co/datasets/org/data"]
     assert [(one.metric, one.value) for one in imported.evaluations] == [("accuracy", "0.915"), ("f1", "0.0000001")]
     assert imported.checked is Checked.DECLARED
-    assert "its value is not one number" in imported.notes[0]
+    assert "the value is not a single number" in imported.notes[0]
     statements = make_statements(imported)
     results = [Evaluation.read(one) for one in statements if one["predicateType"] == Evaluation.type_uri()]
     assert [one.value for one in results] == ["0.915", "0.0000001"]
@@ -256,7 +256,7 @@ def test_run_that_is_too_long_stands_in_the_original_alone(tmp_path: Path) -> No
         (run / "params" / f"p{number}").write_text("x" * 900)
     entered = make_attestations(import_run_folder(run), publish=["hyperparameters"])
     assert ImportRecord.read(entered.statements[-1]).runs == ()
-    assert "too long for a statement" in entered.notes[-1]
+    assert "too large for an attestation" in entered.notes[-1]
 
 
 def test_last_metric_is_that_of_the_last_step(tmp_path: Path) -> None:
@@ -268,7 +268,7 @@ def test_last_metric_is_that_of_the_last_step(tmp_path: Path) -> None:
         (run / "metrics" / "loss").write_text(text)
         imported = import_run_folder(run)
         assert imported.runs[0].metrics.get("loss") == last
-        assert any("'loss' is nan" in one for one in imported.notes) is (last is None)
+        assert any("'loss' was omitted: its last value, nan," in one for one in imported.notes) is (last is None)
 
 
 def test_run_with_data_sets_and_hostile_places(tmp_path: Path) -> None:

@@ -1,12 +1,7 @@
 """Detect a document's format from its content, never from its name alone, and run the matching importer (M1).
 
-``KNOWN`` lists the supported formats, and common unsupported ones with advice. A row matches by leading bytes or by
-top-level JSON or YAML fields; the first match wins.
-
-The one table of formats: those that are read, and those that people try, with what to do instead (M1).
-
-A row tells a document by how it begins, or by the fields that it has at its top as JSON or YAML. The first row that
-fits counts.
+``FORMAT_RULES`` lists the supported formats, and common unsupported ones with advice. A rule matches by leading bytes
+or by top-level JSON or YAML fields; the first match wins.
 """
 
 from __future__ import annotations
@@ -24,15 +19,13 @@ from glasslog_host.files import read_small
 from glasslog_host.text_files import in_utf8
 from glasslog_lab.formats import mlflow, wandb
 from glasslog_lab.formats.croissant import import_croissant
-from glasslog_lab.formats.cyclonedx import CONVERT as _CONVERT_CYCLONEDX
-from glasslog_lab.formats.cyclonedx import import_bom
+from glasslog_lab.formats.cyclonedx import CONVERT_CYCLONEDX, import_bom
 from glasslog_lab.formats.dsse import read_envelope, read_payload
 from glasslog_lab.formats.dvc import import_dvc
 from glasslog_lab.formats.file_digests import check_folder
 from glasslog_lab.formats.huggingface import import_card, import_pointer, read_pointer
 from glasslog_lab.formats.import_result import Imported, Original, combine
 from glasslog_lab.formats.intoto import check_summary, import_envelope, import_statement
-from glasslog_lab.formats.mlflow import import_store
 from glasslog_lab.formats.oms import OMS_TYPE, OMS_TYPE_OLD, import_bundle
 from glasslog_lab.formats.parsing import DOCUMENT_BYTES_MAX, Cursor, Json, load_json, refusal
 from glasslog_lab.formats.safe_yaml import end_lines, load_yaml
@@ -99,12 +92,12 @@ FORMAT_RULES: tuple[FormatRule, ...] = (
     FormatRule(_begins(r"PAR1|ARROW1"), "a data file", _DATA),
     FormatRule(_begins(r"\x89PNG|\xff\xd8\xff|GIF8"), "a picture", _KEEP),
     FormatRule(_begins(r"\x0a\x03(1\.\d)"), "CycloneDX {} as Protocol Buffers; only JSON is supported",
-          _CONVERT_CYCLONEDX + " --input-format protobuf"),
+          CONVERT_CYCLONEDX + " --input-format protobuf"),
     FormatRule(_begins(r"\xd2?\x84[\x40-\x5b]"), "a SCITT signed statement (COSE)", "register it at a node's /entries"),
     FormatRule(_begins(r"-----BEGIN ([A-Z0-9 ]+)-----"), "{} as PEM",
           "give public keys with --key and certificates with --root, and a document to import"),
     FormatRule(_begins(_XML + r"<(?:\w+:)?bom\s[^>]*cyclonedx\.org/schema/bom/(\d\.\d+)"),
-          "CycloneDX {} as XML; only JSON is supported", _CONVERT_CYCLONEDX),
+          "CycloneDX {} as XML; only JSON is supported", CONVERT_CYCLONEDX),
     FormatRule(_begins(_XML + _RDF + r"(?>.*?specVersion>)(SPDX-\d\.\d)"), "{} as RDF/XML",
           _CONVERT_SPDX),
     FormatRule(_begins(_XML + _RDF), "SPDX 2 as RDF/XML", _CONVERT_SPDX),
@@ -201,7 +194,7 @@ def import_path(path: Path, options: ImportOptions, name: str | None = None) -> 
         with path.open("rb") as stream:
             match = match_head(stream.read(HEAD_BYTES))
         if match is not None and match.what == _STORE:
-            return import_store(path, options.run_id)
+            return mlflow.import_store(path, options.run_id)
     data = read_small(path, DOCUMENT_BYTES_MAX)
     documents = _split(data, str(path))
     if len(documents) == 1:
@@ -246,7 +239,7 @@ def detect(data: bytes, where: str = "the document") -> str:
 
 
 def _identify(data: bytes, where: str) -> FormatRule | None:
-    """Return the row of ``KNOWN`` that matches a document, or None."""
+    """Return the format rule that matches a document, or None."""
     if read_pointer(data) is not None:
         return FormatRule(frozenset(), "lfs")
     head = in_utf8(data)[:HEAD_BYTES]

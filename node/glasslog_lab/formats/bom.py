@@ -1,8 +1,6 @@
 """Collect attestations into a bill of materials (BOM), the input of all exporters (M15).
 
 Also check that they describe the same model: true attestations that are combined wrongly make a false document.
-
-Check that exported attestations describe the same model (M15).
 """
 
 from __future__ import annotations
@@ -19,11 +17,11 @@ from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model, RecordedState
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog.predicates.values import HEAD, STATEMENT, TENSORS, Resource
 from glasslog.statement import Statement
 from glasslog_host.errors import OperatingError
 

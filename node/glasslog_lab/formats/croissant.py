@@ -3,8 +3,6 @@
 Documents are parsed as plain JSON. No JSON-LD context is fetched; vocabulary URLs and prefixes are stripped from names.
 Published hashes are often placeholders (URLs, wrong lengths, one repeated digit): such a value is kept as text and
 never treated as a digest. An export has each file's real SHA-256, and lineage as PROV.
-
-Croissant 1.1, written from a `dataset` statement: each file with its real sha256, derivation as PROV (M18).
 """
 
 from __future__ import annotations
@@ -21,7 +19,6 @@ from glasslog.predicates.spdx import LICENCES
 from glasslog_host.errors import OperatingError
 from glasslog_lab.file_names import is_name
 from glasslog_lab.formats.bom import drop_empty, hex_digests
-from glasslog_lab.formats.dsse import dump_json
 from glasslog_lab.formats.import_result import DatasetFacts, Digests, FileFact, Imported, Original, Reference
 from glasslog_lab.formats.licences import note_unknown, read_licences
 from glasslog_lab.formats.parsing import Cursor, Json, find_cycle, is_digest, load_json, refusal
@@ -63,6 +60,8 @@ _BYTES = re.compile(r"([0-9]{1,18}) *B?")
 
 def write_croissant(subjects: tuple[Subject, ...], dataset: Dataset) -> bytes:
     """Export a dataset as Croissant, or raise OperatingError EXPORT-03 if a file has no SHA-256."""
+    from glasslog_lab.formats.dsse import dump_json  # lazy: hashing a dataset must not load cryptography
+
     distribution: list[dict[str, object]] = []
     for number, file in enumerate(dataset.files):
         digests = hex_digests(file.digest)

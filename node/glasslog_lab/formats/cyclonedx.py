@@ -3,12 +3,6 @@
 An export omits training steps, territories and obligations, and has glasslog's digests and keys only as properties; the
 attestations remain authoritative. cyclonedx-python-lib 11 has no model cards, so the JSON is built directly, and tests
 validate it against the official schemas.
-
-CycloneDX ML-BOM 1.6 and 1.7, written from statements (M16).
-
-Not carried: steps, roots of records and keys of glasslog other than as properties, territories, duties. The original
-statements stay what counts. Written by hand, since cyclonedx-python-lib 11 has no model cards; its copies of the
-official schemas judge what is written.
 """
 
 from __future__ import annotations
@@ -18,18 +12,10 @@ from typing import Literal
 
 from glasslog.predicates.base import Subject
 from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.field_types import ORDER, RECORDS, TENSORS, File, Resource
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import ORDER, RECORDS, TENSORS, File, Resource
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.bom import (
-    Bom,
-    drop_empty,
-    hex_digests,
-    list_tested_on,
-    list_trained_on,
-    name_dataset,
-    slug,
-)
+from glasslog_lab.formats.bom import Bom, drop_empty, hex_digests, list_tested_on, list_trained_on, name_dataset, slug
 from glasslog_lab.formats.dsse import dump_json
 from glasslog_lab.formats.import_result import (
     DatasetFacts,
@@ -61,7 +47,7 @@ ALGORITHMS = {
 }  # fmt: skip
 VERSIONS = ("1.5", "1.6", "1.7")
 _MEDIA_TYPE = "application/vnd.cyclonedx+json"
-CONVERT = "convert it with CycloneDX's own tool: cyclonedx convert --input-file FILE --output-file bom.json"
+CONVERT_CYCLONEDX = "convert it with CycloneDX's tool: cyclonedx convert --input-file FILE --output-file bom.json"
 _COMPONENTS_MAX = 100_000
 
 
@@ -181,7 +167,7 @@ def import_bom(data: bytes, where: str) -> Imported:
         raise top.need("bomFormat").refuse("is not CycloneDX")
     if (version := top.need("specVersion").text()) not in VERSIONS:
         fact = f"is CycloneDX {version[:20]} as JSON; {VERSIONS[0]} to {VERSIONS[-1]} are supported"
-        raise refusal("IMPORT-04", where, fact, CONVERT)
+        raise refusal("IMPORT-04", where, fact, CONVERT_CYCLONEDX)
     main = top.get("metadata", "component")
     components = _walk([*([main] if main is not None else []), *top.list("components")])
     by_reference = _index(components)

@@ -2,13 +2,7 @@
 
 A statement with a verified signature is logged unchanged, since a conversion would lose the signature, and its envelope
 is stored as evidence. A statement is stored only as evidence if it is unverified, has a glasslog predicate, or has no
-lossless canonical encoding. SLSA provenance and links describe a run, whose details are published only by allowlist
-(M14).
-
-SLSA provenance v1, written from the statements of a training (M12).
-
-A training is a build: code, data and initial weights are its dependencies, hyperparameters its external parameters. Its
-``buildType`` is ours, ``urn:glasslog:buildtype:training:v1``; the predicate keeps SLSA's own type.
+lossless canonical encoding. SLSA provenance and links describe a run, which is published only by allowlist (M14).
 """
 
 from __future__ import annotations
@@ -19,8 +13,8 @@ from typing import cast
 
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
+from glasslog.predicates.field_types import DigestSet
 from glasslog.predicates.training import TrainingRun
-from glasslog.predicates.values import DigestSet
 from glasslog.rule_versions import FIRST, Rules
 from glasslog.statement import STATEMENT_TYPE, Statement, encode_statement, from_json
 from glasslog_host.errors import OperatingError

@@ -2,10 +2,6 @@
 
 Supported are ECDSA (P-256, P-384 and P-521 with SHA-256, SHA-384 and SHA-512), Ed25519, and RSA of at least 2,048 bits
 (PSS or PKCS #1 v1.5, with SHA-256).
-
-Keys that are not read here, told by how they begin: what each is, and a command that makes one that is (M5).
-
-Every command was tried with the tool that it names; ``{key}`` is the file, quoted for a shell.
 """
 
 from __future__ import annotations

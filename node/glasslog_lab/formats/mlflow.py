@@ -2,10 +2,6 @@
 
 Everything is self-reported: the store's owner can rewrite it, and MLflow's digests are shorter than MD5. They never
 become subjects, so the files must be hashed again before they are attested.
-
-MLflow's SQLite store, ``mlflow.db``: one of its runs, in the form of MLflow's REST interface (M14).
-
-The store is opened to be read and nothing else, and with what its write-ahead log has: MLflow may be writing to it.
 """
 
 from __future__ import annotations

@@ -4,14 +4,6 @@ A bundle is a Sigstore bundle v0.3 containing a DSSE envelope, whose in-toto sta
 shards. Following sections 5.2 and 6 of the specification, names are relative POSIX paths in code point order, four
 top-level Git paths are always ignored, other paths are ignored only by exact match, symlinks are rejected unless
 allowed, and an empty file counts as a file but never as a shard.
-
-What an OMS signature covers: the files below a folder, by whole files or by shards, and what is left out (M7).
-
-Follows OpenSSF Model Signing v1.0, sections 5.2 and 6: names are POSIX paths below the root in the order of Unicode
-code points, four git paths at the top are left out, further ones only by their exact path, links are refused or
-followed as the serialization says, an empty file counts as a file and never as a shard.
-
-The in-toto statement inside an OMS bundle: read strictly, written the same bytes every time (M7, M9).
 """
 
 from __future__ import annotations

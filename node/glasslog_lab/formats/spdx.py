@@ -3,11 +3,6 @@
 Only flat ``@graph`` documents in SPDX's own context are imported, as self-reported facts; no context is fetched or
 expanded. Exports are SPDX 3.0.1, built directly because the spdx-python-model bindings would only set the same fields
 one by one. Tests validate them with those bindings and the official JSON schema.
-
-SPDX 3.0.1 JSON-LD with the AI and Dataset profiles, written from statements (M17).
-
-Written by hand: spdx-python-model (0.0.x) is bindings made from SPDX's model, which would set the same fields one by
-one; they judge what is written, as SPDX's official JSON schema does.
 """
 
 from __future__ import annotations
@@ -20,18 +15,10 @@ from pathlib import PurePosixPath
 
 from glasslog.predicates.base import Subject
 from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.field_types import DigestSet, File
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import DigestSet, File
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.bom import (
-    Bom,
-    drop_empty,
-    hex_digests,
-    list_tested_on,
-    list_trained_on,
-    name_dataset,
-    slug,
-)
+from glasslog_lab.formats.bom import Bom, drop_empty, hex_digests, list_tested_on, list_trained_on, name_dataset, slug
 from glasslog_lab.formats.dsse import dump_json
 from glasslog_lab.formats.import_result import (
     DatasetFacts,

@@ -4,10 +4,8 @@ Every import yields an ``import-record`` with the original's digest, its verific
 evaluation attestations made from it. Model metadata only completes the attestation of a locally hashed model. An import
 never yields a release, which only its author can declare, or a training run, which needs commitments.
 
-Select the parameters, metrics and environment values of an imported run that may be published (M14).
-
 The log is permanent, and run metadata often contains tokens, host names, people's names or private paths. So only
-allowlisted names, and metrics named with common words, are published; the rest are only counted.
+allowlisted names, and metrics named with common words, are published; the rest are only counted (M14).
 """
 
 from __future__ import annotations
@@ -24,9 +22,9 @@ from glasslog.limits import SUBJECTS_MAX
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.field_types import STATEMENT, Commitment, File, Resource
 from glasslog.predicates.import_record import ImportedRun, ImportRecord
 from glasslog.predicates.model import Model
-from glasslog.predicates.values import STATEMENT, Commitment, File, Resource
 from glasslog.statement import Statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.import_result import (
@@ -150,7 +148,7 @@ def make_attestations(
     Args:
         imported: The parsed document.
         measured: The attestation of the locally hashed model, whose unset fields are filled from the document.
-        publish: The allowlist of run metadata, as for ``select``.
+        publish: The allowlist of run metadata, as for ``apply_allowlist``.
         is_same: Treat the document as describing that model even if nothing links them.
 
     Raises:

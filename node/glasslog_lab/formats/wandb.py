@@ -2,11 +2,6 @@
 
 An offline run leaves only ``run-ID.wandb``, a LevelDB-style log of protobuf records. Only the fields for its
 configuration, summary and environment are decoded, by field number.
-
-The log of a W&B run, ``run-ID.wandb``: all that an offline run leaves of its configuration and its results (M14).
-
-It is a file of records as LevelDB writes logs, each a message in Protocol Buffers. Only the members that say what was
-configured and what came out are read, by their numbers, and the rest is passed over.
 """
 
 from __future__ import annotations

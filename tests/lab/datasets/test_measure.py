@@ -333,8 +333,8 @@ def test_declared_digests_are_checked_and_junk_is_kept_as_unverified(data: Path)
     assert measured.croissant is not None
     said, notes = read_croissant_facts(measured.croissant)
     assert said == {"name": "rows", "derivedFrom": [{"uri": "https://example.org/older"}]}
-    assert any("the licence 'https://example.org/terms' is none that SPDX lists" in note for note in notes)
-    assert any("is no sha256 digest" in note for note in notes)
+    assert any("the licence 'https://example.org/terms' is not on the SPDX list" in note for note in notes)
+    assert any("is not a valid sha256 digest" in note for note in notes)
 
 
 @pytest.mark.parametrize("algorithm", ["sha256", "md5"])
@@ -350,14 +350,14 @@ def test_declared_digest_of_other_bytes_is_refused(data: Path, algorithm: str) -
 @pytest.mark.parametrize(
     ("distribution", "more", "code", "fact"),
     [
-        ([file_object("/etc/passwd")], {}, "IMPORT-11", "not below the description's folder"),
-        ([file_object("file:///etc/passwd")], {}, "IMPORT-11", "not below the description's folder"),
-        ([file_object("a/../../b")], {}, "IMPORT-11", "not below the description's folder"),
+        ([file_object("/etc/passwd")], {}, "IMPORT-11", "outside the description's folder"),
+        ([file_object("file:///etc/passwd")], {}, "IMPORT-11", "outside the description's folder"),
+        ([file_object("a/../../b")], {}, "IMPORT-11", "outside the description's folder"),
         (
             [{"@type": "cr:FileSet", "@id": "x", "includes": "../*"}],
             {},
             "IMPORT-11",
-            "not below the description's folder",
+            "outside the description's folder",
         ),
         (
             [
@@ -369,7 +369,7 @@ def test_declared_digest_of_other_bytes_is_refused(data: Path, algorithm: str) -
             "contains itself",
         ),
         ([{**file_object("a"), "containedIn": {"@id": "a"}}], {}, "IMPORT-15", "contains itself"),
-        ([file_object("a"), file_object("a")], {}, "IMPORT-12", "one identifier"),
+        ([file_object("a"), file_object("a")], {}, "IMPORT-12", "the same identifier"),
         ([{"@type": "cr:Odd", "@id": "a"}], {}, "IMPORT-05", "neither a FileObject nor a FileSet"),
         ([{"@type": "cr:FileObject"}], {}, "IMPORT-05", "neither @id nor name"),
         ([file_object("a")], {"@type": "sc:Person"}, "IMPORT-05", "is JSON-LD of type"),
