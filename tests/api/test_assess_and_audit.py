@@ -23,9 +23,9 @@ from glasslog_lab.weights.attestation import make_model, make_model_attestation
 from glasslog_lab.weights.measure import measure
 from support.audit_ledger import LAB, write_tiles_folder
 from support.claims_ledger import Step, Story, root
+from support.command_line import run_command
 from support.hub_server import Hub, serve_hub
 from support.weights_files import make_given, make_safetensors
-from surface.outputs import run_command
 
 TUNED = root("tuned").hex()
 COMMIT = "1f" * 20

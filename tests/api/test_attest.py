@@ -17,9 +17,9 @@ from glasslog_api.attest.dataset import attest_dataset, index_dataset
 from glasslog_api.attest.model import attest_model
 from glasslog_host.errors import OperatingError
 from glasslog_lab.locations import resolve
+from support.command_line import run_command
 from support.hub_server import Hub, serve_hub
 from support.weights_files import make_given, make_safetensors, tensors_of
-from surface.outputs import run_command
 
 BASE = {"a.weight": make_given("F32", (4, 3)), "b.weight": make_given("F32", (5,), 2)}
 TUNED = BASE | {"b.weight": make_given("F32", (5,), 3)}

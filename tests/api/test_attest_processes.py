@@ -16,10 +16,10 @@ from glasslog_api.audit_log import audit
 from glasslog_api.verify.model import verify
 from glasslog_api.verify.result import VerificationError
 from glasslog_host.errors import OperatingError
+from support.command_line import run_command
 from support.running_testnet import run_testnet
 from support.s3_server import S3Server, serve_s3
 from support.weights_files import make_given, make_safetensors
-from surface.outputs import run_command
 
 
 @pytest.fixture(autouse=True)

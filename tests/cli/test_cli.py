@@ -14,13 +14,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from typer.testing import CliRunner
 
 from glasslog.consensus.effects import PublishedNote
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.statement import decode_statement, to_json
 from glasslog_cli.__main__ import run
-from glasslog_cli.app import build_app
 from glasslog_cli.command_table import COMMANDS
 from glasslog_cli.output import EXIT_BROKEN, EXIT_BUG, EXIT_INTERRUPTED, EXIT_UNABLE, EXIT_UNREAD
 from glasslog_host.errors import StoreError
@@ -32,15 +30,7 @@ from glasslog_trials.testnet import new_testnet
 from node.api_world import TOKEN, Api, with_api
 from node.author_world import Office, until
 from node.store_world import statement
-
-COMMAND = [sys.executable, "-m", "glasslog_node"]
-
-
-def glasslog(*arguments: str, stdin: str = "", **environment: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [*COMMAND, *arguments], capture_output=True, text=True, timeout=60, check=False, input=stdin,
-        env={**os.environ, **environment},
-    )  # fmt: skip
+from support.command_line import COMMAND, invoke, run_cli, run_process
 
 
 @pytest.fixture(scope="module")
@@ -93,7 +83,7 @@ def test_offline_command_needs_the_base_package_only(arguments: list[str]) -> No
 
 @pytest.mark.parametrize("name", ["submit", "prove", "status", "backup"])
 def test_command_has_its_own_help(name: str) -> None:
-    result = CliRunner().invoke(build_app(), [name, "--help"])
+    result = invoke(name, "--help")
     assert result.exit_code == 0
     assert "--json" in result.output
 
@@ -204,18 +194,18 @@ def test_operating_fault_is_one_line(
 
 
 def test_operating_fault_is_one_line_from_a_shell(tmp_path: Path) -> None:
-    result = glasslog("status", "--config", str(tmp_path / "none.toml"))
+    result = run_process("status", "--config", str(tmp_path / "none.toml"))
     assert (result.returncode, result.stdout) == (2, "")
     assert (
-        result.stderr
-        == f"FILE-01 cannot read {tmp_path}/none.toml: no such file or directory. Next: pass the right configuration file with --node FILE\n"
+        result.stderr == f"FILE-01 cannot read {tmp_path}/none.toml: no such file or directory. "
+        "Next: pass the right configuration file with --node FILE\n"
     )
 
 
 def test_bad_configuration_prints_every_problem(tmp_path: Path) -> None:
     path = tmp_path / "config.toml"
     path.write_text('name = "A"\nnett = 1\n[http]\nbind = "x"\n')
-    result = glasslog("node", "run", "--config", str(path))
+    result = run_process("node", "run", "--config", str(path))
     assert result.returncode == 2
     lines = result.stderr.splitlines()
     assert [line.split(":")[0] for line in lines[:-1]] == [
@@ -234,7 +224,7 @@ def test_key_open_to_others_stops_the_node(testnet: testnets.Testnet) -> None:
     key = node.config.keys / "vote.key"
     key.chmod(0o644)
     try:
-        result = glasslog("node", "run", "--config", str(node.config_path))
+        result = run_process("node", "run", "--config", str(node.config_path))
     finally:
         key.chmod(0o600)
     assert (result.returncode, ended_by(result.stderr)) == (2, "KEY-02")
@@ -245,7 +235,7 @@ def test_key_open_to_others_stops_the_node(testnet: testnets.Testnet) -> None:
 
 
 def test_testnet_new_prints_one_object(tmp_path: Path) -> None:
-    result = glasslog("testnet", "new", str(tmp_path / "t"), "--labs", "2", "--json")
+    result = run_cli("testnet", "new", str(tmp_path / "t"), "--labs", "2", "--json")
     value = json.loads(result.stdout)
     assert result.returncode == 0
     assert [node["role"] for node in value["nodes"]].count("author") == 2
@@ -253,14 +243,14 @@ def test_testnet_new_prints_one_object(tmp_path: Path) -> None:
 
 
 def test_trust_show_says_quorum_names_and_fingerprints(testnet: testnets.Testnet, tmp_path: Path) -> None:
-    said = glasslog("trust", "show", str(testnet.policy_path))
+    said = run_cli("trust", "show", str(testnet.policy_path))
     assert "when 3 of these 4 validators have cosigned it" in said.stdout
-    value = json.loads(glasslog("trust", "show", str(testnet.policy_path), "--json").stdout)
+    value = json.loads(run_cli("trust", "show", str(testnet.policy_path), "--json").stdout)
     assert [each["jurisdiction"] for each in value["validators"]] == ["BR", "DE", "FR", "JP"]
     assert all(each["mldsa44"] in said.stdout for each in value["validators"])
     damaged = tmp_path / "policy"
     damaged.write_bytes(testnet.policy_path.read_bytes().replace(b"group bft 3", b"group bft 2"))
-    refused = glasslog("trust", "show", str(damaged))
+    refused = run_cli("trust", "show", str(damaged))
     assert (refused.returncode, refused.stdout) == (1, "")
     assert refused.stderr.startswith("POLICY-11 ")
 
@@ -268,9 +258,9 @@ def test_trust_show_says_quorum_names_and_fingerprints(testnet: testnets.Testnet
 def test_backup_copies_a_replica(testnet: testnets.Testnet, tmp_path: Path) -> None:
     node = testnet.validators[1]
     with Store.open(node.config.data, create=True, genesis=testnet.genesis.leaves):
-        result = glasslog("backup", str(tmp_path / "copy"), "--config", str(node.config_path), "--json")
+        result = run_process("backup", str(tmp_path / "copy"), "--config", str(node.config_path), "--json")
         assert json.loads(result.stdout) == {"backup": str(tmp_path / "copy"), "size": 6, "full": False}
-        again = glasslog("backup", str(tmp_path / "copy"), "--config", str(node.config_path))
+        again = run_process("backup", str(tmp_path / "copy"), "--config", str(node.config_path))
     assert (again.returncode, again.stderr.split()[0]) == (2, "STORE-10")
 
 
@@ -299,7 +289,7 @@ class Shell:
 
         extra = ["--url", self.address, "--token-file", str(self.token)]
         arguments = tuple(a for a in (*arguments, *(extra if arguments[0] != "status" else extra[:2])))
-        return await trio.to_thread.run_sync(lambda: glasslog(*arguments, stdin=stdin))
+        return await trio.to_thread.run_sync(lambda: run_cli(*arguments, stdin=stdin))
 
 
 def test_submit_wait_and_prove_go_from_file_to_bundle(office: Office, tmp_path: Path) -> None:
@@ -386,7 +376,7 @@ def test_testnet_up_runs_every_node_and_stops_them_all(tmp_path: Path) -> None:
         wait_until(lambda: any(line.count(" idle height ") == 5 for line in lines()), lines)
         config = str(made.labs[0].config_path)
         (tmp_path / "s.cbor").write_bytes(statement(1) + statement(2))
-        done = glasslog("submit", str(tmp_path / "s.cbor"), "--config", config, "--wait", "--json")
+        done = run_cli("submit", str(tmp_path / "s.cbor"), "--config", config, "--wait", "--json")
         assert json.loads(done.stdout)["state"] == "published", done.stderr
         process.send_signal(signal.SIGINT)
         assert process.wait(30) == 0
@@ -429,7 +419,7 @@ def test_public_reads_run_beside_the_node_s_store(testnet: testnets.Testnet, tmp
     config = node.folder / "public.toml"
     text = node.config_path.read_text()
     config.write_text(text.replace('token_file = "token"', f'public_bind = "unix:{socket}"'))
-    assert ended_by(glasslog("node", "serve-public", "--config", str(node.config_path)).stderr) == "HTTP-22"
+    assert ended_by(run_process("node", "serve-public", "--config", str(node.config_path)).stderr) == "HTTP-22"
     with Store.open(node.config.data, create=True, genesis=testnet.genesis.leaves) as store:
         store.commit([PublishedNote(5, b"a note\n")])
         process = subprocess.Popen(

@@ -10,9 +10,8 @@ import sys
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from hashlib import sha256
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
-from threading import Thread
 from typing import Any, TypeAlias
 
 import pytest
@@ -20,7 +19,6 @@ import trio
 import typer
 
 from glasslog.predicates.model import Model
-from glasslog_cli.__main__ import run
 from glasslog_cli.app import build_app
 from glasslog_cli.context_defaults import DEFAULTS, Default, find_decisions
 from glasslog_host import contexts
@@ -29,6 +27,8 @@ from glasslog_host.files import write_private
 from glasslog_trials.bench.synthetic_log import make_replica
 from glasslog_trials.demo import cli_driver
 from glasslog_trials.testnet import new_testnet
+from support.command_line import Outcome, run_cli
+from support.web_server import run_server
 from support.weights_files import make_given, make_safetensors
 from surface.commands import _walk
 
@@ -36,18 +36,7 @@ TOKEN = "t" * 43
 ATTEST = "attest model model.safetensors --no-cache"
 
 
-@dataclass(frozen=True)
-class Result:
-    status: int
-    out: str
-    err: str
-
-    @property
-    def json(self) -> Any:
-        return json.loads(self.out)
-
-
-Cli: TypeAlias = Callable[[str], Result]
+Cli: TypeAlias = Callable[[str], Outcome]
 
 
 @dataclass
@@ -79,11 +68,8 @@ def serve_stub() -> Iterator[StubNode]:
         def log_message(self, *_: object) -> None:
             """Keep standard error for the command."""
 
-    with HTTPServer(("127.0.0.1", 0), Handler) as server:
-        Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
-        node.url = f"http://127.0.0.1:{server.server_port}"
+    with run_server(Handler) as node.url:
         yield node
-        server.shutdown()
 
 
 node = pytest.fixture(serve_stub, name="node")
@@ -100,17 +86,12 @@ def ledger(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def cli(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Cli:
+def cli(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cli:
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
     monkeypatch.chdir(tmp_path)
     write_private(tmp_path / "token", TOKEN.encode())
     (tmp_path / "model.safetensors").write_bytes(make_safetensors({"a": make_given("F32", (2,))}))
-
-    def call(words: str) -> Result:
-        status = run(words.split())
-        return Result(status, *capsys.readouterr())
-
-    return call
+    return lambda words: run_cli(*words.split())
 
 
 def write_config(path: Path, bind: str) -> Path:
@@ -155,8 +136,8 @@ def test_help_names_the_options_that_have_a_default_and_reads_no_context(cli: Cl
     stored_file().parent.mkdir(parents=True)
     stored_file().write_text("damaged")
     shown = cli("log search --help")
-    assert (shown.status, "`glasslog context`: --log, --policy." in shown.out) == (0, True)
-    assert "glasslog context" not in cli("node restore --help").out
+    assert (shown.returncode, "`glasslog context`: --log, --policy." in shown.stdout) == (0, True)
+    assert "glasslog context" not in cli("node restore --help").stdout
 
 
 # --- storing --------------------------------------------------------------------------------------
@@ -164,7 +145,7 @@ def test_help_names_the_options_that_have_a_default_and_reads_no_context(cli: Cl
 
 def test_add_use_list_and_remove(cli: Cli, ledger: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(ledger / "replica")
-    assert cli("context add lab --node ../net/lab-1.example/config.toml --policy ../net/policy").status == 0
+    assert cli("context add lab --node ../net/lab-1.example/config.toml --policy ../net/policy").returncode == 0
     assert cli("context add mirror --log . --json").json["current"] is False
     lab, mirror = cli("context list --json").json["contexts"]
     assert lab == {
@@ -173,17 +154,17 @@ def test_add_use_list_and_remove(cli: Cli, ledger: Path, monkeypatch: pytest.Mon
     }  # fmt: skip
     assert mirror["log"] == str(ledger / "replica")
     assert cli("context show --json").json["log"]["value"].startswith("http://127.0.0.1:")
-    assert cli("context use mirror").status == 0
-    assert re.search(r"^\* +mirror ", cli("context list").out, re.MULTILINE)
+    assert cli("context use mirror").returncode == 0
+    assert re.search(r"^\* +mirror ", cli("context list").stdout, re.MULTILINE)
     assert cli("context remove mirror --json").json == {"removed": "mirror", "current": None}
     assert contexts.resolve_node() is None, "no other context takes its place"
-    assert cli("context use mirror").err.startswith("CONTEXT-03 there is no context 'mirror'; the contexts are lab")
+    assert cli("context use mirror").stderr.startswith("CONTEXT-03 there is no context 'mirror'; the contexts are lab")
 
 
 def test_an_existing_context_changes_only_with_replace(cli: Cli, node: StubNode) -> None:
-    assert [cli(f"context add lab --node {node.url}").status for _ in range(2)] == [0, 0]
-    assert cli(f"context add lab --log {node.url}").err.startswith("CONTEXT-04")
-    assert cli(f"context add lab --log {node.url} --replace").status == 0
+    assert [cli(f"context add lab --node {node.url}").returncode for _ in range(2)] == [0, 0]
+    assert cli(f"context add lab --log {node.url}").stderr.startswith("CONTEXT-04")
+    assert cli(f"context add lab --log {node.url} --replace").returncode == 0
     assert (contexts.resolve_node(), contexts.resolve_log()) == (None, Setting(node.url, "context lab"))
     assert node.requests == []
 
@@ -213,8 +194,8 @@ def test_an_existing_context_changes_only_with_replace(cli: Cli, node: StubNode)
 def test_bad_settings_are_refused(cli: Cli, ledger: Path, node: StubNode, words: str, code: str) -> None:
     credentials = node.url.replace("//", "//user:hunter2@")
     refused = cli("context add " + words.format(ledger=ledger, url=node.url, credentials=credentials))
-    assert (refused.status, refused.err.split()[0]) == (2, code)
-    assert "hunter2" not in refused.err
+    assert (refused.returncode, refused.stderr.split()[0]) == (2, code)
+    assert "hunter2" not in refused.stderr
     assert not stored_file().exists()
 
 
@@ -236,11 +217,11 @@ def test_a_damaged_file_is_reported_and_kept(cli: Cli, ledger: Path, text: str, 
     stored_file().write_text(text)
     for words in ("list", f"context add lab --policy {ledger}/policy"):
         refused = cli(words)
-        assert (refused.status, str(stored_file()) in refused.err) == (2, True)
-        assert re.match(cause, refused.err)
+        assert (refused.returncode, str(stored_file()) in refused.stderr) == (2, True)
+        assert re.match(cause, refused.stderr)
     assert stored_file().read_text() == text
-    assert cli(f"list --in {ledger}/replica --policy {ledger}/policy").status == 0, "it is not read unless needed"
-    assert cli(f"{ATTEST} -o a.json").status == 0
+    assert cli(f"list --in {ledger}/replica --policy {ledger}/policy").returncode == 0, "it is not read unless needed"
+    assert cli(f"{ATTEST} -o a.json").returncode == 0
 
 
 def test_concurrent_adds_lose_nothing(cli: Cli) -> None:
@@ -269,7 +250,7 @@ def test_the_working_directory_supplies_nothing(cli: Cli, ledger: Path, monkeypa
     monkeypatch.setenv("XDG_CONFIG_HOME", "config")
     monkeypatch.setenv("HOME", ".")
     assert contexts.resolve_policy() is None
-    assert cli(f"context add lab --policy {ledger}/policy").err.startswith("CONTEXT-06")
+    assert cli(f"context add lab --policy {ledger}/policy").stderr.startswith("CONTEXT-06")
 
 
 # --- using ----------------------------------------------------------------------------------------
@@ -289,11 +270,11 @@ def test_the_working_directory_supplies_nothing(cli: Cli, ledger: Path, monkeypa
 )
 def test_verdicts_need_no_options_and_name_the_policy(cli: Cli, ledger: Path, words: str) -> None:
     cli(f"context add lab --log {ledger}/replica --policy {ledger}/policy")
-    assert cli("mirror export copy --site").status == 0
+    assert cli("mirror export copy --site").returncode == 0
     if words == "mirror check":
         cli(f"context add lab --log copy --policy {ledger}/policy --replace")
     words, digest = words.format(ledger=ledger), sha256((ledger / "policy").read_bytes()).hexdigest()
-    assert f"Trust policy: {ledger}/policy (from context lab, sha256 {digest[:12]})" in cli(words).out
+    assert f"Trust policy: {ledger}/policy (from context lab, sha256 {digest[:12]})" in cli(words).stdout
     used = {"path": f"{ledger}/policy", "source": "context lab", "sha256": digest}
     assert cli(f"{words} --json").json["trust_policy"] == used
 
@@ -311,7 +292,7 @@ def test_precedence_is_option_environment_context(cli: Cli, ledger: Path, monkey
     monkeypatch.setenv("GLASSLOG_CONTEXT", "second")
     assert find_policy() == ("b", "context second")
     monkeypatch.setenv("GLASSLOG_CONTEXT", "third")
-    assert "'third', which GLASSLOG_CONTEXT names" in cli("list").err
+    assert "'third', which GLASSLOG_CONTEXT names" in cli("list").stderr
     monkeypatch.setenv("GLASSLOG_CONTEXT", "none")
     assert find_policy(f"--in {ledger}/replica") is None
     monkeypatch.delenv("GLASSLOG_CONTEXT")
@@ -321,27 +302,27 @@ def test_precedence_is_option_environment_context(cli: Cli, ledger: Path, monkey
 
 
 def test_without_a_context_required_options_are_missing(cli: Cli) -> None:
-    assert "Missing option '--log'." in cli("find " + "00" * 32).err
-    assert "Missing argument" in cli("audit").err
-    assert cli("status").err.startswith("CLIENT-03 name one node")
+    assert "Missing option '--log'." in cli("find " + "00" * 32).stderr
+    assert "Missing option '--log'." in cli("audit").stderr
+    assert cli("status").stderr.startswith("CLIENT-03 name one node")
 
 
 def test_a_failure_says_which_defaults_were_used(cli: Cli, ledger: Path) -> None:
     cli(f"context add lab --policy {ledger}/net/policy")
     failed = cli(f"list --in {ledger}/replica")
-    assert failed.status != 0
-    assert failed.err.splitlines()[0] == f"Using policy {ledger}/net/policy from context lab"
+    assert failed.returncode != 0
+    assert failed.stderr.splitlines()[0] == f"Using policy {ledger}/net/policy from context lab"
 
 
 def test_a_node_on_a_socket_is_read_through_its_replica(cli: Cli, ledger: Path) -> None:
     cli(f"context add lab --node {write_config(ledger / 'socket.toml', 'unix:node.sock')} --policy {ledger}/policy")
     assert cli("list --json").json["origin_confirmed"] is True
-    assert "cannot be read through a socket" in cli("context add bare --node unix:node.sock").err
+    assert "cannot be read through a socket" in cli("context add bare --node unix:node.sock").stderr
 
 
 def test_prove_uses_the_log_if_there_is_no_node(cli: Cli, ledger: Path) -> None:
     cli(f"context add lab --log {ledger}/replica")
-    assert cli("prove 10 -o bundle").status == 0
+    assert cli("prove 10 -o bundle").returncode == 0
 
 
 @pytest.mark.parametrize(
@@ -351,16 +332,16 @@ def test_a_context_chooses_no_target_of_a_destructive_command(cli: Cli, ledger: 
     without = cli(words)
     cli(f"context add lab --node {ledger}/net/lab-1.example/config.toml")
     assert cli(words) == without
-    assert without.status == 2
+    assert without.returncode == 2
 
 
 def test_a_context_never_makes_attest_submit_but_submit_uses_it(cli: Cli, node: StubNode) -> None:
     cli(f"context add lab --node {write_config(Path('node.toml'), node.url)}")
     assert cli(ATTEST).json["predicateType"] == Model.type_uri()
-    assert cli(f"{ATTEST} --wait").err.startswith("EMIT-02")
-    step = cli(f"{ATTEST} -o a.json").out.splitlines()[-1]
+    assert cli(f"{ATTEST} --wait").stderr.startswith("EMIT-02")
+    step = cli(f"{ATTEST} -o a.json").stdout.splitlines()[-1]
     assert (step, node.submissions) == ("Next: glasslog log submit a.json --wait", [])
-    assert cli("submit a.json").status == 0
+    assert cli("submit a.json").returncode == 0
     assert node.submissions == [f"Bearer {TOKEN}"]
 
 
@@ -371,9 +352,9 @@ def test_a_token_goes_only_to_the_contexts_node(
     assert TOKEN not in stored_file().read_text()
     cli(f"{ATTEST} -o a.json")
     for url in (node.url, other_node.url):
-        assert cli(f"submit a.json --url {url}").status == cli(f"{ATTEST} --node {url}").status == 0
+        assert cli(f"submit a.json --url {url}").returncode == cli(f"{ATTEST} --node {url}").returncode == 0
         monkeypatch.setenv("GLASSLOG_NODE", url)
-        assert cli("submit a.json").status == cli(ATTEST).status == 0
+        assert cli("submit a.json").returncode == cli(ATTEST).returncode == 0
         monkeypatch.delenv("GLASSLOG_NODE")
     assert node.submissions == [f"Bearer {TOKEN}"] * 4
     assert other_node.submissions == [None] * 4
@@ -407,10 +388,10 @@ def test_attest_says_when_the_environment_made_it_submit(
     cli: Cli, node: StubNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("GLASSLOG_SPOOL", "spool")
-    assert "queued for submission in spool, because GLASSLOG_SPOOL is set" in cli(ATTEST).err
+    assert "queued for submission in spool, because GLASSLOG_SPOOL is set" in cli(ATTEST).stderr
     monkeypatch.delenv("GLASSLOG_SPOOL")
     monkeypatch.setenv("GLASSLOG_NODE", node.url)
     implicit, explicit = cli(ATTEST), cli(f"{ATTEST} --node {node.url}")
-    assert f"submitted to the permanent log through {node.url}, because GLASSLOG_NODE is set" in implicit.err
-    assert "GLASSLOG_NODE" not in explicit.err + cli(f"{ATTEST} --show-public").err
-    assert (implicit.status, implicit.out, len(node.submissions)) == (0, explicit.out, 2)
+    assert f"submitted to the permanent log through {node.url}, because GLASSLOG_NODE is set" in implicit.stderr
+    assert "GLASSLOG_NODE" not in explicit.stderr + cli(f"{ATTEST} --show-public").stderr
+    assert (implicit.returncode, implicit.stdout, len(node.submissions)) == (0, explicit.stdout, 2)

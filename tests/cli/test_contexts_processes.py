@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 import json
-import shlex
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TypeAlias
 
 import pytest
 
-from glasslog_cli.__main__ import run
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder.digests import content_root
+from support.command_line import run_command
 from support.running_testnet import run_testnet
 
 Cli: TypeAlias = Callable[[str], tuple[str, list[str]]]
@@ -26,14 +25,13 @@ def config(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 
 @pytest.fixture
-def cli(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Cli:
+def cli(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cli:
     """Run a command that has to succeed; return its standard output and its warnings."""
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
     monkeypatch.chdir(tmp_path)
 
     def call(words: str) -> tuple[str, list[str]]:
-        status = run(shlex.split(words))
-        out, err = capsys.readouterr()
+        status, out, err = run_command(words)
         assert status == 0, err
         return out, [line for line in err.splitlines() if line.startswith("warning: ")]
 

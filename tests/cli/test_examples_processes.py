@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 import json
 import os
 import random
@@ -14,22 +13,22 @@ import subprocess
 import sys
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, redirect_stderr, redirect_stdout
+from contextlib import ExitStack
 from hashlib import sha256
 from pathlib import Path
 from threading import Event
 
 import pytest
 
-from glasslog_cli.__main__ import run
 from glasslog_cli.app import load_command
 from glasslog_cli.command_table import build_tree
 from glasslog_cli.help_format import read_examples
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_trials.testnet import load_testnet
+from support.command_line import COMMAND, run_cli
 from support.fingerprint_models import make_model, save
 from support.independent_witness import Witness, make_handler
-from support.running_testnet import COMMAND, has_settled, wait_until
+from support.running_testnet import has_settled, wait_until
 from support.web_server import run_server
 
 PARSED_ONLY = {
@@ -88,15 +87,14 @@ class Scenario:
     def type(self, line: str) -> str:
         arguments, target = self.expand(line)
         assert not re.search(r"\$|https://|hf://", shlex.join(arguments)), "only loopback is contacted"
-        with redirect_stdout(io.StringIO()) as out, redirect_stderr(io.StringIO()) as err:
-            status = run(arguments)
+        status, out, err = run_cli(*arguments)
         expected = STATUSES.get(" ".join(arguments[:2]), 0)
-        assert status == expected, f"{line}\n{out.getvalue()}{err.getvalue()}"
+        assert status == expected, f"{line}\n{out}{err}"
         if target is not None:
             Path(target).parent.mkdir(parents=True, exist_ok=True)
-            Path(target).write_text(out.getvalue())
-        self.output = out.getvalue() + err.getvalue()
-        return out.getvalue()
+            Path(target).write_text(out)
+        self.output = out + err
+        return out
 
     def start(self, arguments: Sequence[str]) -> subprocess.Popen[bytes]:
         process = subprocess.Popen([*COMMAND, *arguments], stdout=subprocess.DEVNULL)

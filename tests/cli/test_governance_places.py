@@ -30,7 +30,7 @@ from glasslog_host.passphrases import KdfParams
 from glasslog_host.pkcs11_keys import Token
 from glasslog_host.pkcs11_uri import TokenUri
 from glasslog_host.reconfiguration_file import load_change, write_change
-from surface.outputs import run_command
+from support.command_line import run_command
 
 MODULES = [Path("/usr/lib/softhsm/libsofthsm2.so"), Path("/usr/lib64/pkcs11/libsofthsm2.so")]
 MODULE = next((path for path in MODULES if path.exists()), MODULES[0])

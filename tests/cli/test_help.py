@@ -5,26 +5,22 @@ from __future__ import annotations
 import json
 import os
 import re
-import shlex
 import shutil
 import subprocess
 import sys
-from collections.abc import Callable
 from pathlib import Path
-from typing import TypeAlias
 
 import pytest
 
-from glasslog_cli.__main__ import run
 from glasslog_cli.app import load_command
 from glasslog_cli.command_table import ALIASES, SUPERSEDED, build_tree
 from glasslog_cli.completion import list_candidates
 from glasslog_cli.help_format import list_spellings, read_examples
 from glasslog_cli.help_topics import VARIABLES
 from glasslog_trials.bench.synthetic_log import make_replica
+from support.command_line import run_command
 from support.paths import ROOT
 
-Cli: TypeAlias = Callable[[str], tuple[int, str, str]]
 ENTRIES = build_tree().list_descendants()
 LEAVES = [entry for entry in ENTRIES if entry.target]
 WITHOUT_JSON = {
@@ -35,14 +31,9 @@ WITHOUT_JSON = {
 }
 
 
-@pytest.fixture
-def cli(capsys: pytest.CaptureFixture[str]) -> Cli:
-    return lambda line: (run(shlex.split(line)), *capsys.readouterr())
-
-
-def test_every_help_fits_and_begins_with_an_example(cli: Cli) -> None:
+def test_every_help_fits_and_begins_with_an_example() -> None:
     for entry in [build_tree(), *ENTRIES]:
-        status, shown, _ = cli(f"{entry.name} -h")
+        status, shown, _ = run_command(f"{entry.name} -h")
         assert status == 0, entry.name
         assert shown.split("\n\n")[1].startswith("Examples:\n  # "), entry.name
         assert [line for line in shown.splitlines() if len(line) > 100] == []
@@ -71,32 +62,37 @@ def test_every_parameter_is_explained_and_every_result_is_available_as_json() ->
     assert lacking == set[str]().union(*WITHOUT_JSON.values())
 
 
-def test_top_level_help_has_sections_and_hides_old_spellings(cli: Cli) -> None:
-    shown = cli("--help")[1]
+def test_top_level_help_has_sections_and_hides_old_spellings() -> None:
+    shown = run_command("--help")[1]
     headings = ["Examples", "Get started", "Publish", "Verify", "Investigate", "Operate", "More", "Options"]
     assert re.findall(r"^(\w[\w ]*):$", shown, re.MULTILINE) == headings
     assert not {*ALIASES, *SUPERSEDED} & {*re.findall(r"^  (\S+)  ", shown, re.MULTILINE)}
-    assert cli("help") == (0, shown, "")
-    assert cli("-V") == cli("--version")
+    assert run_command("help") == (0, shown, "")
+    assert run_command("-V") == run_command("--version")
 
 
-def test_help_marks_required_options_and_groups_long_lists(cli: Cli) -> None:
-    shown = " ".join(cli("log prove -h")[1].split())
+def test_help_marks_required_options_and_groups_long_lists() -> None:
+    shown = " ".join(run_command("log prove -h")[1].split())
     assert re.search(r"-o, --output PATH [^\[]*\[required\]", shown)
-    assert "[required without a context]" in " ".join(cli("audit -h")[1].split())
-    blocks = cli("attest dataset -h")[1].split("\n\n")
+    assert "[required without a context]" in " ".join(run_command("audit -h")[1].split())
+    blocks = run_command("attest dataset -h")[1].split("\n\n")
     assert max(len(re.findall(r"^  -", block, re.MULTILINE)) for block in blocks) <= 15
 
 
-def test_help_command_takes_a_command_in_either_spelling(cli: Cli) -> None:
-    expected = cli("log mirror sync --help")
+def test_help_command_takes_a_command_in_either_spelling() -> None:
+    expected = run_command("log mirror sync --help")
     assert "Usage: glasslog log mirror sync [OPTIONS] " in expected[1]
-    assert cli("help log mirror sync") == cli("help mirror sync") == cli("mirror sync -h") == expected
-    assert cli("help nothing")[0] == 2
+    assert (
+        run_command("help log mirror sync")
+        == run_command("help mirror sync")
+        == run_command("mirror sync -h")
+        == expected
+    )
+    assert run_command("help nothing")[0] == 2
 
 
-def test_help_topics(cli: Cli) -> None:
-    assert {*json.loads(cli("help exit-codes --json")[1])["exit_codes"]} == {
+def test_help_topics() -> None:
+    assert {*json.loads(run_command("help exit-codes --json")[1])["exit_codes"]} == {
         "0",
         "1",
         "2",
@@ -106,9 +102,9 @@ def test_help_topics(cli: Cli) -> None:
         "130",
         "141",
     }
-    assert cli("help errors FILE-01") == cli("errors FILE-01")
+    assert run_command("help errors FILE-01") == run_command("errors FILE-01")
     for topic in ("exit-codes", "environment", "errors"):
-        assert max(map(len, cli(f"help {topic}")[1].splitlines())) <= 100
+        assert max(map(len, run_command(f"help {topic}")[1].splitlines())) <= 100
     source = "".join(path.read_text() for path in ROOT.glob("node/glasslog_*/**/*.py") if path.stem != "help_topics")
     internal = {"GLASSLOG_RECORD", "GLASSLOG_RECORD_NOTES", "GLASSLOG_RECORD_PATH"}  # from `record` to its child
     used = set(re.findall(r'"(GLASSLOG_[A-Z_]+)"', source)) - internal
@@ -125,12 +121,12 @@ def test_help_topics(cli: Cli) -> None:
         ("coin", "'glasslog watermark'"),
     ],
 )
-def test_typo_gets_a_suggestion(cli: Cli, typed: str, suggested: str) -> None:
-    status, _, error = cli(typed)
+def test_typo_gets_a_suggestion(typed: str, suggested: str) -> None:
+    status, _, error = run_command(typed)
     assert (status, f"Did you mean {suggested}" in error) == (2, True), error
 
 
-def test_old_and_new_options_give_the_same_result(cli: Cli, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_old_and_new_options_give_the_same_result(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     make_replica(tmp_path, 10)
     monkeypatch.chdir(tmp_path)
     for old, new in (
@@ -139,11 +135,11 @@ def test_old_and_new_options_give_the_same_result(cli: Cli, tmp_path: Path, monk
         ("trust update policy replica -o next", "log policy update --policy policy replica -o next"),
         ("trust update policy replica -o next", "log policy update policy --log replica -o next"),
     ):
-        assert cli(f"{old} --json") == cli(f"{new} --json")
-        assert cli(new)[0] == 0
-    assert cli("audit --log replica --policy policy")[0] == 0
+        assert run_command(f"{old} --json") == run_command(f"{new} --json")
+        assert run_command(new)[0] == 0
+    assert run_command("audit --log replica --policy policy")[0] == 0
     for old, node in (("--url", "unix:none"), ("--config", "none.toml")):
-        assert cli(f"status {old} {node}") == cli(f"node status --node {node}")
+        assert run_command(f"status {old} {node}") == run_command(f"node status --node {node}")
 
 
 @pytest.mark.parametrize(
@@ -155,8 +151,8 @@ def test_old_and_new_options_give_the_same_result(cli: Cli, tmp_path: Path, monk
         ("node backup copy --node unix:a", "its configuration file, not an address"),
     ],
 )
-def test_misused_node_or_log_is_a_usage_error(cli: Cli, line: str, message: str) -> None:
-    status, _, error = cli(line)
+def test_misused_node_or_log_is_a_usage_error(line: str, message: str) -> None:
+    status, _, error = run_command(line)
     assert (status, message in error) == (2, True), error
 
 

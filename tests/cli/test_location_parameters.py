@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 import typer
 
-from glasslog_cli.__main__ import run
 from glasslog_cli.app import build_app
 from glasslog_cli.options import DATASET_LOCATION_HELP, LOCATION_HELP
 from glasslog_lab.locations import resolve
 from glasslog_lab.weights.measure import measure
+from support.command_line import run_cli
 from support.fingerprint_models import make_model, save
 from support.hub_server import Hub, serve_hub
 from surface.commands import _walk
@@ -86,19 +86,16 @@ def stored(request: pytest.FixtureRequest, hub: Hub) -> Iterator[dict[str, str]]
     memory.store.clear()
 
 
-def output(command: str, capsys: pytest.CaptureFixture[str], status: int = 0) -> str:
-    found = run(command.split())
-    out, err = capsys.readouterr()
+def output(command: str, status: int = 0) -> str:
+    found, out, err = run_cli(*command.split())
     assert found == status, err
     return err if status else out
 
 
-def test_commands_give_the_same_output_from_every_location(
-    stored: dict[str, str], capsys: pytest.CaptureFixture[str]
-) -> None:
-    output("attest dataset data --source synthetic --plain --overlap --one-in 1 -o data.json", capsys)
+def test_commands_give_the_same_output_from_every_location(stored: dict[str, str]) -> None:
+    output("attest dataset data --source synthetic --plain --overlap --one-in 1 -o data.json")
     [index] = Path().glob("data.records.overlap*")
-    output("export oms model --new-key key -o model.sig", capsys)
+    output("export oms model --new-key key -o model.sig")
     evaluation = "attest evaluation --metric loss --value 1 --dataset data.json --harness harness"
     evaluation += " --assurance-level self-reported"
     for command in (
@@ -109,20 +106,18 @@ def test_commands_give_the_same_output_from_every_location(
         "prove-record data.records {data}/rows.jsonl --as json --json",
         "verify-record record.proof {data}/rows.jsonl --as json --statement data.json --json",
     ):
-        assert output(command.format(**stored), capsys) == output(command.format(model="model", data="data"), capsys)
-    [subject] = json.loads(output(f"{evaluation} --subject {stored['model']}", capsys))["subject"]
+        assert output(command.format(**stored)) == output(command.format(model="model", data="data"))
+    [subject] = json.loads(output(f"{evaluation} --subject {stored['model']}"))["subject"]
     assert list(subject["digest"].values()) == [(measure("model").content_root or b"").hex()]
-    assert output(f"{evaluation} --subject {stored['data']}", capsys, status=2).startswith("ATTEST-02")
+    assert output(f"{evaluation} --subject {stored['data']}", status=2).startswith("ATTEST-02")
 
 
-def test_signature_made_at_a_location_covers_the_local_folder(
-    stored: dict[str, str], capsys: pytest.CaptureFixture[str]
-) -> None:
-    output(f"export oms {stored['model']} --new-key key --shards 100000 -o model.sig", capsys)
-    output("import model.sig --key key.pub --folder model", capsys)
-    assert "IMPORT-13" in output(f"import model.sig --key key.pub --folder {stored['data']}", capsys, status=2)
+def test_signature_made_at_a_location_covers_the_local_folder(stored: dict[str, str]) -> None:
+    output(f"export oms {stored['model']} --new-key key --shards 100000 -o model.sig")
+    output("import model.sig --key key.pub --folder model")
+    assert "IMPORT-13" in output(f"import model.sig --key key.pub --folder {stored['data']}", status=2)
     config = Path("model/config.json").read_bytes()
     pointer = f"version https://git-lfs.github.com/spec/v1\noid sha256:{sha256(config).hexdigest()}\nsize 2\n"
     Path("pointer").write_text(pointer)
-    output(f"import pointer --folder {stored['model']}", capsys)
-    assert "IMPORT-13" in output(f"import pointer --folder {stored['data']}", capsys, status=2)
+    output(f"import pointer --folder {stored['model']}")
+    assert "IMPORT-13" in output(f"import pointer --folder {stored['data']}", status=2)

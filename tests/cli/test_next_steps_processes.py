@@ -15,8 +15,8 @@ from glasslog_trials import testnet as testnets
 from glasslog_trials.digits.perceptron import Perceptron
 from glasslog_trials.digits.weights_file import write_tensors
 from support.audit_ledger import make_statement
+from support.command_line import run_command
 from support.running_testnet import run_testnet
-from surface.outputs import run_command
 
 LAB, INSTITUTE = "'a net/lab-1.example/config.toml'", "'a net/institute-de.example/config.toml'"
 DATA = "'a net/institute-de.example/data'"

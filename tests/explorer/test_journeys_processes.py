@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import os
 import re
 import shlex
 import subprocess
-import sys
 import time
 import zipfile
 from collections.abc import Iterator
@@ -17,6 +15,7 @@ from urllib.request import urlopen
 import pytest
 
 from explorer.browser import Reader
+from support.command_line import run_process
 from support.paths import ROOT
 from support.readmes import blocks
 
@@ -27,15 +26,7 @@ def glasslog(command: str, folder: Path) -> str:
     """Run a command as the page shows it."""
     program, *words = shlex.split(command)
     assert program == "glasslog"
-    wide = {**os.environ, "COLUMNS": "120"}  # as the README quotes it
-    done = subprocess.run(
-        [sys.executable, "-m", "glasslog_cli", *words],
-        cwd=folder,
-        env=wide,
-        capture_output=True,
-        text=True,
-        check=False,
-    )
+    done = run_process(*words, cwd=folder, env={"COLUMNS": "120"}, timeout=600)  # as wide as the README quotes it
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
 

@@ -14,7 +14,6 @@ import pytest
 from explorer.attested_log import COPIES, LISTED, list_files, make_indexed_world, state
 from explorer.mirrors import write_mirror
 from glasslog.policy import write_addresses
-from glasslog_cli.__main__ import run
 from glasslog_explorer.page import find_network, make_page
 from glasslog_explorer.search_index import IndexState
 from glasslog_host.log_folder import LogFolder
@@ -23,19 +22,15 @@ from glasslog_reader.mirror.sync import sync_mirror
 from glasslog_reader.sources.static_tiles import TilesFolder
 from reader.mirror.test_sync import Site as Served
 from support.audit_ledger import LAB, World, flip, make_validator, make_world
+from support.command_line import run_cli
 from support.stored_ledger import write_store
 
-Glasslog = Callable[..., tuple[int, str]]
 SHARD = "index/4096/0/17"
 
 
-@pytest.fixture
-def glasslog(capsys: pytest.CaptureFixture[str]) -> Glasslog:
-    def call(*words: object) -> tuple[int, str]:
-        status = run([str(word) for word in words])
-        return status, "".join(capsys.readouterr())
-
-    return call
+def glasslog(*words: object) -> tuple[int, str]:
+    status, out, err = run_cli(*words)
+    return status, out + err
 
 
 def mirror(world: World, folder: Path, wish: SiteOptions | None = None) -> Path:
@@ -51,7 +46,7 @@ def page_of(world: World, epoch: int = 1) -> bytes:
     return make_page(policy, world.membership.genesis_hash, world.founded.origin, COPIES)
 
 
-def check(glasslog: Glasslog, *words: object) -> tuple[int, list[str]]:
+def check(*words: object) -> tuple[int, list[str]]:
     status, said = glasslog("mirror", "check", *words, "--json")
     return status, [f"{fault['code']} {fault['fact']}" for fault in json.loads(said)["faults"]]
 
@@ -73,7 +68,7 @@ def site(made: Path, tmp_path: Path) -> Path:
     return Path(shutil.copytree(made, tmp_path / "site"))
 
 
-def test_sites_that_are_made_apart_are_equal(glasslog: Glasslog, world: World, made: Path, tmp_path: Path) -> None:
+def test_sites_that_are_made_apart_are_equal(world: World, made: Path, tmp_path: Path) -> None:
     (tmp_path / "copies").write_text("\r\n".join(reversed(LISTED.splitlines())))
     store, site = write_store(tmp_path / "data", world), tmp_path / "site"
     status, said = glasslog("mirror", "export", site, "--from", store, "--copies", tmp_path / "copies")
@@ -109,7 +104,7 @@ def test_site_stays_one_with_its_copies_and_follows_a_change(tmp_path: Path) -> 
     assert network.copies == ()
 
 
-def test_policy_that_is_trusted_stays_and_the_check_says_that_it_is_old(glasslog: Glasslog, tmp_path: Path) -> None:
+def test_policy_that_is_trusted_stays_and_the_check_says_that_it_is_old(tmp_path: Path) -> None:
     world = World(speak=True, governs=True)
     world.add_height(world.make_blocks(LAB, (2,)))
     world.publish()
@@ -122,7 +117,7 @@ def test_policy_that_is_trusted_stays_and_the_check_says_that_it_is_old(glasslog
     assert check(glasslog, site) == (2, ["SITE-04 policy is for epoch 1, but the log is in epoch 2"])
 
 
-def test_users_own_files_are_left_alone(glasslog: Glasslog, tmp_path: Path) -> None:
+def test_users_own_files_are_left_alone(tmp_path: Path) -> None:
     world, source, site = make_world(), tmp_path / "source", tmp_path / "site"
     write_mirror(world, source)
     own = write_addresses(world.policy, {"institute-0.example": "https://a.example"}).format()
@@ -157,7 +152,7 @@ def test_site_is_written_after_the_checkpoint_and_completed_by_the_next_run(
     assert list_files(mirror(world, tmp_path, SiteOptions())) == list_files(made)
 
 
-def test_no_index_is_made_of_a_bundle_that_was_damaged_on_the_disk(glasslog: Glasslog, made: Path, site: Path) -> None:
+def test_no_index_is_made_of_a_bundle_that_was_damaged_on_the_disk(made: Path, site: Path) -> None:
     shutil.rmtree(site / "index")
     bundle = site / "tile/entries/005"
     bundle.write_bytes(flip(bundle.read_bytes(), 100))
@@ -167,7 +162,7 @@ def test_no_index_is_made_of_a_bundle_that_was_damaged_on_the_disk(glasslog: Gla
     assert not (site / "index/head").exists()
 
 
-def test_sound_site_is_checked_at_an_address(glasslog: Glasslog, world: World, made: Path, tmp_path: Path) -> None:
+def test_sound_site_is_checked_at_an_address(world: World, made: Path, tmp_path: Path) -> None:
     (tmp_path / "policy").write_bytes(world.policy.format())
     (tmp_path / "other").write_bytes(World(7).policy.format())
     served = Served(made)
@@ -209,7 +204,7 @@ def swap_policy(data: bytes) -> bytes:
     ],
 )
 def test_check_names_the_file(
-    glasslog: Glasslog, site: Path, path: str, alter: Callable[[bytes], bytes] | None, status: int, says: str
+    site: Path, path: str, alter: Callable[[bytes], bytes] | None, status: int, says: str
 ) -> None:
     if alter is None:
         (site / path).unlink()
@@ -219,9 +214,7 @@ def test_check_names_the_file(
     assert (found, fault[: len(says)]) == (status, says)
 
 
-def test_check_tells_other_copies_and_takes_another_page_that_a_quorum_stated(
-    glasslog: Glasslog, site: Path, tmp_path: Path
-) -> None:
+def test_check_tells_other_copies_and_takes_another_page_that_a_quorum_stated(site: Path, tmp_path: Path) -> None:
     world = make_indexed_world()
     other = page_of(world) + b"<!-- of another release -->"
     state(world, range(2), page_of(world))
@@ -233,7 +226,7 @@ def test_check_tells_other_copies_and_takes_another_page_that_a_quorum_stated(
     assert check(glasslog, site, "--copies", tmp_path / "copies") == (3, [fault])
 
 
-def test_validator_that_stated_a_false_index_is_named(glasslog: Glasslog, site: Path, tmp_path: Path) -> None:
+def test_validator_that_stated_a_false_index_is_named(site: Path, tmp_path: Path) -> None:
     world = make_indexed_world()
     state(world, range(2), page_of(world))
     at = len(world.leaves)

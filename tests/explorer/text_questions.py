@@ -2,23 +2,20 @@
 
 from __future__ import annotations
 
-import io
 import json
 from collections.abc import Mapping
-from contextlib import redirect_stderr, redirect_stdout
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from glasslog.statement import encode_statement, from_json
-from glasslog_cli.__main__ import run
+from support.command_line import run_cli
 
 
 def command(*words: object) -> tuple[int, str]:
     """Run ``glasslog``; return its status and what it printed, or refused with."""
-    with redirect_stdout(io.StringIO()) as out, redirect_stderr(io.StringIO()) as errors:
-        status = run([str(word) for word in words])
-    return status, out.getvalue() or errors.getvalue()
+    status, out, errors = run_cli(*words)
+    return status, out or errors
 
 
 def given(text: str | bytes | None) -> object:

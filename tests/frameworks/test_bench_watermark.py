@@ -8,9 +8,8 @@ from pathlib import Path
 
 import numpy as np
 import pytest
-from typer.testing import CliRunner
 
-from glasslog_cli.app import build_app
+from support.command_line import invoke
 from support.paths import SPECS
 
 torch = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
@@ -51,7 +50,7 @@ def test_a_trial_runs_through_and_a_second_run_adds_nothing(
         monkeypatch.setattr(module, name, value)
     path = tmp_path / "results.json"
     words = ["bench", "coins", "--texts", str(texts), "-o", str(path)]
-    shown = CliRunner().invoke(build_app(), words, catch_exceptions=False).stdout
+    shown = invoke(*words, catch_exceptions=False).stdout
     results = json.loads(path.read_text())
     assert len(results["students"]) == 4 + 2 * len(students.EVASIONS)
     for row in results["students"]:
@@ -61,7 +60,7 @@ def test_a_trial_runs_through_and_a_second_run_adds_nothing(
     assert "50 wrong keys, 2 students, innocent: z by its text has mean" in shown
 
     before = path.read_bytes()
-    said = CliRunner().invoke(build_app(), [*words, "--json"], catch_exceptions=False).stdout
+    said = invoke(*words, "--json", catch_exceptions=False).stdout
     assert json.loads(said)["students"] == results["students"]
     assert path.read_bytes() == before
 

@@ -9,11 +9,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from typer.testing import CliRunner, Result
+from typer.testing import Result
 
 from glasslog_api.attest.attestation_lookup import read_statements
-from glasslog_cli.app import build_app
 from support.audit_ledger import LAB, World, write_tiles_folder
+from support.command_line import invoke
 
 pytest.importorskip("transformers", reason="transformers is not installed: `deploy/run frameworks` has it")
 
@@ -33,7 +33,7 @@ model.save_pretrained(sys.argv[1])
 
 
 def glasslog(*words: object, status: int = 0) -> Result:
-    done = CliRunner().invoke(build_app(), list(map(str, words)))
+    done = invoke(*words)
     assert done.exit_code == status, (done.output, done.exception)
     return done
 

@@ -10,16 +10,16 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from typer.testing import CliRunner, Result
+from typer.testing import Result
 
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.detection.grading import recompute_grade
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.statement import from_json
-from glasslog_cli.app import build_app
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.watermark.huggingface import WatermarkProcessor
 from support.bigram_models import SIZE, WORDS, draw_chances, save_model
+from support.command_line import invoke
 from support.watermark_ledger import OWNER, Trial
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
@@ -70,16 +70,12 @@ def serve(folder: Path, name: str, *, coins: bool = False, **settings: Any) -> N
     save_model(folder / f"{name}-student", [[one / sum(row) for one in row] for row in counts])
 
 
-def glasslog(*words: object) -> Result:
-    return CliRunner().invoke(build_app(), [*map(str, words)])
-
-
 def look(folder: Path, name: str, suspect: str, *more: object, others: bool = True) -> Result:
     models = {"model": "own", "reference": "base", "suspect": suspect}
     words: list[object] = ["coins", "draws", folder / f"{name}-group.jsonl"]
     words += ["--others", folder / f"{name}-others.jsonl"] if others else []
     words += [word for option, model in models.items() for word in (f"--{option}", folder / model)]
-    return glasslog(*words, *more)
+    return invoke(*words, *more)
 
 
 def read_value(done: Result) -> Mapping[str, Any]:
@@ -109,10 +105,10 @@ def test_the_log_tells_whether_these_are_the_answers_of_the_day(folder: Path, tm
     for rows in ("".join(parts), parts[0]):
         served.write_text(rows)
         facts, stated = tmp_path / "day.json", tmp_path / "usage.json"
-        assert glasslog("coins", "day", served, "--date", "2027-01-31", "-o", facts).exit_code == 0
+        assert invoke("coins", "day", served, "--date", "2027-01-31", "-o", facts).exit_code == 0
         subject, agreement = f"teacher=sha256:{'ab' * 32}", f"sha256:{'cd' * 32}"
         words = "--facts", facts, "--subject", subject, "--agreement", agreement, "-o", stated
-        assert glasslog("attest", "usage", *words).exit_code == 0
+        assert invoke("attest", "usage", *words).exit_code == 0
         bundles.append(trial.say(OWNER, from_json(stated.read_bytes())))
     bundles.append(trial.state_model())
     trial.world.publish()

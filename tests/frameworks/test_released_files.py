@@ -13,16 +13,15 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from typer.testing import CliRunner, Result
 
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.statement import from_json
-from glasslog_cli.app import build_app
 from glasslog_lab.derivation.model_linking import Weights, redo
 from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.recorder.tensor_lists import states_folder
 from glasslog_lab.weights.measure import measure
+from support.command_line import invoke
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")
@@ -73,13 +72,9 @@ def trained(tmp_path_factory: pytest.TempPathFactory) -> Trained:
     return train(tmp_path_factory.mktemp("run"), make_model())
 
 
-def glasslog(*words: object) -> Result:
-    return CliRunner().invoke(build_app(), list(map(str, words)))
-
-
 def attest(path: Path, run: Path, *words: object) -> tuple[str, Model]:
     """What is said of a file, and its statement."""
-    done = glasslog("attest", "model", path, "--run", run, "--no-cache", "--json", *words)
+    done = invoke("attest", "model", path, "--run", run, "--no-cache", "--json", *words)
     assert done.exit_code == 0, (done.output, done.exception)
     told = json.loads(done.stdout)
     return told["origin"]["line"], Model.read(from_json(json.dumps(told["statements"][0]["statement"])))
@@ -118,9 +113,9 @@ def test_best_checkpoint_of_mid_run(trained: Trained, tmp_path: Path) -> None:
     line, said = attest(tmp_path / "best", trained.journal, "--step-proof", tmp_path / "proof")
     assert "after step 2 of 4" in line
     assert said.recorded[0].step == 2
-    assert glasslog("attest", "run", trained.journal, "-o", tmp_path / "run.jsonl").exit_code == 0
+    assert invoke("attest", "run", trained.journal, "-o", tmp_path / "run.jsonl").exit_code == 0
     words = ("--statement", tmp_path / "run.jsonl", "--model", tmp_path / "best")
-    done = glasslog("verify-step", tmp_path / "proof", *words)
+    done = invoke("verify-step", tmp_path / "proof", *words)
     assert done.exit_code == 0, (done.output, done.exception)
 
 
@@ -129,7 +124,7 @@ def test_cast(trained: Trained, tmp_path: Path, dtype: str) -> None:
     trained.model.save_pretrained(tmp_path / "trained")
     cast = deepcopy(trained.model).to(getattr(torch, dtype))
     cast.save_pretrained(tmp_path / "cast")
-    alone = glasslog("attest", "model", tmp_path / "cast", "--run", trained.journal, "--no-cache")
+    alone = invoke("attest", "model", tmp_path / "cast", "--run", trained.journal, "--no-cache")
     assert alone.exit_code == (dtype == "float16"), "only float16 needs the trained file"
     line, said = attest(tmp_path / "cast", trained.journal, "--made-from", tmp_path / "trained")
     assert "checked bit for bit" in line
@@ -139,7 +134,7 @@ def test_cast(trained: Trained, tmp_path: Path, dtype: str) -> None:
         first[0, 0] = torch.nextafter(first[0, 0], torch.tensor(9, dtype=first.dtype))
     cast.save_pretrained(tmp_path / "near")
     words = ("--made-from", tmp_path / "trained", "--no-cache")
-    refused = glasslog("attest", "model", tmp_path / "near", "--run", trained.journal, *words)
+    refused = invoke("attest", "model", tmp_path / "near", "--run", trained.journal, *words)
     assert str(refused.exception).startswith("MODEL-08 'model.embed_tokens.weight' of ")
 
 
@@ -156,7 +151,7 @@ def test_adapter_and_its_merge(tmp_path: Path, dtype: str, has_lists: bool) -> N
         shutil.rmtree(states_folder(run.journal))
     make_model(seed=1).save_pretrained(tmp_path / "other")
     words: tuple[object, ...] = ("--run", run.journal, "--no-cache", "--made-from", tmp_path / "other")
-    assert glasslog("attest", "model", tmp_path / "adapter", *words).exit_code == 1
+    assert invoke("attest", "model", tmp_path / "adapter", *words).exit_code == 1
     line, said = attest(tmp_path / "adapter", run.journal, "--made-from", tmp_path / "base")
     assert "at its end, after step 4 of 4" in line
     assert operations(said) == [("adapter", "exact"), ("tied", "exact")]
@@ -170,7 +165,7 @@ def test_adapter_and_its_merge(tmp_path: Path, dtype: str, has_lists: bool) -> N
     merged, *files = (Weights(tmp_path / name, measure(tmp_path / name)) for name in ("merged", "base", "adapter"))
     assert said.derivation == redo((tmp_path / "recipe").read_bytes(), merged, files)
     assert said.recorded[0].step == STEPS
-    refused = glasslog("attest", "model", tmp_path / "base", "--run", run.journal, "--no-cache", *words)
+    refused = invoke("attest", "model", tmp_path / "base", "--run", run.journal, "--no-cache", *words)
     assert "is not the merge of the adapter" in str(refused.exception)
 
 
@@ -185,7 +180,7 @@ def test_averages(trained: Trained, tmp_path: Path) -> None:
     _, said = attest(tmp_path / "average", trained.journal, *words)
     assert operations(said) == [("tied", "exact"), ("average", "rounding")]
     assert [one.step for one in said.recorded] == [2, 3, 4]
-    refused = glasslog("attest", "model", tmp_path / "average", "--run", trained.journal, "--no-cache", *words[:4])
+    refused = invoke("attest", "model", tmp_path / "average", "--run", trained.journal, "--no-cache", *words[:4])
     assert "is not the average" in str(refused.exception)
 
 
@@ -264,13 +259,13 @@ def test_weights_that_two_ranks_had_in_parts(tmp_path: Path, gathered: bool) -> 
         assert "at its end, after step 1 of 1" in line
         assert operations(said) == []
         return
-    found = glasslog("attest", "model", tmp_path / "whole.pt", "--run", tmp_path / "run", "--no-cache")
+    found = invoke("attest", "model", tmp_path / "whole.pt", "--run", tmp_path / "run", "--no-cache")
     assert found.exit_code == 1
     assert "has no record of its weights at its end (sharded over several processes" in found.stderr
 
 
 def test_another_training_of_the_same_model_is_none(trained: Trained, tmp_path: Path) -> None:
     make_model(seed=1).save_pretrained(tmp_path / "other")
-    done = glasslog("attest", "model", tmp_path / "other", "--run", trained.journal, "--no-cache")
+    done = invoke("attest", "model", tmp_path / "other", "--run", trained.journal, "--no-cache")
     assert (done.exit_code, done.stdout) == (1, "")
     assert done.stderr.startswith("MODEL-06 ")

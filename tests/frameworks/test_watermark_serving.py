@@ -18,14 +18,13 @@ from types import ModuleType, SimpleNamespace
 from typing import Any
 
 import pytest
-from typer.testing import CliRunner
 
 from glasslog.detection.watermark.g_value_scoring import apply_tournament, correlate, derive_g_values
 from glasslog.detection.watermark.score_table import make_table
-from glasslog_cli.app import build_app
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.token_eligibility import SequenceState
 from glasslog_lab.watermark.huggingface import WatermarkProcessor
+from support.command_line import invoke
 from support.paths import SPECS
 from support.web_server import run_server
 
@@ -367,7 +366,7 @@ def write_tasks(folder: Path) -> None:
 def test_quality_of_a_loaded_model(folder: Path) -> None:
     write_tasks(folder)
     words = ["coins", "quality", "coins.key", "model", "tasks.jsonl", "--rounds", "2", "--length", "20", "--json"]
-    done = CliRunner().invoke(build_app(), words)
+    done = invoke(*words)
     assert done.exit_code == 0, (done.output, done.exception)
     told = json.loads(done.stdout)
     assert (told["tasks"], told["rounds"], told["underKey"]) == (6, 2, True)
@@ -413,8 +412,8 @@ def test_quality_of_a_served_model(folder: Path, monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(Server, "serves", serves)
     with run_server(Server) as address:
         words = ["coins", "quality", "coins.key", address, "tasks.jsonl", "--rounds", "2", "--interface-token", "token"]
-        assert "--tokenizer" in str(CliRunner().invoke(build_app(), words).exception)
-        done = CliRunner().invoke(build_app(), [*words, "--tokenizer", "model"])
+        assert "--tokenizer" in str(invoke(*words).exception)
+        done = invoke(*words, "--tokenizer", "model")
     assert done.exit_code == (0 if serves else 3), (done.output, done.exception)
     assert ("coins.key stays as it is" in done.stdout) is not serves
     assert (ServingKey.read(folder / "coins.key").quality is not None) is serves
@@ -426,12 +425,12 @@ def test_quality_needs_outputs_without_the_watermark(folder: Path, monkeypatch: 
     monkeypatch.setattr(Server, "switches", False)
     with run_server(Server) as address:
         words = ["coins", "quality", "coins.key", address, "tasks.jsonl", "--rounds", "2", "--interface-token", "token"]
-        done = CliRunner().invoke(build_app(), [*words, "--tokenizer", "model"])
+        done = invoke(*words, "--tokenizer", "model")
     assert "GLASSLOG_COINS_TRUST_REQUESTS=1" in str(done.exception)
     assert ServingKey.read(folder / "coins.key").quality is None
 
 
 def test_draws_needs_the_model() -> None:
-    done = CliRunner().invoke(build_app(), ["coins", "draws", "a.jsonl", "--reference", "a", "--suspect", "b"])
+    done = invoke("coins", "draws", "a.jsonl", "--reference", "a", "--suspect", "b")
     assert done.exit_code == 2
     assert "Missing option '--model'" in done.output

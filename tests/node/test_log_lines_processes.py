@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 import sys
 import time
 from contextlib import AsyncExitStack
@@ -19,8 +18,9 @@ from glasslog_host.keys import read_token
 from glasslog_trials import testnet as testnets
 from glasslog_trials.bench.synthetic_log import StatementMaker
 from glasslog_trials.testnet_runner import open_client
+from support.command_line import run_cli
 from support.independent_policy import holds
-from support.running_testnet import COMMAND, run_testnet
+from support.running_testnet import run_testnet
 
 CHECKPOINTS = 100
 RATE = 100.0  # statements a second
@@ -93,8 +93,8 @@ async def collect(network: testnets.Testnet, rate: float | None) -> list[Watch]:
 def sync_and_judge(network: testnets.Testnet, node: testnets.TestnetNode, folder: Path, keys: list[str]) -> list[bool]:
     """Mirror one node's log; return which log keys, each alone, find their line there."""
     address = f"http://{node.config.http.bind}"
-    command = [*COMMAND, "mirror", "sync", address, str(folder), "--policy", str(network.policy_path)]
-    subprocess.run(command, check=True, capture_output=True, timeout=60)
+    done = run_cli("mirror", "sync", address, folder, "--policy", network.policy_path)
+    assert done.returncode == 0, done.stderr
     note = (folder / "checkpoint").read_bytes()
     return [holds(key, note) for key in keys]
 

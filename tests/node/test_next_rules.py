@@ -17,7 +17,7 @@ from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
 from node.test_epochs import end_epoch
 from node.test_runtime import PATIENCE, leaves, publish, running
-from surface.outputs import run_command
+from support.command_line import run_command
 
 pytestmark = pytest.mark.trio
 

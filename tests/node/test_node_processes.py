@@ -18,7 +18,8 @@ import trio
 from glasslog_store.rollback_guard import default_guard_path
 from glasslog_trials import testnet as testnets
 from glasslog_trials.testnet_runner import Fleet, open_client, open_fleet
-from support.running_testnet import COMMAND, declared, has_settled, wait_until
+from support.command_line import COMMAND
+from support.running_testnet import declared, has_settled, wait_until
 
 
 @pytest.fixture(scope="module")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -11,13 +10,14 @@ import pytest
 
 from glasslog_reader.light import LightClient
 from glasslog_trials import testnet as testnets
-from support.running_testnet import COMMAND, run_testnet
+from support.command_line import run_cli
+from support.running_testnet import run_testnet
 from support.weights_files import make_given, make_safetensors
 
 
 def ask(*arguments: object, status: int = 0) -> dict[str, Any]:
     """Return the JSON object that a command prints."""
-    done = subprocess.run([*COMMAND, *map(str, arguments)], capture_output=True, text=True, timeout=90, check=False)
+    done = run_cli(*arguments)
     assert done.returncode == status, done.stderr
     value: dict[str, Any] = json.loads(done.stdout)
     return value

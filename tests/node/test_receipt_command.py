@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -16,7 +15,6 @@ import trio
 from glasslog.consensus.effects import PublishedNote
 from glasslog.scitt.receipt_keys import Es256Signer, format_keyring
 from glasslog.scitt.transparent_statement import TransparentStatement
-from glasslog_cli.__main__ import run
 from glasslog_cli.node import receipt
 from glasslog_host.errors import RequestError
 from glasslog_node.api.app import public_app
@@ -27,6 +25,7 @@ from glasslog_store.ledger import Ledger
 from glasslog_store.published_log import PublishedLog
 from node.author_world import Office, until
 from node.scitt_world import signed_statement, start
+from support.command_line import run_cli
 from support.small_log import ORIGIN, make_policy, seed
 
 SIGNERS = [Es256Signer(seed("receipt", number)) for number in range(5)]
@@ -105,11 +104,10 @@ def town(tmp_path: Path) -> Iterator[Town]:
     made.liar.close()
 
 
-def verify(capsys: pytest.CaptureFixture[str], path: Path, policy: Path, *options: object) -> tuple[int, Any]:
+def verify(path: Path, policy: Path, *options: object) -> tuple[int, Any]:
     """Return the status of ``glasslog verify``, and what it prints."""
-    capsys.readouterr()
-    status = run(["verify", str(path), "--policy", str(policy), *map(str, options), "--json"])
-    return status, json.loads(capsys.readouterr().out)
+    done = run_cli("verify", path, "--policy", policy, *options, "--json")
+    return done.returncode, done.json
 
 
 def test_validators_at_different_sizes_are_asked_for_one(town: Town, capsys: pytest.CaptureFixture[str]) -> None:
@@ -123,12 +121,12 @@ def test_validators_at_different_sizes_are_asked_for_one(town: Town, capsys: pyt
     printed = capsys.readouterr().out
     assert "institute-0, institute-1, institute-2, institute-3: 4 of 4 validators, 3 needed" in printed
     assert f"size {size}." in printed
-    status, value = verify(capsys, output, town.folder / "policy")
+    status, value = verify(output, town.folder / "policy")
     assert (status, value["size"], value["issuer"]) == (0, size, "https://lab.example")
     whole = TransparentStatement.parse(output.read_bytes())
     assert whole.leaf == LEAF
     output.write_bytes(TransparentStatement(LEAF, whole.receipts[:2] * 2).encode())
-    assert verify(capsys, output, town.folder / "policy")[0] == 1
+    assert verify(output, town.folder / "policy")[0] == 1
 
 
 @pytest.mark.parametrize("first", [0, 3])
@@ -168,12 +166,12 @@ def test_entry_that_cannot_carry_receipts_is_counted_and_not_written(town: Town)
     assert not town.ask("1", *three, output=None).exists()
 
 
-def test_files_that_an_auditor_does_not_have_are_named(town: Town, capsys: pytest.CaptureFixture[str]) -> None:
+def test_files_that_an_auditor_does_not_have_are_named(town: Town) -> None:
     path = town.folder / "s.cose"
     path.write_bytes(LEAF)
     (town.folder / "receipt-keys").rename(town.folder / "mine")
-    status, value = verify(capsys, path, town.folder / "policy")
+    status, value = verify(path, town.folder / "policy")
     assert (status, value["code"]) == (2, "FILE-01")
     assert "receipt-keys: no such file" in value["fact"]
-    status, value = verify(capsys, path, town.folder / "policy", "--keys", town.folder / "mine")
+    status, value = verify(path, town.folder / "policy", "--keys", town.folder / "mine")
     assert (status, value["code"]) == (1, "RECEIPT-06")

@@ -19,8 +19,8 @@ from glasslog_api.assess_model import read_claims
 from glasslog_reader.auditing.auditor import open_auditor
 from support.audit_ledger import LAB, OTHER_LAB, World, make_author, write_tiles_folder
 from support.claims_ledger import Said, Step, Story, model, names, root, subject
+from support.command_line import run_command
 from support.graded_findings import EXAMINER, OF_WEIGHTS, graded
-from surface.outputs import run_command
 
 ORDER = "The log shows who attested these weights first, not who made them."
 LOG = "--log log --policy policy"

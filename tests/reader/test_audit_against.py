@@ -3,13 +3,7 @@
 from __future__ import annotations
 
 import json
-import os
-import subprocess
-import sys
-import threading
 from collections.abc import Iterator
-from functools import partial
-from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -22,10 +16,10 @@ from glasslog.identity import verify_ed25519
 from glasslog.merkle import hash_leaf
 from glasslog.tlog_proof import TlogProof
 from support.audit_ledger import World, write_tiles_folder
+from support.command_line import run_cli
 from support.forked_ledger import Branch, make_branches
 from support.stored_ledger import write_store
-
-COMMAND = [sys.executable, "-m", "glasslog_node", "audit"]
+from support.web_server import serve_folder
 
 
 def show(text: str) -> None:
@@ -33,15 +27,8 @@ def show(text: str) -> None:
     print(text, flush=True)  # noqa: T201 - a test's report
 
 
-def glasslog_audit(*arguments: object) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [*COMMAND, *map(str, arguments)], capture_output=True, text=True, timeout=120, check=False,
-        env={**os.environ, "PYTHONIOENCODING": "utf-8"},
-    )  # fmt: skip
-
-
 def judge(*arguments: object) -> tuple[int, dict[str, Any]]:
-    result = glasslog_audit(*arguments, "--json")
+    result = run_cli("audit", *arguments, "--json")
     assert len(result.stdout.splitlines()) == 1, result.stderr
     return result.returncode, json.loads(result.stdout)
 
@@ -86,7 +73,7 @@ def test_audit_detects_two_quorum_checkpoints_and_names_the_culprits(network: Ne
     """f = 1 of n = 4 is exceeded: two keys signed both. Each replica alone is intact; together they are not."""
     for replica in (network.first, network.second):
         assert judge(replica, "--policy", network.policy)[0] == 0
-    result = glasslog_audit(network.first, "--policy", network.policy, "--against", network.second)
+    result = run_cli("audit", network.first, "--policy", network.policy, "--against", network.second)
     show(f"\n$ glasslog audit paris --policy policy --against lyon   (status {result.returncode})\n{result.stdout}")
     assert result.returncode == 1, result.stderr
     lines = result.stdout.splitlines()
@@ -97,7 +84,7 @@ def test_audit_detects_two_quorum_checkpoints_and_names_the_culprits(network: Ne
     for name in ("institute-0.example", "institute-3.example"):
         assert not any(line.startswith("  culprit") and name in line for line in lines)
     assert "2 signed both; two quorums share at least 2 (f + 1)" in result.stdout
-    assert "a stolen key signs as well" in result.stdout
+    assert "they may have been stolen" in result.stdout
 
 
 def test_json_names_key_and_both_signed_lines(network: Network) -> None:
@@ -143,19 +130,11 @@ def test_exported_evidence_convicts_by_itself(network: Network, tmp_path: Path) 
 # --- every kind of other -----------------------------------------------------------------------------------
 
 
-class QuietHandler(SimpleHTTPRequestHandler):
-    def log_message(self, format: str, *arguments: Any) -> None:  # noqa: A002 - the base class's name
-        """Say nothing."""
-
-
 @pytest.fixture
 def url(network: Network, tmp_path: Path) -> Iterator[str]:
     write_tiles_folder(network.other, tmp_path)
-    server = ThreadingHTTPServer(("127.0.0.1", 0), partial(QuietHandler, directory=str(tmp_path)))
-    threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
-    yield f"http://127.0.0.1:{server.server_port}"
-    server.shutdown()
-    server.server_close()
+    with serve_folder(tmp_path) as address:
+        yield address
 
 
 def test_address_of_a_mirror_is_compared(network: Network, url: str) -> None:
@@ -219,9 +198,9 @@ def test_replica_and_its_later_self_are_intact(tmp_path: Path) -> None:
 
 def test_larger_note_alone_is_undecided_and_says_so(network: Network) -> None:
     path = network.write("larger.note", network.other.note or b"")
-    result = glasslog_audit(network.first, "--policy", network.policy, "--against", path)
+    result = run_cli("audit", network.first, "--policy", network.policy, "--against", path)
     assert result.returncode == 3
-    assert result.stdout.startswith("UNABLE to say whether this is the only history")
+    assert result.stdout.startswith("UNDETERMINED: a comparison could not rule out a split view")
     assert "undecided: no given copy has the log" in result.stdout
 
 
@@ -258,7 +237,7 @@ def test_audit_since_an_earlier_note_says_what_is_new(network: Network) -> None:
     assert status == 0
     assert value["since"] == {"size": len(earlier.leaves), "heights": 2, "entries": {"lab-1.example": 84}}
     assert [one["relation"] for one in value["comparisons"]] == ["prefix"]
-    text = glasslog_audit(network.first, "--policy", network.policy, "--since", old).stdout
+    text = run_cli("audit", network.first, "--policy", network.policy, "--since", old).stdout
     assert f"  since        size {len(earlier.leaves)}: 2 heights, 84 of lab-1.example" in text
 
 

@@ -13,9 +13,9 @@ from xml.etree import ElementTree as ET
 import pytest
 from prov.model import ProvDocument
 
-from glasslog_cli.__main__ import run
 from support.audit_ledger import write_tiles_folder
 from support.claims_ledger import Step, Story, root
+from support.command_line import run_cli
 from support.graded_findings import EXAMINER, OF_WEIGHTS, graded, make_case
 from support.reports import report_story
 
@@ -41,10 +41,9 @@ def place(case: Story, tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def ask(place: Path, capsys: pytest.CaptureFixture[str]) -> Ask:
+def ask(place: Path) -> Ask:
     def ask(*words: str) -> str:
-        run([*words, "--in", str(place / "log"), "--policy", str(place / "policy")])
-        printed = capsys.readouterr().out
+        printed = run_cli(*words, "--in", place / "log", "--policy", place / "policy").stdout
         assert not ACCUSING.search(printed)
         return printed
 

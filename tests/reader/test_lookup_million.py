@@ -10,8 +10,9 @@ import pytest
 
 from glasslog_lab.recorder import Memory, Recorder
 from support.audit_ledger import LAB
+from support.command_line import COMMAND
 from support.long_log import bury, read_statements, serve_folder
-from support.running_testnet import COMMAND, run_testnet
+from support.running_testnet import run_testnet
 from support.weights_files import Given, make_safetensors
 
 SEGMENTS = 300

@@ -16,7 +16,8 @@ from glasslog_host.node_address import ConfiguredNode
 from glasslog_reader.lookup import open_lookup
 from glasslog_trials import testnet as testnets
 from support.audit_ledger import make_statement
-from support.running_testnet import COMMAND, run_testnet, wait_until
+from support.command_line import COMMAND
+from support.running_testnet import run_testnet, wait_until
 
 DIGESTS = [sha256(f"subject {number}".encode()).digest() for number in (300, SMALL + 99)]
 

@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from typer.testing import CliRunner
 
 from glasslog.entry import LeafKind, leaf_kind, number_entry
 from glasslog.statement import Statement, encode_statement
@@ -15,13 +14,14 @@ from glasslog_api.attest.attestation_lookup import read_statements
 from glasslog_cli.app import build_app
 from glasslog_lab.recorder import Memory, Recorder
 from support.audit_ledger import LAB, World, write_tiles_folder
+from support.command_line import invoke
 from support.weights_files import Given, make_safetensors
 
 APP = build_app()
 
 
 def glasslog(*words: object) -> str:
-    done = CliRunner().invoke(APP, [str(one) for one in words], catch_exceptions=False)
+    done = invoke(*words, app=APP, catch_exceptions=False)
     assert done.exit_code in (0, 1), done.output  # 1: what is asked is answered, and a rule fails
     return done.stdout
 

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from support.audit_ledger import LAB, World, write_tiles_folder
+from support.command_line import run_cli
 from support.paths import TESTS
 
 SCRIPT = TESTS / "support/verify_tlog_proof.py"
@@ -31,8 +32,8 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Path:
     (folder / "log").mkdir()
     write_tiles_folder(world, folder / "log")
     (folder / "policy").write_bytes(world.policy.format())
-    done = run(
-        "-m", "glasslog_node", "prove", INDEX, "--in", folder / "log", "--format", "tlog-proof",
+    done = run_cli(
+        "prove", INDEX, "--in", folder / "log", "--format", "tlog-proof",
         "-o", folder / "proof", "--leaf", folder / "leaf",
     )  # fmt: skip
     assert done.returncode == 0, done.stderr

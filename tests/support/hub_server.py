@@ -13,14 +13,15 @@ import re
 from collections.abc import Generator
 from dataclasses import dataclass, field
 from hashlib import sha1
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from importlib import import_module
 from pathlib import Path
-from threading import Thread
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
 import pytest
+
+from support.web_server import run_server
 
 _API = re.compile(r"/api/(?:models/)?(?P<repository>.+?)(?:/(?P<what>revision|tree)/(?P<revision>[^/]+))?")
 _FILE = re.compile(r"/(?P<repository>.+?)/resolve/(?P<revision>[^/]+)/(?P<name>.+)")
@@ -106,16 +107,10 @@ def serve_hub(cache: Path) -> Generator[Hub]:
     with pytest.MonkeyPatch.context() as patch:
         hub = Hub(cache, patch)
         handler = type("Handler", (_Handler,), {"hub": hub})
-        with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
-            thread = Thread(target=server.serve_forever, args=(0.01,), daemon=True)
-            thread.start()
+        with run_server(handler) as address:
             patch.setenv("NO_PROXY", "127.0.0.1")
             hub.configure(
-                HF_ENDPOINT=f"http://127.0.0.1:{server.server_port}", HF_HUB_CACHE=str(cache), HF_HUB_OFFLINE=False,
+                HF_ENDPOINT=address, HF_HUB_CACHE=str(cache), HF_HUB_OFFLINE=False,
                 HF_HUB_DISABLE_IMPLICIT_TOKEN=True, HF_HUB_DISABLE_TELEMETRY=True, HF_HUB_DISABLE_XET=True,
             )  # fmt: skip
-            try:
-                yield hub
-            finally:
-                server.shutdown()
-                thread.join()
+            yield hub

@@ -9,17 +9,15 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from typer.testing import CliRunner
-
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, Commitment
 from glasslog.predicates.watermark import Beacon
 from glasslog.statement import Statement, from_json
-from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import write_private
 from support.audit_ledger import LAB, OTHER_LAB, World
+from support.command_line import invoke
 
 EXAMINER = "Institute for Audits"
 _SYLLABLES = [first + second for first in "bdfgklmnprst" for second in ("a", "e", "i", "o", "u", "en", "or")]
@@ -45,7 +43,7 @@ def write_rows(path: Path, texts: list[str]) -> Path:
 
 def run(*words: object, code: str | None = None) -> Any:
     """Run a command; return what it prints, as JSON where it is some, or the error that it ends in."""
-    result = CliRunner().invoke(build_app(), [str(word) for word in words])
+    result = invoke(*words)
     if code is not None:
         assert isinstance(result.exception, OperatingError), (result.output, result.exception)
         assert result.exception.code == code, result.exception

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import signal
 import subprocess
-import sys
 import time
 from collections import Counter
 from collections.abc import Callable, Generator
@@ -15,8 +14,7 @@ from glasslog.timestamps import read_clock_declarer
 from glasslog_host.errors import StoreError
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
-
-COMMAND = [sys.executable, "-m", "glasslog_node"]
+from support.command_line import COMMAND
 
 
 @contextmanager

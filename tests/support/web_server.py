@@ -1,12 +1,14 @@
-"""A web server on this machine that answers as a test tells it: what stands between a reader and an honest copy."""
+"""Loopback web servers for tests: with scripted replies, with a folder's files, or with any handler."""
 
 from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Generator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass, field
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from functools import partial
+from http.server import BaseHTTPRequestHandler, SimpleHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 PAGE = b"<!doctype html><title>Sign in to continue</title><p>Your institute asks who you are."
 
@@ -53,7 +55,7 @@ def serve(script: Script) -> Generator[tuple[str, list[str]]]:
 
 
 @contextmanager
-def run_server(handler: type[BaseHTTPRequestHandler]) -> Generator[str]:
+def run_server(handler: Callable[..., BaseHTTPRequestHandler]) -> Generator[str]:
     """Give the address of a server that answers by this handler."""
     server = ThreadingHTTPServer(("127.0.0.1", 0), handler)
     server.daemon_threads = True
@@ -63,3 +65,13 @@ def run_server(handler: type[BaseHTTPRequestHandler]) -> Generator[str]:
     finally:
         server.shutdown()
         server.server_close()
+
+
+class _QuietFileHandler(SimpleHTTPRequestHandler):
+    def log_message(self, format: str, *args: object) -> None:  # noqa: A002 - the library's name
+        """Keep standard error for the command under test."""
+
+
+def serve_folder(folder: Path) -> AbstractContextManager[str]:
+    """Serve a folder with the standard library's file server, and yield its address."""
+    return run_server(partial(_QuietFileHandler, directory=str(folder)))

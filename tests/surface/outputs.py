@@ -2,21 +2,18 @@
 
 from __future__ import annotations
 
-import io
 import json
 import re
-import shlex
-import sys
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import chdir, redirect_stderr, redirect_stdout
+from contextlib import chdir
 from pathlib import Path
 from typing import Any
 
 import httpx
 
 from glasslog import codec
-from glasslog_cli.__main__ import main
 from glasslog_host.http_client import NO_TLS
+from support.command_line import run_command
 
 TRUST = "--policy network/policy"
 LAB = "--config network/lab-1.example/config.toml"
@@ -128,20 +125,6 @@ def run_commands(folder: Path, commands: Sequence[str], **words: object) -> dict
     (folder / "made").mkdir(exist_ok=True)
     with chdir(folder):
         return {command: describe_end(*run_command(command.format(**words))) for command in commands}
-
-
-def run_command(command: str) -> tuple[int, str, str]:
-    """Run a command as the installed one runs; return its status and what it printed and said."""
-    printed, said = io.StringIO(), io.StringIO()
-    before, sys.argv = sys.argv, ["glasslog", *shlex.split(command)]
-    try:
-        with redirect_stdout(printed), redirect_stderr(said):
-            main()
-    except SystemExit as stop:
-        return int(stop.code or 0), printed.getvalue(), said.getvalue()
-    finally:
-        sys.argv = before
-    raise AssertionError("a command ends with a status")
 
 
 def describe_end(status: int, printed: str, said: str) -> dict[str, Any]:

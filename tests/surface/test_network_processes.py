@@ -9,8 +9,9 @@ from typing import Any
 
 import pytest
 
+from support.command_line import run_command
 from surface.changed import list_unexplained
-from surface.outputs import TRUST, run_command
+from surface.outputs import TRUST
 from surface.recording import describe_network, load_released
 from surface.stored import RELEASES, run_network, unpack_stored
 

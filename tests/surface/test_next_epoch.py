@@ -21,7 +21,8 @@ from glasslog_host.keys import Purpose, key_path, read_key
 from glasslog_reader.light import LightClient
 from glasslog_reader.sources import open_source
 from support.audit_ledger import Keys, World, make_keys, write_tiles_folder
-from surface.outputs import TRUST, run_command
+from support.command_line import run_command
+from surface.outputs import TRUST
 from surface.stored import RELEASE, unpack_stored
 
 LAB, INSTITUTE = "lab-1.example", "institute-de.example"

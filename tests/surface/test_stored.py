@@ -12,7 +12,8 @@ import pytest
 from glasslog_lab.recorder import Recorder
 from glasslog_lab.spool import Spool
 from glasslog_reader.light import Claim, LightClient
-from surface.outputs import LAB, TRUST, run_command
+from support.command_line import run_command
+from surface.outputs import LAB, TRUST
 from surface.stored import RELEASES, unpack_stored
 
 MODELS = {  # the content root of the demo's model, which is the same on any machine

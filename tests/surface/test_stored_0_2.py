@@ -12,7 +12,8 @@ import pytest
 
 from glasslog_host.keys import Purpose, read_key
 from glasslog_node.network.link import Hello, decode_hello
-from surface.outputs import VALIDATOR, WATERMARK_TEST, run_command
+from support.command_line import run_command
+from surface.outputs import VALIDATOR, WATERMARK_TEST
 from surface.stored import unpack_stored
 
 

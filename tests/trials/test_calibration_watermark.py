@@ -10,11 +10,9 @@ import numpy as np
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from typer.testing import CliRunner
 
 from glasslog.detection.watermark.g_value_scoring import TEXT_LAYERS, correlate, derive_g_values
 from glasslog.detection.watermark.score_table import make_table
-from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_trials.calibration.condition_names import describe
 from glasslog_trials.calibration.watermark.null_distribution import derive_all_g_values, list_wrong_keys, score_keys
@@ -30,6 +28,7 @@ from glasslog_trials.calibration.watermark.results import (
     Student,
     list_students,
 )
+from support.command_line import invoke
 from support.example_counts import few
 from support.paths import TESTS
 
@@ -154,9 +153,7 @@ def test_the_command_says_what_it_lacks(tmp_path: Path, monkeypatch: pytest.Monk
     monkeypatch.setitem(__import__("sys").modules, "torch", None)
     for name in ("language", "school", "examination", "trial"):
         monkeypatch.delitem(__import__("sys").modules, f"glasslog_trials.calibration.{name}", raising=False)
-    done = CliRunner().invoke(
-        build_app(), ["bench", "coins", "--texts", str(tmp_path), "-o", str(tmp_path / "out.json")]
-    )
+    done = invoke("bench", "coins", "--texts", str(tmp_path), "-o", str(tmp_path / "out.json"))
     assert isinstance(done.exception, OperatingError)
     assert "EXTRA-01" in str(done.exception)
     assert str(done.exception).endswith(("pip install torch", "pip install tokenizers"))

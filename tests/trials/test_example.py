@@ -35,6 +35,7 @@ from glasslog_trials.digits import data, digits, training
 from glasslog_trials.digits.data import PIXELS, Digit, draw, load_digits, read_digits, write_digits
 from glasslog_trials.digits.perceptron import HIDDEN, SHAPES, Perceptron, Tensors, memories
 from glasslog_trials.digits.weights_file import read_tensors, write_tensors
+from support.command_line import invoke
 
 STEPS, EVERY = 40, 20
 BEACON = "ab" * 32
@@ -47,7 +48,7 @@ KINDS: list[type[Predicate]] = [
 
 
 def call(*arguments: str, app: Any = digits.app) -> Any:
-    return CliRunner().invoke(app, list(arguments))
+    return invoke(*arguments, app=app)
 
 
 @pytest.fixture(scope="module")

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from threading import Thread
+from http.server import BaseHTTPRequestHandler
 
 import pytest
 import trio
@@ -13,6 +12,7 @@ import trio
 from glasslog_host.errors import OperatingError
 from glasslog_trials.bench import load_client
 from glasslog_trials.bench.load_client import LoadClient
+from support.web_server import run_server
 
 
 class Echo(BaseHTTPRequestHandler):
@@ -35,10 +35,8 @@ class Echo(BaseHTTPRequestHandler):
 
 @pytest.fixture(scope="module")
 def bind() -> Iterator[str]:
-    with ThreadingHTTPServer(("127.0.0.1", 0), Echo) as server:
-        Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
-        yield f"127.0.0.1:{server.server_port}"
-        server.shutdown()
+    with run_server(Echo) as address:
+        yield address.removeprefix("http://")
 
 
 def test_connection_is_used_again_unless_it_may_be_closed(bind: str, monkeypatch: pytest.MonkeyPatch) -> None:

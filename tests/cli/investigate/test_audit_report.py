@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import subprocess
-import sys
 import zipfile
 from pathlib import Path
 
@@ -16,6 +14,7 @@ from glasslog.statement import from_json
 from glasslog_reader.auditing.auditor import measure_software
 from support.audit_ledger import flip, write_tiles_folder
 from support.claims_ledger import Story, root
+from support.command_line import Outcome, run_cli, run_process
 
 ASKED = (
     "--policy", "policy", "--policy-source", "by hand", "--question", "Was it?", "--model", root("tuned").hex(),
@@ -23,13 +22,13 @@ ASKED = (
 )  # fmt: skip
 
 
-def glasslog(folder: Path, *arguments: str, **environment: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "glasslog_node", "report", *arguments]
-    # Nothing of the surroundings may get into a report.
-    environment = {**os.environ, "PYTHONIOENCODING": "utf-8", "TZ": "Asia/Tokyo", "LC_ALL": "C.UTF-8", **environment}
-    return subprocess.run(
-        command, cwd=folder, capture_output=True, text=True, timeout=120, check=False, env=environment
-    )
+def glasslog(folder: Path, *arguments: str) -> Outcome:
+    return run_cli("report", *arguments, cwd=folder)
+
+
+def glasslog_process(folder: Path, *arguments: str, **environment: str) -> Outcome:
+    """Run the command with another time zone, locale and hash seed, none of which may affect a report."""
+    return run_process("report", *arguments, cwd=folder, env={"TZ": "Asia/Tokyo", "LC_ALL": "C.UTF-8", **environment})
 
 
 @pytest.fixture(scope="module")
@@ -43,7 +42,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     made = glasslog(folder, "--new-keys", "keys", "--json")
     assert made.returncode == 0, made.stderr
     (folder / "fingerprints").write_text(made.stdout)
-    done = glasslog(
+    done = glasslog_process(
         folder, "log", *ASKED, "--reply", "reply.txt", "--sign-key", "keys", "--format", "json", "-o", "report.json",
         "--bundle", "bundle.zip", "--statement", "statement.json",
     )  # fmt: skip
@@ -58,7 +57,7 @@ def fingerprint(folder: Path, algorithm: str) -> str:
 
 def test_report_is_made_again_by_another_from_its_bundle_alone(folder: Path, tmp_path: Path) -> None:
     (tmp_path / "b.zip").write_bytes((folder / "bundle.zip").read_bytes())
-    done = glasslog(tmp_path, "--replay", "b.zip", "--format", "json", "-o", "again.json", TZ="America/Lima")
+    done = glasslog_process(tmp_path, "--replay", "b.zip", "--format", "json", "-o", "again.json", TZ="America/Lima")
     assert done.returncode == 0, done.stderr
     assert "identical, byte for byte" in done.stdout
     assert (tmp_path / "again.json").read_bytes() == (folder / "report.json").read_bytes()
@@ -153,8 +152,8 @@ def test_pages_and_print_are_written(folder: Path) -> None:
     pytest.importorskip("jinja2", reason="needs jinja2, of the extra `report`")
     for form, begin in (("html", b"<!DOCTYPE html>"), ("pdf", b"%PDF-")):
         outputs: list[bytes] = []
-        for name in ("one", "other"):
-            done = glasslog(folder, "--replay", "bundle.zip", "--format", form, "-o", f"{name}.{form}")
+        for name, run in (("one", glasslog), ("other", glasslog_process)):
+            done = run(folder, "--replay", "bundle.zip", "--format", form, "-o", f"{name}.{form}")
             assert done.returncode == 0, done.stderr
             outputs.append((folder / f"{name}.{form}").read_bytes())
         assert outputs[0] == outputs[1]
@@ -219,7 +218,7 @@ def test_reply_that_is_no_text_is_refused(folder: Path) -> None:
 def test_missing_renderer_names_the_extra(folder: Path, tmp_path: Path) -> None:
     (tmp_path / "jinja2.py").write_text("raise ModuleNotFoundError(\"No module named 'jinja2'\", name='jinja2')\n")
     path = f"{tmp_path}:{os.environ.get('PYTHONPATH', '')}"
-    done = glasslog(folder, "--replay", "bundle.zip", "--format", "html", "-o", "x.html", PYTHONPATH=path)
+    done = glasslog_process(folder, "--replay", "bundle.zip", "--format", "html", "-o", "x.html", PYTHONPATH=path)
     assert (done.returncode, "[report]'" in done.stderr) == (2, True)
-    plain = glasslog(folder, "--replay", "bundle.zip", "--format", "json", "-o", "x.json", PYTHONPATH=path)
+    plain = glasslog_process(folder, "--replay", "bundle.zip", "--format", "json", "-o", "x.json", PYTHONPATH=path)
     assert plain.returncode == 0

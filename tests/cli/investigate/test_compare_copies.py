@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
-import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
@@ -14,15 +11,14 @@ import pytest
 from glasslog.audit import Fork, find_equivocators
 from glasslog.bundle.builder import make_bundle
 from support.audit_ledger import World, write_tiles_folder
+from support.command_line import Outcome, run_cli
 from support.forked_ledger import make_branches
 
 CULPRITS = ["institute-1.example", "institute-2.example"]
 
 
-def glasslog_compare(place: Path, *arguments: str, policy: str = "policy") -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "glasslog_node", "compare", *arguments, "--policy", policy]
-    environment = {**os.environ, "PYTHONIOENCODING": "utf-8"}
-    return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False, cwd=place, env=environment)
+def glasslog_compare(place: Path, *arguments: str, policy: str = "policy") -> Outcome:
+    return run_cli("compare", *arguments, "--policy", policy, cwd=place)
 
 
 def judge(place: Path, *arguments: str) -> tuple[int, dict[str, Any]]:

@@ -5,9 +5,6 @@ from __future__ import annotations
 import csv
 import io
 import json
-import os
-import subprocess
-import sys
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
@@ -33,6 +30,7 @@ from glasslog_reader.sources import open_source
 from glasslog_store import SearchIndex, Store, create_guard, default_guard_path
 from glasslog_store.store import OWNER_FILE
 from support.audit_ledger import LAB, OTHER_LAB, START, World, make_sealed_entry, write_tiles_folder
+from support.command_line import run_process
 
 DAY = 86_400_000
 FORMULA = '=HYPERLINK("http://x.example";"open")'
@@ -184,18 +182,25 @@ def test_block_that_a_replicas_tables_pass_over_is_missed(
             list(list_entries(CheckedLog(source), EntryFilter(authors=(LAB,)), None))
 
 
-def glasslog(places: list[str], *words: str) -> subprocess.CompletedProcess[bytes]:
-    """Run it under a locale that has no letters beyond ASCII."""
-    command = [sys.executable, "-m", "glasslog_node", "list", *words]
-    environment = {**os.environ, "LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
-    return subprocess.run(command, capture_output=True, check=False, env=environment, cwd=Path(places[0]).parent)
-
-
 def test_command_prints_utf8_whatever_the_locale(places: list[str]) -> None:
     day = datetime.fromtimestamp(START / 1000 + 86_400, UTC).strftime("%Y-%m-%d")
-    done = glasslog(places, "--in", "tiles", "--policy", "policy", "--csv", "--from", day, "--to", day)
+    ascii_locale = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
+    done = run_process(
+        "list",
+        "--in",
+        "tiles",
+        "--policy",
+        "policy",
+        "--csv",
+        "--from",
+        day,
+        "--to",
+        day,
+        cwd=Path(places[0]).parent,
+        env=ascii_locale,
+    )
     assert done.returncode == 0, done.stderr
-    cells = list(csv.DictReader(io.StringIO(done.stdout.decode(), newline="")))
+    cells = list(csv.DictReader(io.StringIO(done.stdout, newline="")))
     assert [row["subject"].removeprefix("'") for row in cells] == list(NAMES[::-1])
     assert {(row["day"], row["date_basis"], row["what"]) for row in cells} == {(day, "within 30 s", "unknown type")}
 

@@ -8,13 +8,13 @@ from functools import cache
 from pathlib import Path
 
 import pytest
-from typer.testing import CliRunner, Result
+from typer.testing import Result
 
 from glasslog.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
 from glasslog.light.epoch_transitions import EpochTransitionProof
 from glasslog.policy import Policy, select_validators, write_addresses
-from glasslog_cli.app import build_app
 from support.audit_ledger import LAB, World, make_validator, seed, write_tiles_folder
+from support.command_line import invoke
 
 
 @cache
@@ -50,7 +50,7 @@ def write_policy(folder: Path, epoch: int) -> Path:
 
 
 def run(*arguments: object) -> Result:
-    return CliRunner().invoke(build_app(), ["trust", "update", *map(str, arguments)])
+    return invoke("trust", "update", *arguments)
 
 
 def test_policy_follows_every_change_and_the_old_one_is_kept(mirror: Path, tmp_path: Path) -> None:
@@ -116,18 +116,18 @@ def test_mirror_takes_over_what_leads_over_changes(tmp_path: Path) -> None:
         (served / "change" / str(epoch)).write_bytes(data)
     policy = write_policy(tmp_path, 3)
     for _ in range(2):
-        result = CliRunner().invoke(build_app(), ["mirror", "sync", str(served), str(copy), "--policy", str(policy)])
+        result = invoke("mirror", "sync", str(served), str(copy), "--policy", str(policy))
         assert result.exit_code == 0, result.exception or result.output
     for name in ("handover/1", "handover/2", "change/1", "change/2"):
         assert (copy / name).read_bytes() == (served / name).read_bytes()
-    result = CliRunner().invoke(build_app(), ["audit", str(copy), "--policy", str(policy)])
+    result = invoke("audit", str(copy), "--policy", str(policy))
     assert (result.exit_code, result.output.count("approved by institute-0.example")) == (0, 2)
 
 
 def test_mirror_refuses_what_is_not_of_its_log(tmp_path: Path) -> None:
     swapped = {1: world().hand_overs[2]}
     served = write_mirror(tmp_path / "served", swapped)
-    result = CliRunner().invoke(build_app(), ["mirror", "sync", str(served), str(tmp_path / "copy")])
+    result = invoke("mirror", "sync", str(served), str(tmp_path / "copy"))
     assert "MIRROR-01 handover/1" in str(result.exception or result.output)
     assert not (tmp_path / "copy" / "handover").exists()
 
@@ -138,7 +138,7 @@ def test_witnesses_that_a_policy_names_stay(mirror: Path, tmp_path: Path) -> Non
     witness = f'url = "https://one.example"\nkeys = ["{key.format()}"]\n'
     config.write_text(f"[witnessing]\nquorum = 1\n[witnessing.witnesses.one]\n{witness}")
     arguments = ["witness", "policy", "--policy", str(policy), "--config", str(config)]
-    policy.write_text(CliRunner().invoke(build_app(), arguments).stdout)
+    policy.write_text(invoke(*arguments).stdout)
     demanded = Policy.parse(policy.read_bytes())
     assert run(policy, mirror).exit_code == 0
     after = Policy.parse(policy.read_bytes())

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 import shlex
 import shutil
-import subprocess
-import sys
 from hashlib import sha256
 from pathlib import Path
 from xml.etree import ElementTree as ET
@@ -29,6 +26,7 @@ from glasslog_lab.weights.model_identity import list_digests
 from glasslog_reader.lineage.svg import draw_svg
 from support.audit_ledger import LAB, write_tiles_folder
 from support.claims_ledger import Step, Story, root
+from support.command_line import Outcome, run_cli, run_command, run_process
 
 RTL = "\N{RIGHT-TO-LEFT OVERRIDE}"
 
@@ -69,12 +67,10 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
-def glasslog(place: Path, *arguments: str, policy: bool = True) -> subprocess.CompletedProcess[str]:
+def glasslog(place: Path, *arguments: str, policy: bool = True) -> Outcome:
     log = [str(place / "log")] if arguments[0] == "report" else ["--in", str(place / "log")]
     log += ["--policy", str(place / "policy")] if policy else []
-    command = [sys.executable, "-m", "glasslog_node", *arguments, *log]
-    environment = {**os.environ, "PYTHONIOENCODING": "utf-8"}
-    return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False, env=environment, cwd=place)
+    return run_cli(*arguments, *log, cwd=place)
 
 
 def test_weights_saved_anew_in_shards_are_found_by_their_tensors(place: Path) -> None:
@@ -158,9 +154,7 @@ def test_printed_commands_work_as_they_stand(place: Path, tmp_path: Path) -> Non
     steps = [line.partition("Next: glasslog ")[2] for line in said.splitlines() if "Next: glasslog " in line]
     assert [step.split()[0] for step in steps] == ["verify", "model"]
     for step in steps:
-        done = subprocess.run(
-            [sys.executable, "-m", "glasslog_node", *shlex.split(step)], capture_output=True, check=False
-        )
+        done = run_command(step)
         assert done.returncode == 0, (step, done.stderr)
 
 
@@ -288,9 +282,8 @@ def test_lineage_in_every_format(place: Path) -> None:
 
 def test_drawing_is_sound_whatever_the_machines_own_letters(place: Path) -> None:
     asked = ("lineage", root("tuned").hex(), "--in", "log", "--policy", "policy", "--format", "svg")
-    command = [sys.executable, "-m", "glasslog_node", *asked]
-    environment = {**os.environ, "PYTHONIOENCODING": "cp1252"}
-    done = subprocess.run(command, capture_output=True, check=True, env=environment, cwd=place)
+    done = run_process(*asked, cwd=place, env={"PYTHONIOENCODING": "cp1252"})
+    assert done.returncode == 0, done.stderr
     assert "continued from · 37" in {element.text for element in ET.fromstring(done.stdout).iter()}
 
 

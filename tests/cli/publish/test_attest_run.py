@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from typer.testing import CliRunner, Result
+from typer.testing import Result
 
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.examiner_results import Replay
@@ -18,11 +18,11 @@ from glasslog.predicates.model import Model, pin_base
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.statement import Statement, decode_statement, from_json
-from glasslog_cli.app import build_app
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder.digests import content_root
 from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.recorder.replay import Replayed
+from support.command_line import invoke
 from support.weights_files import make_raw_safetensors
 
 REPLAY = "lab_replay_here:function"
@@ -48,10 +48,6 @@ class Training:
                 os.sched_yield()
 
 
-def glasslog(*arguments: str) -> Result:
-    return CliRunner().invoke(build_app(), list(arguments))
-
-
 def record(folder: Path, steps: int = 7) -> Path:
     training = Training()
     with Recorder(folder, every=3, strict=True, hyperparameters={"lr": "0.1"}).begin(training.state()) as recorder:
@@ -66,7 +62,7 @@ def spooled(folder: Path) -> list[Statement]:
 def test_stating_a_run_again_states_the_same(tmp_path: Path) -> None:
     journal = record(tmp_path / "records")
     for _ in range(2):
-        done = glasslog("attest", "run", str(journal), "--spool", str(tmp_path / "spool"), "--json")
+        done = invoke("attest", "run", str(journal), "--spool", str(tmp_path / "spool"), "--json")
         assert done.exit_code == 0, done.output
     said = [read_statement(one) for one in spooled(tmp_path / "spool")]
     assert [isinstance(one, TrainingRun) for one in said].count(True) == 1
@@ -89,15 +85,15 @@ def test_a_folder_is_all_its_runs_and_what_was_not_watched(tmp_path: Path) -> No
         ) as recorder:
             Training().run(recorder, 2)
         paths.append(tmp_path / f"{recorder.start.name}.journal")
-    shown = glasslog("journal", str(tmp_path)).output
+    shown = invoke("journal", str(tmp_path)).output
     assert shown.startswith("1 run of world size 2; 1 model not watched\nrun.journal:\n")
     assert "every update of rank 1's copy of First (1 tensor) up to step 2 is committed" in shown
     assert "Second: not watched, sharded" in shown
-    runs = json.loads(glasslog("journal", str(tmp_path), "--json").output)["runs"]
+    runs = json.loads(invoke("journal", str(tmp_path), "--json").output)["runs"]
     assert [one.pop("file") for one in runs] == [path.name for path in paths]
-    assert runs[0] == json.loads(glasslog("journal", str(paths[0]), "--json").output)
+    assert runs[0] == json.loads(invoke("journal", str(paths[0]), "--json").output)
     for more in ([], ["--follow"]):
-        done = glasslog("attest", "run", str(tmp_path), "--spool", str(tmp_path / "spool"), *more)
+        done = invoke("attest", "run", str(tmp_path), "--spool", str(tmp_path / "spool"), *more)
         assert done.exit_code == 0, done.output
         stated = [read_statement(one) for one in spooled(tmp_path / "spool")]
         assert sorted(one.name for one in stated if isinstance(one, TrainingRun)) == ["run", "run-3"]
@@ -105,10 +101,10 @@ def test_a_folder_is_all_its_runs_and_what_was_not_watched(tmp_path: Path) -> No
 
 def test_what_is_published_is_what_was_chosen_and_is_shown_before(tmp_path: Path) -> None:
     journal = record(tmp_path)
-    shown = glasslog("attest", "run", str(journal), "--show-public", "--author", "lab.example")
+    shown = invoke("attest", "run", str(journal), "--show-public", "--author", "lab.example")
     assert shown.exit_code == 0
     assert '"lr"' not in shown.output
-    shown = glasslog(
+    shown = invoke(
         "attest", "run", str(journal), "--publish", "hyperparameters", "--parent", "aa" * 32, "--dataset", "bb" * 32,
         "--json",
     )  # fmt: skip
@@ -124,11 +120,11 @@ def test_a_run_is_followed_to_its_close_and_what_was_sent_before_is_not_sent_aga
     training = Training()
     recorder = Recorder(tmp_path / "records", every=3, strict=True).begin(training.state())
     training.run(recorder, 4)
-    assert glasslog("attest", "run", str(journal), "--spool", str(spool)).exit_code == 0
+    assert invoke("attest", "run", str(journal), "--spool", str(spool)).exit_code == 0
     assert len(spooled(spool)) == 2
     results = list[Result]()
     follower = threading.Thread(
-        target=lambda: results.append(glasslog("attest", "run", str(journal), "--follow", "--spool", str(spool)))
+        target=lambda: results.append(invoke("attest", "run", str(journal), "--follow", "--spool", str(spool)))
     )
     follower.start()
     training.run(recorder, 4)
@@ -148,7 +144,7 @@ def test_a_run_is_followed_to_its_close_and_what_was_sent_before_is_not_sent_aga
     ],
 )
 def test_options_that_make_no_sense_are_refused(tmp_path: Path, code: str, arguments: list[str]) -> None:
-    done = glasslog("attest", "run", str(record(tmp_path)), *arguments)
+    done = invoke("attest", "run", str(record(tmp_path)), *arguments)
     assert str(done.exception).startswith(f"{code} ")
     assert "\n" not in str(done.exception)
 
@@ -163,14 +159,14 @@ def test_options_that_make_no_sense_are_refused(tmp_path: Path, code: str, argum
     ],
 )
 def test_what_no_run_could_begin_with_is_refused_before_the_training(code: str, arguments: list[str]) -> None:
-    done = glasslog("record", *arguments, "--", "false")
+    done = invoke("record", *arguments, "--", "false")
     assert str(done.exception).startswith(f"{code} ")
 
 
 def test_what_is_no_journal_is_refused(tmp_path: Path) -> None:
     (tmp_path / "x").write_bytes(b"not one")
-    assert str(glasslog("attest", "run", str(tmp_path / "x")).exception).startswith("RECORD-02 ")
-    assert str(glasslog("attest", "run", str(tmp_path / "none")).exception).startswith("FILE-01 ")
+    assert str(invoke("attest", "run", str(tmp_path / "x")).exception).startswith("RECORD-02 ")
+    assert str(invoke("attest", "run", str(tmp_path / "none")).exception).startswith("FILE-01 ")
 
 
 def test_a_replay_is_stated_with_its_probability(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -180,7 +176,7 @@ def test_a_replay_is_stated_with_its_probability(tmp_path: Path, monkeypatch: py
     ]
     monkeypatch.setitem(__import__("sys").modules, "lab_replay_here", module)
     journal = record(tmp_path)
-    done = glasslog("replay", str(journal), REPLAY, "--beacon", "00" * 32, "--count", "2", "--json")
+    done = invoke("replay", str(journal), REPLAY, "--beacon", "00" * 32, "--count", "2", "--json")
     assert done.exit_code == 0, done.output
     said = read_statement(from_json(json.dumps(json.loads(done.stdout)["statements"][0]["statement"]).encode()))
     assert isinstance(said, Replay)
@@ -190,7 +186,7 @@ def test_a_replay_is_stated_with_its_probability(tmp_path: Path, monkeypatch: py
     heads = [segment.head for segment, _ in read_journal(journal).segments]
     assert {one.segment.digest["glasslogHeadV1"] for one in said.sampled} <= set(heads)
     for beacon in ("zz", "00"):
-        refused = glasslog("replay", str(journal), REPLAY, "--beacon", beacon)
+        refused = invoke("replay", str(journal), REPLAY, "--beacon", beacon)
         assert str(refused.exception).startswith("REPLAY-03 ")
 
 
@@ -215,10 +211,10 @@ def test_a_parent_also_attests_the_initial_weights_as_derived_from_it(tmp_path: 
     snapshot = tmp_path / "models--org--base" / "snapshots" / commit
     snapshot.mkdir(parents=True)
     (snapshot / "model.safetensors").write_bytes(base.read_bytes())
-    assert glasslog("attest", "model", str(base), "--license", "MIT", "-o", str(tmp_path / "base.json")).exit_code == 0
+    assert invoke("attest", "model", str(base), "--license", "MIT", "-o", str(tmp_path / "base.json")).exit_code == 0
     parent = {"attestation": tmp_path / "base.json", "root": root.hex(), "snapshot": snapshot}.get(given, base)
     words = ["--parent", str(parent), "--spool", str(tmp_path / "spool"), *["--follow"] * (given == "followed")]
-    done = glasslog("attest", "run", str(tmp_path / "records"), *words)
+    done = invoke("attest", "run", str(tmp_path / "records"), *words)
     assert done.exit_code == 0, done.output
     statements = spooled(tmp_path / "spool")
     assert str(tmp_path) not in repr(statements)
@@ -240,7 +236,7 @@ def test_a_parent_that_does_not_explain_the_run_is_a_warning_and_no_derivation(
 ) -> None:
     record_tied(tmp_path)
     monkeypatch.chdir(tmp_path)
-    done = glasslog("attest", "run", "records", "--parent", parent, "--spool", "spool")
+    done = invoke("attest", "run", "records", "--parent", parent, "--spool", "spool")
     assert done.exit_code == 0, done.output
     assert f"not linked to --parent: {code}" in done.stderr
     assert not any(isinstance(read_statement(statement), Model) for statement in spooled(tmp_path / "spool"))

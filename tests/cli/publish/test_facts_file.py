@@ -12,7 +12,6 @@ import pytest
 import typer
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from typer.testing import CliRunner
 
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate
@@ -23,6 +22,7 @@ from glasslog_api.attest.references import References
 from glasslog_cli.publish.facts_file import build_statement, explain_kind, format_template, read_facts, read_subjects
 from glasslog_cli.publish.generated_attest import make_command
 from glasslog_host.errors import OperatingError
+from support.command_line import invoke
 from support.example_counts import few
 
 SUBJECT = "m=sha256:" + "ab" * 32
@@ -33,7 +33,7 @@ each_predicate = pytest.mark.parametrize("predicate", PREDICATES, ids=lambda one
 def attest(predicate: type[Predicate], *arguments: str | Path, ok: bool = True) -> str:
     app = typer.Typer()
     app.command("attest")(make_command(predicate))
-    done = CliRunner().invoke(app, [str(one) for one in arguments])
+    done = invoke(*arguments, app=app)
     if not ok:
         assert isinstance(done.exception, OperatingError), done.output
         said = str(done.exception)

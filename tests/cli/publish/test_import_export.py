@@ -12,7 +12,6 @@ from typing import Any
 
 import pytest
 import typer
-from typer.testing import CliRunner
 
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.import_record import ImportRecord
@@ -35,6 +34,7 @@ from lab.formats.world import (
     run_statement,
     segment_statement,
 )
+from support.command_line import invoke
 
 app = typer.Typer()
 app.command("import")(import_)
@@ -42,7 +42,7 @@ app.command("export")(export)
 
 
 def call(*words: object) -> str:
-    result = CliRunner().invoke(app, [str(word) for word in words], catch_exceptions=False)
+    result = invoke(*words, app=app, catch_exceptions=False)
     assert result.exit_code == 0, result.output
     return result.stdout
 
@@ -79,7 +79,7 @@ def test_folder_is_signed_with_a_new_key_and_imported(tmp_path: Path) -> None:
     digest = sha256(bundle.read_bytes()).hexdigest()
     assert found["evidence"][0]["digest"]["sha256"] == digest
     assert (tmp_path / "kept" / digest).read_bytes() == bundle.read_bytes()
-    result = CliRunner().invoke(app, ["import", str(bundle)], catch_exceptions=False)
+    result = invoke("import", str(bundle), app=app, catch_exceptions=False)
     assert result.stderr.startswith("oms: declared, unverified\n")
     assert "not checked: the signature" in result.stderr
     assert from_json(result.stdout)["predicateType"] == ImportRecord.type_uri()
@@ -157,7 +157,7 @@ def test_stranger_s_text_does_not_reach_the_terminal_as_it_is(tmp_path: Path) ->
             {"@type": "FileObject", "@id": "x", "sha256": "\x1b[2J"}
         ],
     }))  # fmt: skip
-    result = CliRunner().invoke(app, ["import", str(tmp_path / "c.json")], catch_exceptions=False)
+    result = invoke("import", str(tmp_path / "c.json"), app=app, catch_exceptions=False)
     assert r"\x1b[2J" in result.stderr
     assert "\x1b" not in result.output
 
@@ -258,7 +258,7 @@ def test_what_is_not_published_of_a_run_is_named_to_whoever_imports(tmp_path: Pa
     for name, text in {"meta.yaml": f"run_id: {'a' * 32}", "params/lr": "0.1", "params/hf_token": "hf_SECRET"}.items():
         (run / name).parent.mkdir(parents=True, exist_ok=True)
         (run / name).write_text(text)
-    result = CliRunner().invoke(app, ["import", str(run), "--show-public"], catch_exceptions=False)
+    result = invoke("import", str(run), "--show-public", app=app, catch_exceptions=False)
     assert "not published: 2 of its names and values: hf_token, lr. Next: add --publish" in result.stderr
     assert "SECRET" not in result.output
     assert "hf_token" not in result.stdout

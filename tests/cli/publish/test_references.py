@@ -10,7 +10,7 @@ from typing import Any, cast
 
 import pytest
 import typer
-from typer.testing import CliRunner, Result
+from typer.testing import Result
 
 from glasslog.predicates.base import Predicate, statement_id
 from glasslog.predicates.evaluation import Evaluation
@@ -43,6 +43,7 @@ from lab.formats.world import (
     run_statement,
     segment_statement,
 )
+from support.command_line import invoke
 from support.weights_files import make_given, make_safetensors
 
 # Files, programs, documents, keys and roots: known by digests of their own, and stated nowhere.
@@ -64,7 +65,7 @@ CITED_RUN = {HEAD: HEAD_ROOT.hex(), STATEMENT: statement_id(run_statement()).hex
 def run(predicate: type[Predicate], *words: object) -> Result:
     app = typer.Typer()
     app.command()(make_command(predicate))
-    return CliRunner().invoke(app, [str(one) for one in words], catch_exceptions=False)
+    return invoke(*words, app=app, catch_exceptions=False)
 
 
 def attest(predicate: type[Predicate], *words: object) -> dict[str, Any]:
@@ -282,7 +283,7 @@ def test_models_data_sets_and_runs_refer_alike(folder: Path) -> None:
     app = build_app()
 
     def call(*words: object) -> dict[str, Any]:
-        done = CliRunner().invoke(app, [str(one) for one in ("attest", *words)], catch_exceptions=False)
+        done = invoke("attest", *words, app=app, catch_exceptions=False)
         assert done.exit_code == 0, done.output
         found: dict[str, Any] = json.loads(done.stdout.splitlines()[0] if "run" in words else done.stdout)["predicate"]
         return found

@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -13,6 +10,7 @@ import pytest
 from glasslog.claims import CUSTODY_RULES
 from support.audit_ledger import write_tiles_folder
 from support.claims_ledger import Story
+from support.command_line import run_cli
 from system.tamperings.clocks import gone_back
 from system.tamperings.clocks import honest as honest_clocks
 
@@ -23,12 +21,6 @@ def write_story(folder: Path, story: Story) -> list[str]:
     write_tiles_folder(story.grow(), folder / "log")
     (folder / "policy").write_bytes(story.world.policy.format())
     return [str(folder / "log"), "--policy", str(folder / "policy")]
-
-
-def glasslog_audit(*arguments: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "glasslog_node", "audit", *arguments]
-    environment = {**os.environ, "PYTHONIOENCODING": "utf-8"}
-    return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False, env=environment)
 
 
 @pytest.fixture(scope="module")
@@ -43,7 +35,7 @@ def dishonest(tmp_path_factory: pytest.TempPathFactory) -> tuple[list[str], Stor
 
 
 def test_honest_ledger_shows_four_verdicts(honest: list[str]) -> None:
-    result = glasslog_audit(*honest)
+    result = run_cli("audit", *honest)
     assert result.returncode == 0, result.stderr
     for line in (
         "  log          intact",
@@ -58,12 +50,12 @@ def test_dishonest_claims_in_an_intact_ledger_are_named_and_leave_the_status_alo
     dishonest: tuple[list[str], Story],
 ) -> None:
     arguments, story = dishonest
-    result = glasslog_audit(*arguments)
+    result = run_cli("audit", *arguments)
     assert result.returncode == 0, result.stderr
     assert "  claims       contradictory:" in result.stdout
     assert "  fail   compute-mismatch (major)" in result.stdout
     assert f"(log index {story.indices['summary']}, " in result.stdout
-    value = json.loads(glasslog_audit(*arguments, "--json").stdout)
+    value = json.loads(run_cli("audit", *arguments, "--json").stdout)
     assert value["status"] == 0
     assert value["judgement"]["verdicts"] == {
         "ledger": "intact", "signer": "known", "claims": "inconsistent", "world": "not assessed",
@@ -80,7 +72,7 @@ def test_dates_and_clocks_are_shown_and_leave_the_status_alone(tmp_path: Path) -
     write_tiles_folder(timed.world, tmp_path)
     (tmp_path / "policy").write_bytes(timed.world.policy.format())
     arguments = str(tmp_path), "--policy", str(tmp_path / "policy")
-    result, value = glasslog_audit(*arguments), json.loads(glasslog_audit(*arguments, "--json").stdout)
+    result, value = run_cli("audit", *arguments), json.loads(run_cli("audit", *arguments, "--json").stdout)
     assert (result.returncode, value["status"], value["verdict"]) == (0, 0, "intact")
     assert (value["date"], value["date_basis"]) == ("2027-01-15T08:00:00Z", "claimed by the leader")
     assert f"  newest       height {value['height']}, 2027-01-15T08:00:00Z, claimed by the leader" in result.stdout
@@ -91,6 +83,6 @@ def test_dates_and_clocks_are_shown_and_leave_the_status_alone(tmp_path: Path) -
 
 def test_ledger_alone_says_nothing_of_claims(dishonest: tuple[list[str], Story]) -> None:
     arguments, _ = dishonest
-    result = glasslog_audit(*arguments, "--ledger-only")
+    result = run_cli("audit", *arguments, "--ledger-only")
     assert (result.returncode, "verdicts" in result.stdout) == (0, False)
-    assert "judgement" not in json.loads(glasslog_audit(*arguments, "--ledger-only", "--json").stdout)
+    assert "judgement" not in json.loads(run_cli("audit", *arguments, "--ledger-only", "--json").stdout)

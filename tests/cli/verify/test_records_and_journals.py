@@ -3,27 +3,26 @@
 from __future__ import annotations
 
 import json
-import shlex
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
 from glasslog.custody import Level
-from glasslog_cli.__main__ import run
 from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder.journal import MAGIC
+from support.command_line import run_command
 
 Run = Callable[[str], tuple[int, str]]
 
 
 @pytest.fixture
-def glasslog(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Run:
+def glasslog(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Run:
     monkeypatch.chdir(tmp_path)
 
     def call(line: str) -> tuple[int, str]:
-        status = run(shlex.split(line))
-        return status, "".join(capsys.readouterr())
+        status, out, err = run_command(line)
+        return status, out + err
 
     return call
 

@@ -25,8 +25,8 @@ from glasslog_node.operations.status import Cause
 from node.api_world import BODY_MAX, TOKEN, Api, check_problem, open_api, request_head, with_api
 from node.author_world import AUTHOR, Office, until
 from node.store_world import statement
+from support.command_line import run_command
 from support.gate_cases import make_faulty, make_run
-from surface.outputs import run_command
 
 CBOR = "application/cbor"
 

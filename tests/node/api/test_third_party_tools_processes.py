@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import functools
 import json
 import subprocess
 import sys
-import threading
 from collections.abc import Generator, Iterator
 from contextlib import ExitStack, contextmanager
-from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.request import urlopen
 
@@ -23,8 +20,10 @@ from glasslog.tiles import entries_path, split_entries, tile_path
 from glasslog_trials import testnet as testnets
 from reader.mirror.test_served import NGINX, serve_by_nginx
 from support.aics_oracle import install_oracle
+from support.command_line import run_cli
 from support.paths import TESTS
-from support.running_testnet import COMMAND, run_testnet
+from support.running_testnet import run_testnet
+from support.web_server import serve_folder
 
 AUDIT = """
 import sys
@@ -43,7 +42,7 @@ def network(tmp_path_factory: pytest.TempPathFactory) -> Iterator[testnets.Testn
 
 
 def glasslog(*arguments: object) -> str:
-    done = subprocess.run([*COMMAND, *map(str, arguments)], capture_output=True, text=True, timeout=90, check=False)
+    done = run_cli(*arguments)
     assert done.returncode == 0, done.stderr
     return done.stdout
 
@@ -71,17 +70,6 @@ def read(url: str) -> bytes:
 
 def published(url: str) -> Checkpoint:
     return Checkpoint.parse(Note.parse(read(f"{url}/checkpoint")).text)
-
-
-@contextmanager
-def serve_by_python(folder: Path) -> Generator[str]:
-    server = ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(SimpleHTTPRequestHandler, directory=str(folder)))
-    threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
-    try:
-        yield f"http://127.0.0.1:{server.server_port}"
-    finally:
-        server.shutdown()
-        server.server_close()
 
 
 @contextmanager
@@ -121,7 +109,7 @@ def test_log_passes_a_stranger_s_audit_wherever_it_is_served(
         mirror = tmp_path / "mirror"
         glasslog("mirror", "sync", url, mirror, "--policy", network.policy_path)
         glasslog("witness", "feed", "--once", "--config", config, "--from", mirror, "-o", mirror / "witnessed")
-        plain = stack.enter_context(serve_by_python(mirror))
+        plain = stack.enter_context(serve_folder(mirror))
         urls = [url, f"{url}/witnessed", plain, f"{plain}/witnessed"]
         if NGINX is not None:
             served = stack.enter_context(serve_by_nginx(mirror, tmp_path))

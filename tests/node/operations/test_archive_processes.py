@@ -13,9 +13,7 @@ from pathlib import Path
 import httpx
 import pytest
 import trio
-from typer.testing import CliRunner
 
-from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_host.keys import read_token
 from glasslog_host.log_folder import LogFolder
@@ -25,6 +23,7 @@ from glasslog_trials import testnet as testnets
 from glasslog_trials.bench.synthetic_log import make_replica
 from glasslog_trials.testnet_runner import LOG_FILE, Fleet, open_client, open_fleet
 from node.test_runtime import batch
+from support.command_line import invoke
 from support.running_testnet import declared
 
 pytestmark = pytest.mark.processes
@@ -37,7 +36,7 @@ def run(*words: object, status: int = 0) -> str:
     Raises:
         OperatingError: as the command ended.
     """
-    done = CliRunner().invoke(build_app(), list(map(str, words)), catch_exceptions=False)
+    done = invoke(*words, catch_exceptions=False)
     assert done.exit_code == status, done.output
     return done.output
 
@@ -82,7 +81,7 @@ def test_a_validator_moves_its_old_entries_and_goes_on(tmp_path: Path) -> None:
         return lambda: words in (ours.folder / LOG_FILE).read_text()
 
     def check() -> dict[str, object]:
-        done = CliRunner().invoke(build_app(), ["node", "check", "--json", *map(str, config)])
+        done = invoke("node", "check", "--json", *config)
         return next(each for each in json.loads(done.stdout)["checks"] if each["what"] == "archive")
 
     async def test() -> None:

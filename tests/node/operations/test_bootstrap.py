@@ -47,8 +47,8 @@ from glasslog_node.operations.bootstrap import (
 from glasslog_store import Store
 from glasslog_store.rollback_guard import NEW_KEYS, create_guard
 from glasslog_trials import testnet as testnets
+from support.command_line import run_command
 from support.example_counts import few
-from surface.outputs import run_command
 
 MEMBERS = {
     "a.example": MemberDetails("a.example", Role.VALIDATOR, "DE", "192.0.2.1:7001", "https://log.a.example"),

@@ -13,10 +13,10 @@ from pathlib import Path
 from glasslog.entry import Role
 from glasslog_node.config import load_config
 from glasslog_trials import testnet as testnets
+from support.command_line import run_command
 from support.paths import SPECS
 from support.readmes import PATIENCE, blocks, commands
 from support.running_testnet import declared, wait_until
-from surface.outputs import run_command
 from system.chaos.hosts import Hosts, open_hosts
 from system.chaos.test_chaos_namespaces import check_hosts
 

@@ -19,7 +19,8 @@ from glasslog_host.keys import Purpose, key_path, read_token
 from glasslog_host.reconfiguration_file import load_change
 from glasslog_reader.light import LightClient
 from glasslog_trials import testnet as testnets
-from support.running_testnet import COMMAND, run_testnet, wait_until
+from support.command_line import COMMAND
+from support.running_testnet import run_testnet, wait_until
 
 pytestmark = pytest.mark.processes
 NEWCOMER = "institute-ke.example"

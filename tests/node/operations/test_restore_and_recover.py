@@ -8,10 +8,8 @@ from pathlib import Path
 
 import pytest
 import trio
-from typer.testing import CliRunner
 
 from glasslog.consensus.messages import Participation, Status
-from glasslog_cli.app import build_app
 from glasslog_cli.node.status import describe_recovery
 from glasslog_host.errors import OperatingError
 from glasslog_node.operations.health import HealthMonitor
@@ -22,6 +20,7 @@ from glasslog_store.spool import Stage
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
 from node.test_runtime import PATIENCE, batch, publish, reach, running
+from support.command_line import invoke
 
 pytestmark = pytest.mark.trio
 
@@ -37,9 +36,7 @@ def restore(copy: Path, node: testnets.TestnetNode, *words: str) -> str:
     Raises:
         OperatingError: as the command ended.
     """
-    done = CliRunner().invoke(
-        build_app(), ["node", "restore", str(copy), "--config", str(node.config_path), *words], catch_exceptions=False
-    )
+    done = invoke("node", "restore", str(copy), "--config", str(node.config_path), *words, catch_exceptions=False)
     assert done.exit_code == 0
     return done.stdout
 

@@ -12,7 +12,8 @@ from pathlib import Path
 import httpx
 
 from glasslog_trials import testnet as testnets
-from support.running_testnet import COMMAND, wait_until
+from support.command_line import COMMAND
+from support.running_testnet import wait_until
 
 # The real command, except that every sync blocks in the kernel for as long as the test holds a file lock.
 NODE_WITH_BLOCKING_SYNC = """

@@ -19,8 +19,9 @@ from glasslog.scitt.transparent_statement import TransparentStatement
 from glasslog_host.keys import decode_token, read_private_file
 from glasslog_trials import testnet as testnets
 from node.scitt_world import signed_statement
+from support.command_line import COMMAND, run_cli
 from support.cose_libraries import find_judges, judge, make_statement
-from support.running_testnet import COMMAND, run_testnet, wait_until
+from support.running_testnet import run_testnet, wait_until
 from support.third_party_clients import clean_env, find_recent_python, make_environment, run_python
 
 COSE = "application/cose"
@@ -49,10 +50,6 @@ def configure(made: testnets.Testnet) -> None:
 def add_http(node: testnets.TestnetNode, line: str) -> None:
     text = node.config_path.read_text()
     node.config_path.write_text(text.replace('token_file = "token"', f'token_file = "token"\n{line}'))
-
-
-def glasslog(*arguments: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([*COMMAND, *arguments], capture_output=True, text=True, timeout=90, check=False)
 
 
 def address(node: testnets.TestnetNode) -> str:
@@ -88,9 +85,9 @@ def test_statement_of_pycose_gets_receipts_that_scitt_cose_and_cwt_accept(
     (tmp_path / "s.cose").write_bytes(statement)
     given = [option for node in network.validators for option in ("--from", address(node))]
     output, policy = str(tmp_path / "t.cose"), str(network.policy_path)
-    gathered = glasslog("receipt", str(tmp_path / "s.cose"), *given, "--policy", policy, "-o", output)
+    gathered = run_cli("receipt", str(tmp_path / "s.cose"), *given, "--policy", policy, "-o", output)
     assert "4 of 4 validators, 3 needed" in gathered.stdout, gathered.stderr
-    assert glasslog("verify", output, "--policy", policy).stdout.startswith("VERIFIED")
+    assert run_cli("verify", output, "--policy", policy).stdout.startswith("VERIFIED")
     receipts = [CoseReceipt.parse(data) for data in TransparentStatement.parse(Path(output).read_bytes()).receipts]
     assert len({receipt.checkpoint for receipt in receipts}) == 1
     for receipt in receipts:
@@ -144,10 +141,10 @@ def test_keys_are_declared_replaced_and_found_by_the_policy_alone(network: testn
     """E9: what an institute loses with its disk, the log still has."""
     node, policy = network.validators[3], str(network.policy_path)
     config, log = ("--config", str(node.config_path)), address(network.validators[1])
-    first = glasslog("node", "receipt-key", *config).stdout
+    first = run_cli("node", "receipt-key", *config).stdout
     assert first in network.receipt_keys_path.read_text()
-    assert glasslog("trust", "receipt-keys", log, "--policy", policy).stderr.startswith("KEY-11 ")
-    replaced = glasslog("node", "receipt-key", "--new", *config)
+    assert run_cli("trust", "receipt-keys", log, "--policy", policy).stderr.startswith("KEY-11 ")
+    replaced = run_cli("node", "receipt-key", "--new", *config)
     assert replaced.returncode == 0, replaced.stderr
     assert replaced.stdout != first
-    wait_until(lambda: glasslog("trust", "receipt-keys", log, "--policy", policy).stdout == first + replaced.stdout)
+    wait_until(lambda: run_cli("trust", "receipt-keys", log, "--policy", policy).stdout == first + replaced.stdout)

@@ -21,9 +21,9 @@ from glasslog_lab.spool import Spool, pack
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from node.scitt_world import signed_statement
+from support.command_line import run_command
 from support.gate_cases import make_faulty, make_run, make_word
 from support.running_testnet import run_testnet, wait_until
-from surface.outputs import run_command
 
 Way = Callable[[testnets.Testnet, Path, Statement, bool], str]  # sends a statement, perhaps as it stands: what was said
 

@@ -6,7 +6,6 @@ Then an examiner's report on that network as it runs, entered into its own log (
 from __future__ import annotations
 
 import json
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -24,13 +23,10 @@ from glasslog_lab.sealing.vault import Vault
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from support.audit_ledger import make_statement
-from support.running_testnet import COMMAND, run_testnet, wait_until
+from support.command_line import run_cli
+from support.running_testnet import run_testnet, wait_until
 
 SECRET_WORDS = ("batch-size-4711", "dataset-nobody-may-know")
-
-
-def glasslog(*arguments: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([*COMMAND, *arguments], capture_output=True, text=True, timeout=90, check=False)
 
 
 @pytest.fixture(scope="module")
@@ -59,18 +55,18 @@ def test_sealed_run_is_verified_opened_erased_and_still_verifies(network: testne
     assert [one["predicateType"] for one in said] == [TrainingRun.type_uri(), *[TrainingSegment.type_uri()] * 2]
     kept = [vault.keep(statement) for statement in said]
     (tmp_path / "run.sealed").write_bytes(b"".join(item for _, item in kept))
-    done = glasslog("submit", str(tmp_path / "run.sealed"), "--config", config, "--wait", "--json", "--key", "run")
+    done = run_cli("submit", str(tmp_path / "run.sealed"), "--config", config, "--wait", "--json", "--key", "run")
     assert done.returncode == 0, done.stderr
     assert json.loads(done.stdout)["count"] == 3
 
     def prove(position: int, *opening: str) -> Path:
         out = tmp_path / f"bundle-{position}-{len(opening)}"
-        done = glasslog("prove", f"run/{position}", "-o", str(out), "--config", config, *opening)
+        done = run_cli("prove", f"run/{position}", "-o", str(out), "--config", config, *opening)
         assert done.returncode == 0, done.stderr
         return out
 
     def verify(bundle: Path) -> dict[str, object]:
-        done = glasslog("verify", str(bundle), "--policy", policy, "--json")
+        done = run_cli("verify", str(bundle), "--policy", policy, "--json")
         value: dict[str, object] = json.loads(done.stdout)
         return value
 
@@ -84,9 +80,9 @@ def test_sealed_run_is_verified_opened_erased_and_still_verifies(network: testne
     opening = ("--opening", str(tmp_path / "opening"))
     opened = prove(0, *opening, "--field", "/predicate/datasets/0/name")
     assert verify(opened)["field"] == {"name": "/predicate/datasets/0/name", "value": SECRET_WORDS[1]}
-    unnamed = glasslog("prove", "run/0", "-o", str(tmp_path / "x"), "--config", config, *opening)
+    unnamed = run_cli("prove", "run/0", "-o", str(tmp_path / "x"), "--config", config, *opening)
     assert unnamed.stderr.startswith("SEAL-25 ")
-    wrong = glasslog(
+    wrong = run_cli(
         "prove", "run/1", "-o", str(tmp_path / "x"), "--config", config, *opening, "--field", "/subject/0/name"
     )
     assert wrong.stderr.startswith("BUNDLE-08 ")
@@ -101,9 +97,9 @@ def test_sealed_run_is_verified_opened_erased_and_still_verifies(network: testne
         assert not any(word.encode() in leaves for word in SECRET_WORDS)
         files = [path for path in node.folder.rglob("*") if path.is_file()]
         assert not any(word.encode() in path.read_bytes() for path in files for word in SECRET_WORDS)
-    copy = glasslog("backup", str(tmp_path / "copy"), "--config", config)
+    copy = run_cli("backup", str(tmp_path / "copy"), "--config", config)
     assert copy.returncode == 0, copy.stderr
-    audited = glasslog("audit", str(tmp_path / "copy"), "--policy", policy)
+    audited = run_cli("audit", str(tmp_path / "copy"), "--policy", policy)
     assert audited.returncode == 0, audited.stdout + audited.stderr
     salts = [part for _, item in kept for part in (item[3:35], item[37:])]
     assert not any(part in path.read_bytes() for path in (tmp_path / "copy").rglob("*.mdb") for part in salts)
@@ -122,18 +118,18 @@ def test_report_on_a_running_node_is_entered_and_found_by_its_digest(network: te
     config = str(network.labs[0].config_path)
     first = tmp_path / "first.json"
     first.write_text(to_json(decode_statement(make_statement(1))))
-    entered = glasslog("submit", str(first), "--config", config, "--wait", "--json")
+    entered = run_cli("submit", str(first), "--config", config, "--wait", "--json")
     assert entered.returncode == 0, entered.stderr
     wait_until(lambda: published_size(network.nodes[0]) >= json.loads(entered.stdout)["checkpoint"])
     asked = ("--policy-source", "made with it", "--question", "Is it whole?", "--examiner", "Authority")
-    made = glasslog(
+    made = run_cli(
         "report", store, "--policy", policy, *asked, "--format", "json", "-o", str(report), "--statement",
         str(statement), "--json",
     )  # fmt: skip
     assert made.returncode == 0, made.stdout + made.stderr
-    done = glasslog("submit", str(statement), "--config", config, "--wait", "--json")
+    done = run_cli("submit", str(statement), "--config", config, "--wait", "--json")
     assert done.returncode == 0, done.stderr
     for sought in (json.loads(made.stdout)["report_sha256"], str(report)):
-        found = glasslog("find", sought, "--in", str(network.labs[0].config.data), "--policy", policy, "--json")
+        found = run_cli("find", sought, "--in", str(network.labs[0].config.data), "--policy", policy, "--json")
         assert found.returncode == 0, found.stderr
         assert [one["type"] for one in json.loads(found.stdout)["found"]] == [AuditReport.type_uri()]

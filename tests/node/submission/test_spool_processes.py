@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import signal
 import subprocess
-import sys
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -23,14 +22,10 @@ from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder.journal import read_journal
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
+from support.command_line import COMMAND, run_process
 from support.running_testnet import has_settled
 
-COMMAND = [sys.executable, "-m", "glasslog_node"]
 PATIENCE_SECONDS = 90
-
-
-def glasslog(*arguments: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([*COMMAND, *arguments], capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
 
 
 @contextmanager
@@ -73,25 +68,25 @@ def test_a_run_without_node_is_in_the_ledger_once(tmp_path: Path) -> None:
     network = testnets.new_testnet(tmp_path / "t", validators=4, labs=1, time_ms=1_000)
     config, spool = str(network.labs[0].config_path), str(tmp_path / "spool")
     journal = record(tmp_path / "records")
-    spooled = glasslog("attest", "run", str(journal), "--spool", spool, "--node", config, "--json")
+    spooled = run_process("attest", "run", str(journal), "--spool", spool, "--node", config, "--json")
     assert spooled.returncode == 0, spooled.stderr
     assert {one["state"] for one in json.loads(spooled.stdout)["submissions"]} == {"spooled"}, "no node runs"
     ids = [one["id"] for one in json.loads(spooled.stdout)["statements"]]
     assert len(ids) == 1 + 4
     with running(network):
         for _ in range(2):
-            sent = glasslog("submit", spool, "--wait", "--config", config)
+            sent = run_process("submit", spool, "--wait", "--config", config)
             assert sent.returncode == 0, sent.stderr
-        again = glasslog("attest", "run", str(journal), "--node", config, "--wait", "--json")
+        again = run_process("attest", "run", str(journal), "--node", config, "--wait", "--json")
         assert again.returncode == 0, again.stderr
         receipts = json.loads(again.stdout)["submissions"]
         bundle = tmp_path / "bundle"
-        proved = glasslog("prove", f"{receipts[0]['submission']}/0", "-o", str(bundle), "--config", config)
+        proved = run_process("prove", f"{receipts[0]['submission']}/0", "-o", str(bundle), "--config", config)
         assert proved.returncode == 0, proved.stderr
-        assert glasslog("verify", str(bundle), "--policy", str(network.policy_path)).returncode == 0
+        assert run_process("verify", str(bundle), "--policy", str(network.policy_path)).returncode == 0
         # What the node has can be referred to as it is proved: by submission and position.
         words = ("--about", f"{receipts[0]['submission']}/0", "--reason", "error", "--since", "2026-12-18", "--json")
-        withdrawn = glasslog("attest", "withdrawal", *words, "--node", config, "--show-public")
+        withdrawn = run_process("attest", "withdrawal", *words, "--node", config, "--show-public")
         assert withdrawn.returncode == 0, withdrawn.stderr
         (one,) = json.loads(withdrawn.stdout)["statements"]
         assert one["statement"]["predicate"]["target"]["digest"] == {"glasslogStatementV1": ids[0]}

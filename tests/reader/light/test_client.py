@@ -13,7 +13,7 @@ from collections.abc import Callable, Generator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 
 import pytest
@@ -28,9 +28,11 @@ from glasslog_store import Store, create_guard, default_guard_path
 from glasslog_store.published_log import PublishedLog
 from node.api_world import bound
 from support.audit_ledger import LAB, World, flip, write_tiles_folder
+from support.command_line import run_cli
 from support.forked_ledger import make_branches
 from support.light_logs import SecondEpoch
 from support.light_logs import serve as serve_leaves
+from support.web_server import run_server
 
 Answer = Callable[[BaseHTTPRequestHandler, bytes | None], None]
 
@@ -167,9 +169,7 @@ def test_fork_leaves_files_that_convict(place: Path, client: LightClient, tmp_pa
     assert isinstance(caught, ForkError)
     assert (tmp_path / "seen").read_bytes() == before
     words = caught.next_step[caught.next_step.index("glasslog log compare") :].split()
-    result = subprocess.run(
-        [sys.executable, "-m", "glasslog_node", *words[1:], "--json"], capture_output=True, timeout=120, check=False
-    )
+    result = run_cli(*words[1:], "--json")
     assert result.returncode == 1, result.stderr
     culprits = [each["name"] for each in json.loads(result.stdout)["culprits"]]
     assert culprits == ["institute-1.example", "institute-2.example"]
@@ -222,14 +222,8 @@ class Lying(BaseHTTPRequestHandler):
 
 @contextmanager
 def lying_server(folder: Path, answer: Answer) -> Generator[str]:
-    server = ThreadingHTTPServer(("127.0.0.1", 0), partial(Lying, folder, answer))
-    server.daemon_threads = True
-    threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
-    try:
-        yield f"http://127.0.0.1:{server.server_port}"
-    finally:
-        server.shutdown()
-        server.server_close()
+    with run_server(partial(Lying, folder, answer)) as address:
+        yield address
 
 
 def endless(handler: BaseHTTPRequestHandler, _data: bytes | None) -> None:

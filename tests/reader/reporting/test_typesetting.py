@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import shlex
-import subprocess
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -21,6 +20,7 @@ from glasslog_reader.reporting.safe_text import show
 from glasslog_reader.reporting.typesetting import find_direction, find_levels, isolate, order_runs
 from reader.reporting.test_html_and_pdf import Page
 from support.claims_ledger import Story
+from support.command_line import Outcome
 from support.reports import report_story
 
 pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
@@ -241,7 +241,7 @@ def bundle(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
-def replay(folder: Path, *arguments: str | Path) -> subprocess.CompletedProcess[str]:
+def replay(folder: Path, *arguments: str | Path) -> Outcome:
     return glasslog(folder, "--replay", "b.zip", *map(str, arguments))
 
 
@@ -297,7 +297,7 @@ def test_what_cannot_be_embedded_is_refused_with_the_cause(bundle: Path, arabic:
 def test_font_for_what_is_no_pdf_is_refused(bundle: Path, name: str) -> None:
     done = replay(bundle, "-o", name, "--font", "any.ttf")
     assert (done.returncode, done.stderr.count("\n")) == (2, 1)
-    assert "REPORT-01 --font is for a PDF" in done.stderr
+    assert "REPORT-01 --font applies only to PDF" in done.stderr
 
 
 def test_font_of_many_weights_is_printed_in_the_regular_one(tmp_path: Path) -> None:

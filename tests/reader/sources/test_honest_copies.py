@@ -17,6 +17,7 @@ from glasslog_cli.__main__ import run
 from glasslog_host import http_client
 from glasslog_reader.sources.entry_reader import SourceReader
 from support.audit_ledger import seed
+from support.command_line import run_cli
 from support.small_log import SmallLog, make_checkpoint, make_validators
 from support.web_server import PAGE, Reply, Script, serve
 from system.tamperings.published import Files, ServedFiles, grown
@@ -108,10 +109,10 @@ def policy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "policy"
 
 
-def audit(capsys: pytest.CaptureFixture[str], *words: object) -> tuple[int, str]:
+def audit(*words: object) -> tuple[int, str]:
     """Run ``glasslog audit``; give its status and all that it prints."""
-    status = run(["audit", *map(str, words)])
-    said = "".join(capsys.readouterr())
+    status, out, err = run_cli("audit", *words)
+    said = out + err
     print(f"status {status}\n{said}")  # noqa: T201 - seen where a test fails
     assert "BROKEN" not in said
     assert status == 0 or "Next: " in said
@@ -119,12 +120,10 @@ def audit(capsys: pytest.CaptureFixture[str], *words: object) -> tuple[int, str]
 
 
 @pytest.mark.parametrize("name", COPIES)
-def test_copy_that_does_not_arrive_whole_is_not_called_broken(
-    name: str, policy: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_copy_that_does_not_arrive_whole_is_not_called_broken(name: str, policy: Path) -> None:
     script, status, words = COPIES[name]
     with serve(script) as (url, _):
-        ended, said = audit(capsys, url, "--policy", policy)
+        ended, said = audit(url, "--policy", policy)
     assert (ended, words in said) == (status, True)
 
 
@@ -136,11 +135,11 @@ def test_copy_that_does_not_arrive_whole_is_not_called_broken(
     ],
 )
 def test_policy_that_does_not_fit_leaves_open_whose_log_it_is(
-    other: Callable[[Policy], Policy], words: str, policy: Path, capsys: pytest.CaptureFixture[str]
+    other: Callable[[Policy], Policy], words: str, policy: Path
 ) -> None:
     policy.write_bytes(other(grown()[2]).format())
     with serve(lambda path, _: answer(path)) as (url, _):
-        ended, said = audit(capsys, url, "--policy", policy)
+        ended, said = audit(url, "--policy", policy)
     assert (ended, words in said) == (3, True)
 
 
@@ -153,24 +152,22 @@ def test_bundle_of_a_key_that_the_policy_does_not_know_asks_for_a_newer_policy(
     assert "Next: get the current trust policy from one of the log's institutes" in capsys.readouterr().err
 
 
-def test_policy_that_an_editor_saved_anew_is_read(policy: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_policy_that_an_editor_saved_anew_is_read(policy: Path) -> None:
     policy.write_bytes(b"\xef\xbb\xbf" + policy.read_bytes().replace(b"\n", b"\r\n"))
     with serve(lambda path, _: answer(path)) as (url, _):
-        assert audit(capsys, url, "--policy", policy)[0] == 0
+        assert audit(url, "--policy", policy)[0] == 0
 
 
-def test_proxy_in_the_way_is_named(
-    policy: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_proxy_in_the_way_is_named(policy: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with serve(lambda *_: Reply(407)) as (proxy, asked):
         monkeypatch.setenv("http_proxy", proxy)
-        ended, said = audit(capsys, "http://mirror.example/log", "--policy", policy)
+        ended, said = audit("http://mirror.example/log", "--policy", policy)
     assert asked == ["http://mirror.example/log/checkpoint"]
     assert (ended, f"the proxy {proxy.removeprefix('http://')}" in said) == (2, True)
 
 
-def test_older_version_after_a_newer_one(policy: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_older_version_after_a_newer_one(policy: Path, tmp_path: Path) -> None:
     (tmp_path / "newer.note").write_bytes(honest()["checkpoint"])
     with serve(lambda path, _: answer(path, grown()[0])) as (url, _):
-        ended, said = audit(capsys, url, "--policy", policy, "--since", tmp_path / "newer.note")
+        ended, said = audit(url, "--policy", policy, "--since", tmp_path / "newer.note")
     assert (ended, "this log ends before it, at size 109" in said) == (3, True)

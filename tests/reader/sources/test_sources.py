@@ -8,10 +8,8 @@ import random
 import shutil
 import subprocess
 import sys
-import threading
 from collections.abc import Iterator, Sequence
-from functools import partial
-from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
@@ -28,6 +26,7 @@ from glasslog_store.ledger import Ledger
 from support.audit_ledger import LAB, OTHER_LAB, World, flip, make_world, write_tiles_folder
 from support.paths import TESTS
 from support.stored_ledger import write_store
+from support.web_server import serve_folder
 
 CHILD = TESTS / "reader/audit_child.py"
 
@@ -248,25 +247,14 @@ def mirror(tmp_path: Path) -> tuple[Path, World]:
     return folder, world
 
 
-class QuietHandler(SimpleHTTPRequestHandler):
-    def log_message(self, format: str, *arguments: Any) -> None:  # noqa: A002 - the base class's name
-        """Say nothing."""
-
-
 @pytest.fixture
 def serve() -> Iterator[Any]:
-    servers: list[ThreadingHTTPServer] = []
+    with ExitStack() as stack:
 
-    def start(folder: Path) -> str:
-        server = ThreadingHTTPServer(("127.0.0.1", 0), partial(QuietHandler, directory=str(folder)))
-        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
-        servers.append(server)
-        return f"http://127.0.0.1:{server.server_port}"
+        def start(folder: Path) -> str:
+            return stack.enter_context(serve_folder(folder))
 
-    yield start
-    for server in servers:
-        server.shutdown()
-        server.server_close()
+        yield start
 
 
 def test_folder_of_tiles_is_intact(mirror: tuple[Path, World]) -> None:

@@ -9,7 +9,7 @@ import threading
 from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from typing import Any
 
@@ -32,6 +32,7 @@ from support.audit_ledger import make_world, write_tiles_folder
 from support.independent_policy import holds, judge
 from support.paths import TESTS
 from support.small_log import ORIGIN, SmallLog, make_checkpoint, make_policy, make_validators, seed
+from support.web_server import run_server
 
 Table = dict[str, Any]
 
@@ -89,13 +90,8 @@ def scripted(answer: Callable[[bytes], tuple[int, dict[str, str], bytes]]) -> Ge
         def log_message(self, format: str, *args: object) -> None:  # noqa: A002 - the library's name
             """Say nothing."""
 
-    server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-    threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
-    try:
-        yield {"url": f"http://127.0.0.1:{server.server_port}", "keys": [some_key()]}, asked
-    finally:
-        server.shutdown()
-        server.server_close()
+    with run_server(Handler) as address:
+        yield {"url": address, "keys": [some_key()]}, asked
 
 
 def some_key(name: str = "odd.example") -> str:

@@ -25,7 +25,8 @@ from random import Random
 from glasslog_host.node_address import split_address
 from glasslog_trials import testnet as testnets
 from node.scitt_world import signed_statement
-from support.running_testnet import COMMAND, run_testnet, wait_until
+from support.command_line import COMMAND
+from support.running_testnet import run_testnet, wait_until
 from system.fuzz import specimens
 from system.fuzz.engines import mutate
 from system.fuzz.targets.connection import RESPONSE_HEAD, TARGETS, format_post, format_request, list_seeds

@@ -15,14 +15,13 @@ from typing import Any, TypeAlias
 
 import pytest
 import tenacity
-from typer.testing import CliRunner
 
 from glasslog.detection.watermark.keyless import digest_day
-from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_lab.detection.watermark.api_client import SAMPLES_MAX, ApiEndpoint, collect_outputs, open_client
 from glasslog_lab.detection.watermark.model_outputs import SavedOutputs, read_output, read_usable_outputs
 from glasslog_lab.detection.watermark.plan_settings import Settings
+from support.command_line import invoke
 from support.web_server import Reply, run_server
 
 Body: TypeAlias = dict[str, Any]
@@ -277,5 +276,5 @@ def test_a_day_s_root_still_covers_every_row_as_released(tmp_path: Path) -> None
     rows = [{"prompt": "On day", "answer": answer} for answer in (chat("On day one"), "", chat("a", "content_filter"))]
     (tmp_path / "day.jsonl").write_text("\n".join(map(json.dumps, rows)))
     words = ["coins", "day", str(tmp_path / "day.jsonl"), "--date", "2027-01-31", "-o", str(tmp_path / "f"), "--json"]
-    root = json.loads(CliRunner().invoke(build_app(), words).stdout)["root"]
+    root = json.loads(invoke(*words).stdout)["root"]
     assert root == digest_day([("On day", " one"), ("On day", ""), ("On day", "a")]).hex()

@@ -9,20 +9,20 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from typer.testing import CliRunner, Result
+from typer.testing import Result
 
 from glasslog.detection.watermark.g_value_scoring import derive_g_value
-from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_lab.detection.watermark.candidate_selection import find_difference
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.measurement_plan import Choice, read_plan
+from support.command_line import invoke
 
 RECORDS = 40
 
 
 def glasslog(*words: object) -> Result:
-    return CliRunner().invoke(build_app(), ["coins", "pick", *map(str, words)])
+    return invoke("coins", "pick", *words)
 
 
 def told(*words: object) -> dict[str, Any]:

@@ -36,8 +36,8 @@ from glasslog_lab.sealing.vault import Vault
 from glasslog_reader.entry_listing import CheckedLog
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
+from support.command_line import run_command
 from support.running_testnet import run_testnet, wait_until
-from surface.outputs import run_command
 
 MODEL = sha256(b"model").hexdigest()
 

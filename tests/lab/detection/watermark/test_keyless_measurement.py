@@ -10,13 +10,11 @@ from pathlib import Path
 
 import numpy as np
 import pytest
-from typer.testing import CliRunner, Result
 
 from glasslog.detection.watermark.g_value_scoring import apply_tournament, derive_g_values
 from glasslog.detection.watermark.keyless import KeylessResult, digest_day, evaluate, skip_day_check, sum_fits
 from glasslog.predicates.rights import ApiUsage
 from glasslog.statement import from_json
-from glasslog_cli.app import build_app
 from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.keyless_measurement import (
     KeylessMeasurement,
@@ -26,6 +24,7 @@ from glasslog_lab.detection.watermark.keyless_measurement import (
 from glasslog_lab.detection.watermark.logits_update import Watermarker
 from glasslog_lab.detection.watermark.pair_scores import Passage, Scores, Tokens
 from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Vocabulary
+from support.command_line import invoke
 
 V, LENGTH = 40, 30
 SILENT = np.arange(V) == 0  # ends an answer
@@ -198,17 +197,13 @@ def write_rows(path: Path, rows: Sequence[object]) -> Path:
     return path
 
 
-def glasslog(*words: object) -> Result:
-    return CliRunner().invoke(build_app(), [*map(str, words)])
-
-
 def test_a_day_is_written_down_for_the_log(tmp_path: Path) -> None:
     rows = [{"prompt": "Red?", "answer": "No"}, {"prompt": "Blue?", "answer": "Yes"}]
     served, facts, stated = write_rows(tmp_path / "served.jsonl", rows), tmp_path / "day.json", tmp_path / "usage.json"
-    done = glasslog("coins", "day", served, "--date", "2027-01-31", "-o", facts)
+    done = invoke("coins", "day", served, "--date", "2027-01-31", "-o", facts)
     assert "Next: log it" in done.output, done
     subject, agreement = f"teacher=sha256:{'ab' * 32}", f"sha256:{'cd' * 32}"
-    glasslog("attest", "usage", "--facts", facts, "--subject", subject, "--agreement", agreement, "-o", stated)
+    invoke("attest", "usage", "--facts", facts, "--subject", subject, "--agreement", agreement, "-o", stated)
     said = ApiUsage.read(from_json(stated.read_bytes()))
     [sketch] = said.sketches
     assert sketch.commitment.digest == {"sha256": digest_day([("Blue?", "Yes"), ("Red?", "No")])}

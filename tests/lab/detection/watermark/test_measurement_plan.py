@@ -19,7 +19,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab.detection.watermark.measurement_plan import Choice, attest_plan, list_differences, read_plan
 from glasslog_lab.detection.watermark.plan_settings import Settings, SuspectList
 from glasslog_lab.sealing.vault import Vault
-from surface.outputs import run_command
+from support.command_line import run_command
 
 TOKENIZER = json.dumps({"version": "1.0", "model": {"type": "WordLevel", "vocab": {"a": 0}}})
 TWO = ["Grüße aus Köln", "It rained, \u2028 all day"]

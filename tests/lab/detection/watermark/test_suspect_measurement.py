@@ -15,7 +15,6 @@ from typing import Any
 
 import pytest
 import tenacity
-from typer.testing import CliRunner, Result
 
 from glasslog.detection.watermark.g_value_scoring import correlate, derive_g_value
 from glasslog.detection.watermark.score_table import Table
@@ -26,22 +25,18 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.schema import dump_record
 from glasslog.statement import from_json, to_json
-from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_lab.detection.watermark.api_client import ApiEndpoint, collect_outputs
 from glasslog_lab.detection.watermark.measurement_plan import attest_plan, read_plan
 from glasslog_lab.detection.watermark.model_outputs import read_usable_outputs
 from glasslog_lab.detection.watermark.plan_settings import Settings
 from glasslog_lab.sealing.vault import Vault
+from support.command_line import invoke
 from support.web_server import run_server
 
 COINS = "ab" * 32
 KEY = sha256(b"key").digest()
 AT_ONCE = tenacity.wait_none()
-
-
-def glasslog(*words: object) -> Result:
-    return CliRunner().invoke(build_app(), list(map(str, words)))
 
 
 # --- labels -----------------------------------------------------------------------------------------
@@ -93,7 +88,7 @@ FORMS: dict[str, Callable[[Path], Path]] = {
 
 @pytest.mark.parametrize("form", FORMS)
 def test_labels_are_measured_from_what_a_classifier_gives(form: str, plan: Path, tmp_path: Path) -> None:
-    done = glasslog("coins", "measure", FORMS[form](tmp_path), "--plan", plan, "-o", tmp_path / "table", "--json")
+    done = invoke("coins", "measure", FORMS[form](tmp_path), "--plan", plan, "-o", tmp_path / "table", "--json")
     assert done.exit_code == 0, done.output
     table = Table.decode((tmp_path / "table").read_bytes())
     assert (table.layers, len(table), table.about["places"], table.about["access"]) == (1, 200, 200, "logits")
@@ -115,20 +110,18 @@ def test_labels_are_measured_from_what_a_classifier_gives(form: str, plan: Path,
     ],
 )
 def test_labels_that_do_not_fit_the_plan_are_refused(rows: list[Any], fact: str, plan: Path, tmp_path: Path) -> None:
-    done = glasslog(
-        "coins", "measure", write_json(tmp_path / "s.jsonl", rows), "--plan", plan, "-o", tmp_path / "table"
-    )
+    done = invoke("coins", "measure", write_json(tmp_path / "s.jsonl", rows), "--plan", plan, "-o", tmp_path / "table")
     assert fact in str(done.exception)
     assert not (tmp_path / "table").exists()
 
 
 def test_a_measurement_is_logged_before_the_secret_is_opened(plan: Path, tmp_path: Path) -> None:
     table, suspect = tmp_path / "table", FORMS["log-odds"](tmp_path)
-    assert "Next: log it" in glasslog("coins", "measure", suspect, "--plan", plan, "-o", table).output
+    assert "Next: log it" in invoke("coins", "measure", suspect, "--plan", plan, "-o", table).output
     before = table.read_bytes()
-    refused = glasslog("coins", "measure", table, "--plan", plan, "-o", table, "--log")
+    refused = invoke("coins", "measure", table, "--plan", plan, "-o", table, "--log")
     assert "--watermark ID" in str(refused.exception)
-    logged = glasslog(
+    logged = invoke(
         "coins", "measure", table, "--plan", plan, "-o", table, "--log", "--coins", COINS, "--examiner", "Audit House"
     )
     assert logged.exit_code == 0, logged.output
@@ -147,7 +140,7 @@ def test_a_measurement_is_logged_before_the_secret_is_opened(plan: Path, tmp_pat
 def test_a_measurement_can_be_sealed_until_the_test(plan: Path, tmp_path: Path) -> None:
     table, vault = tmp_path / "table", Vault.create(tmp_path / "vault")
     words = "--log", "--coins", COINS, "--examiner", "Audit House", "--vault", tmp_path / "vault"
-    done = glasslog("coins", "measure", FORMS["log-odds"](tmp_path), "--plan", plan, "-o", table, *words)
+    done = invoke("coins", "measure", FORMS["log-odds"](tmp_path), "--plan", plan, "-o", table, *words)
     assert done.exit_code == 0, done.output
     [name] = vault.names()
     statement = vault.read(name).statement
@@ -162,7 +155,7 @@ def test_a_measurement_can_be_sealed_until_the_test(plan: Path, tmp_path: Path) 
 
 def test_a_file_of_weights_is_no_file_of_answers(plan: Path, tmp_path: Path) -> None:
     (tmp_path / "model.gguf").write_bytes(b"GGUF")
-    done = glasslog("coins", "measure", tmp_path / "model.gguf", "--plan", plan, "-o", tmp_path / "table")
+    done = invoke("coins", "measure", tmp_path / "model.gguf", "--plan", plan, "-o", tmp_path / "table")
     assert "name the folder" in str(done.exception)
 
 
@@ -170,10 +163,10 @@ def test_answers_of_a_known_model_are_logged_as_that_model_s(plan: Path, tmp_pat
     """Then the log says since when there is this suspect, and nobody's word is needed for it."""
     suspect, table = FORMS["log-odds"](tmp_path), tmp_path / "table"
     measure = ["coins", "measure", suspect, "--plan", plan, "-o", table, "--of", COINS]
-    done = glasslog(*measure, "--json")
+    done = invoke(*measure, "--json")
     assert json.loads(done.stdout)["suspect"] == {TENSORS: COINS}
     measure[2] = table
-    assert "--of needs a file of outputs" in str(glasslog(*measure).exception)
+    assert "--of needs a file of outputs" in str(invoke(*measure).exception)
 
 
 def test_a_finding_does_not_call_a_model_by_the_file_of_its_answers(plan: Path, tmp_path: Path) -> None:
@@ -183,7 +176,7 @@ def test_a_finding_does_not_call_a_model_by_the_file_of_its_answers(plan: Path, 
     stated.write_text(to_json(model.statement(Subject("reader 2", root))))
     measure = ["coins", "measure", FORMS["log-odds"](tmp_path), "--plan", plan, "-o", table]
     for of, name in ((stated, "reader 2"), (COINS, "suspect")):
-        assert glasslog(*measure, "--of", of, "--log", "--coins", COINS, "--examiner", "An Institute").exit_code == 0
+        assert invoke(*measure, "--of", of, "--log", "--coins", COINS, "--examiner", "An Institute").exit_code == 0
         (subject,) = json.loads((tmp_path / "table.finding.json").read_text())["subject"]
         assert subject == {"name": name, "digest": {TENSORS: COINS}}
 
