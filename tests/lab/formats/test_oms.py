@@ -1,4 +1,4 @@
-"""OMS bundles: made and verified here, hostile ones refused; another program's verdict is in test_formats_oracle."""
+"""OMS bundles: made and verified here, hostile ones refused; another program's verdict is in test_oms_interop."""
 
 from __future__ import annotations
 
