@@ -23,7 +23,7 @@ NAMES = {
     "glasslog": ("publish", "verify", "attest_model", "attest_dataset", "assess", "audit", "ReadOptions", "CsvOptions"),
     "glasslog_lab.watermark.huggingface": ("WatermarkProcessor",),
     "glasslog_lab.watermark.vllm": ("WatermarkProcessor",),
-    "glasslog_lab.watermark.labels": ("ServingKey", "pick_candidate", "tabulate_choices"),
+    "glasslog_lab.watermark.classifier_labels": ("ServingKey", "pick_candidate", "tabulate_choices"),
     "glasslog_lab.coins.huggingface": ("CoinsProcessor",),
     "glasslog_lab.coins.vllm": ("CoinsProcessor",),
     "glasslog_lab.coins.picking": ("pick_candidate",),

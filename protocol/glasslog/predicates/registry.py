@@ -17,7 +17,7 @@ from glasslog.statement import Statement, check_statement
 PredicateType: TypeAlias = type[Predicate]
 
 _PLACES = {
-    "author:v1": "members.Author",
+    "author:v1": "network_members.Author",
     "model:v1": "model.Model",
     "dataset:v1": "dataset.Dataset",
     "rights:v1": "rights.Rights",
@@ -28,22 +28,22 @@ _PLACES = {
     "evaluation:v1": "evaluation.Evaluation",
     "release:v1": "release.Release",
     "content-summary:v1": "release.ContentSummary",
-    "replay:v1": "examination.Replay",
-    "finding:v1": "examination.Finding",
+    "replay:v1": "examiner_results.Replay",
+    "finding:v1": "examiner_results.Finding",
     "withdrawal:v1": "withdrawal.Withdrawal",
-    "audit-report:v1": "examination.AuditReport",
-    "compromise-notice:v1": "members.CompromiseNotice",
-    "disclosure:v1": "members.Disclosure",
-    "receipt-key:v1": "members.DeclaredReceiptKey",
-    "validator-rules:v1": "members.ValidatorRules",
+    "audit-report:v1": "examiner_results.AuditReport",
+    "compromise-notice:v1": "network_members.CompromiseNotice",
+    "disclosure:v1": "network_members.Disclosure",
+    "receipt-key:v1": "network_members.DeclaredReceiptKey",
+    "validator-rules:v1": "network_members.ValidatorRules",
     "import-record:v1": "import_record.ImportRecord",
     "beacon:v1": "watermark.Beacon",
     "coins-plan:v1": "watermark.WatermarkPlan",
     "coins:v1": "watermark.WatermarkCommitment",
     "coins-secret:v1": "watermark.WatermarkSecret",
-    "finding:v2": "examination.GradedFinding",
+    "finding:v2": "examiner_results.GradedFinding",
     "imprint:v1": "fingerprint.WeightFingerprint",
-    "search-index:v1": "members.SearchIndex",
+    "search-index:v1": "network_members.SearchIndex",
 }
 _PLACE_BY_TYPE = {TYPE_PREFIX + name: place for name, place in _PLACES.items()}
 
