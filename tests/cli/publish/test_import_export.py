@@ -109,9 +109,9 @@ def test_provenance_of_a_run_names_no_weights_of_another(tmp_path: Path) -> None
         return call("export", "slsa", path)
 
     assert ROOT.hex() in export_run(segment_statement())
-    with pytest.raises(OperatingError, match=f"EXPORT-06 .*{ROOT.hex()}.* came to {other.hex()}"):
+    with pytest.raises(OperatingError, match=f"EXPORT-06 .*{ROOT.hex()}.* ended at {other.hex()}"):
         export_run(segment_statement(other))
-    with pytest.raises(OperatingError, match=r"EXPORT-06 .* came to what no statement given here says"):
+    with pytest.raises(OperatingError, match=r"EXPORT-06 .* has no attested final weights"):
         export_run()
 
 
