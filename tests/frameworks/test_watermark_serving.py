@@ -76,7 +76,7 @@ def test_coins_come_after_temperature_and_cuts(model: Any, tokenizer: Any, key_f
     plain = ask(model, tokenizer, processor, watermark=False, **settings)
     served = ask(model, tokenizer, processor, **settings)
     inputs = tokenizer(["ab cd ef", "Rome"], padding=True, padding_side="left", return_tensors="pt").input_ids
-    expected = WatermarkProcessor(processor.coins)(inputs, plain.scores[0])
+    expected = WatermarkProcessor(processor.watermarker)(inputs, plain.scores[0])
     assert torch.equal(served.scores[0], expected)
     assert torch.equal(served.logits[0], plain.logits[0])
     assert not torch.equal(expected, plain.scores[0])
@@ -139,7 +139,7 @@ def test_rejected_draft_tokens_are_rolled_back(tokenizer: Any, key_file: Path, t
         ids = torch.tensor([[5] * 50 + [3 if word == "`" else 5 + WORDS.index(word) for word in draft.split()]])
         assert torch.equal(processor(ids, scores), scores) is not is_open
     assert len(tokens_read) == 50 + 4
-    assert torch.equal(processor(ids, scores), WatermarkProcessor(processor.coins)(ids, scores))
+    assert torch.equal(processor(ids, scores), WatermarkProcessor(processor.watermarker)(ids, scores))
 
 
 def test_answers_lean_to_their_key_alone(model: Any, tokenizer: Any, key_file: Path) -> None:

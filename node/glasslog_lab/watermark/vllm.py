@@ -128,7 +128,7 @@ class WatermarkProcessor(*_list_interfaces()):  # type: ignore[misc]  # pyright:
         temperatures = () if is_scaled else [rows[at].temperature if at in rows else 1.0 for at in range(len(logits))]
         for watermarker in self._keys:
             texts = [
-                request.text if (request := rows.get(at)) and request.coins is watermarker else None
+                request.text if (request := rows.get(at)) and request.watermarker is watermarker else None
                 for at in range(len(logits))
             ]
             logits = watermarker.favour(logits, texts, temperatures)
