@@ -12,7 +12,7 @@ from glasslog.block import Ref
 from glasslog.checkpoint import read_note_time
 from glasslog.codec import read_head
 from glasslog.consensus.closing_statement import decode_closing
-from glasslog.consensus.durable_state import DurableState, Epoch, LastFinalized, genesis_floor
+from glasslog.consensus.durable_state import DurableState, Epoch, LastFinalized, finalized_at_genesis
 from glasslog.consensus.effects import (
     CosignIntent,
     DroppedBlocks,
@@ -273,18 +273,18 @@ def load(environment: Environment) -> DurableState:
         genesis = tuple(split_entries(schema.read_span(bytes(txn.get(schema.u64(0), b"", db=db.spans))).bundle))
         founded, membership = read_genesis(genesis)
         known = epochs.read_epochs(txn, db)
-        floor = _floor(txn, db, known[-1]) or genesis_floor(membership, founded.time)
+        last_final = _read_last_final(txn, db, known[-1]) or finalized_at_genesis(membership, founded.time)
         finalize = _meta(txn, db, schema.META_FINALIZE)
         edge = _meta(txn, db, schema.META_EDGE)
         closed, statement = _meta(txn, db, schema.META_CLOSED), _meta(txn, db, schema.META_CLOSING)
         return DurableState(
             genesis=genesis,
-            floor=floor,
+            last_final=last_final,
             edge=Edge.empty() if edge is None else Edge.decode(edge),
             frontier={key.decode(): schema.read_tip(value) for key, value in _rows(txn, db.tips)},
             votes=_votes(txn, db),
             proposals=_proposals(txn, db),
-            certificates=_certificates(txn, db, floor),
+            certificates=_certificates(txn, db, last_final),
             finalize_certificate=None if finalize is None else decode_certificate(finalize),
             blocks=_blocks(txn, db),
             intent=_intent(txn, db),
@@ -311,7 +311,7 @@ def _rows(txn: ReadTxn | WriteTxn, database: Database, start: bytes = b"") -> It
             more = cursor.next()
 
 
-def _floor(txn: ReadTxn, db: Databases, epoch: Epoch) -> LastFinalized | None:
+def _read_last_final(txn: ReadTxn, db: Databases, epoch: Epoch) -> LastFinalized | None:
     value = _meta(txn, db, schema.META_FLOOR)
     if value is None:
         return None
@@ -340,9 +340,9 @@ def _proposals(txn: ReadTxn, db: Databases) -> dict[bytes, SignedProposal]:
     return proposals
 
 
-def _certificates(txn: ReadTxn, db: Databases, floor: LastFinalized) -> dict[tuple[int, VoteKind], Certificate]:
+def _certificates(txn: ReadTxn, db: Databases, last_final: LastFinalized) -> dict[tuple[int, VoteKind], Certificate]:
     """Return the certificates above the last finalized height; older ones stay on disk."""
-    start = schema.view_key(floor.epoch, floor.view + 1)
+    start = schema.view_key(last_final.epoch, last_final.view + 1)
     found = (decode_certificate(value) for _, value in _rows(txn, db.certificates, start))
     return {(certificate.view, certificate.kind): certificate for certificate in found}
 

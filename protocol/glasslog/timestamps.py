@@ -151,11 +151,11 @@ class ClockRuleTracker:
         self._turn(index)
 
     def _turn(self, index: int) -> None:
-        if (len(self.standing) >= self.quorum) != bool(len(self._turns) % 2):
+        if (len(self.declared) >= self.quorum) != bool(len(self._turns) % 2):
             self._turns.append(index)
 
     @property
-    def standing(self) -> Mapping[str, int]:
+    def declared(self) -> Mapping[str, int]:
         """The validators that currently follow the clock rule, each with the index of its declaration."""
         found = {name: index for name, (index, _) in self._current.items() if name in self._validators}
         return MappingProxyType(found)

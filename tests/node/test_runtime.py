@@ -157,7 +157,7 @@ async def test_two_of_four_stop_and_say_who_is_missing(testnet: testnets.Testnet
         (cause,) = HealthMonitor(validator).status().causes
         assert str(cause).startswith("QUORUM-01 2 of 3 validators needed")
         assert all(f"{node.name} ({node.jurisdiction})" in cause.fact for node in missing)
-        assert validator.replica.branches.floor.height == 0
+        assert validator.replica.branches.last_final.height == 0
 
 
 async def test_a_cut_link_heals_and_nothing_is_lost(testnet: testnets.Testnet) -> None:

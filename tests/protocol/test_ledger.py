@@ -37,7 +37,7 @@ def shelf_of(*chains: list[Block]) -> BlockPool:
     shelf = BlockPool(Support(3, 2, 200))
     for chain in chains:
         for block in chain:
-            shelf.hold(BlockSummary.of(block))
+            shelf.store(BlockSummary.of(block))
     return shelf
 
 

@@ -78,7 +78,7 @@ def test_a_quorum_bounds_the_heights_after_the_last_that_it_needs() -> None:
     followers.take(22, entry("b", rules("b")))
     assert not followers.is_bounded(1_000)
     followers.take(30, entry("d", rules("d")))
-    assert followers.standing == {"a": 10, "b": 22, "d": 30}
+    assert followers.declared == {"a": 10, "b": 22, "d": 30}
     assert followers.bounded == [(31, None)]
     assert [followers.is_bounded(first) for first in (0, 30, 31, 1_000)] == [False, False, True, True]
     assert followers.date(30, 5) == Date(5, is_bounded=False)
@@ -122,7 +122,7 @@ def test_any_height_is_judged_by_what_was_said_before_it(events: list[tuple[str,
     again = ClockRuleTracker(VALIDATORS, quorum)
     for index, said in followers.changes:
         again.add(index, said)
-    assert (again.standing, again.bounded) == (followers.standing, followers.bounded)
+    assert (again.declared, again.bounded) == (followers.declared, followers.bounded)
 
 
 def test_who_changes_its_word_without_end_follows_no_more() -> None:
@@ -132,7 +132,7 @@ def test_who_changes_its_word_without_end_follows_no_more() -> None:
         followers.add(index, ClockDeclaration("a", b"1", follows=index % 2 == 1))
     assert len(followers.changes) == CHANGES_MAX
     assert not followers.is_bounded(3 * CHANGES_MAX)
-    assert not followers.standing
+    assert not followers.declared
 
 
 def test_a_date_says_what_it_rests_on() -> None:

@@ -104,7 +104,7 @@ def test_a_node_booted_from_a_copy_knows_it_is_one(tmp_path: Path, store: Store,
             assert copy.lost_reason == "restored from a backup"
             durable = copy.load()
             assert durable.lost
-            assert durable.floor == store.load().floor
+            assert durable.last_final == store.load().last_final
             assert bool(durable.votes) == (backup is backup_full)
             copy.commit([])
 

@@ -291,15 +291,15 @@ class World:
         crossing = build_transition_height(floor, self.state, change, before, following)
         decision = Decision(change, self.approve(change))
         self.approved[before.epoch] = decision.encode()
-        place = crossing.proposal, crossing.floor.digest, self.state.size, crossing.leaves, crossing.tiles
+        place = crossing.proposal, crossing.last_final.digest, self.state.size, crossing.leaves, crossing.tiles
         self.records.append((EpochBegun((), decision, following, *place, crossing.state.edge, is_state_found=False),))
         self.leaves += crossing.leaves
         self.spans += [len(crossing.leaves) - 1, 1]
         tiles = {(tile.level, tile.index): tile.hashes for tile in crossing.tiles}
-        self._take(crossing.state, crossing.floor.digest, crossing.proposal, tiles)
+        self._take(crossing.state, crossing.last_final.digest, crossing.proposal, tiles)
         self.publish()
         closing, ending, path = self.note, crossing.leaves[-1], tuple(split_path(self.place(self.state.size - 1).path))
-        self.ring, self.membership, self.view, self.parent = ring, following, 0, (0, crossing.floor.digest)
+        self.ring, self.membership, self.view, self.parent = ring, following, 0, (0, crossing.last_final.digest)
         policies[following.epoch] = self.make_policy()
         self.publish()
         assert closing is not None

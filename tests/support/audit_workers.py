@@ -34,7 +34,7 @@ class Scouts:
         self.kept: list[RangeResult] = []
         self.taken = 0
 
-    def stretches(self, errand: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
+    def audit_ranges(self, errand: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
         first = 0
         if self.known is not None and is_prefix_of(self.source, self.known):
             first = self.known.end.edge.size

@@ -97,7 +97,7 @@ class Bench:
     def proposal(self, view: int, *blocks: Block, time: int | None = None) -> SignedProposal:
         """A right proposal of that view's leader on the replica's floor."""
         r = self.replica
-        floor = r.branches.floor
+        floor = r.branches.last_final
         time = max(WALL + self.clock, floor.time + 1) if time is None else time
         advance = tuple(block.ref for block in blocks)
         plan = extend(

@@ -227,7 +227,7 @@ def as_link_1_has_it(message: m.Message) -> m.Message:
         case m.Cosignature():
             return replace(message, epoch=1)
         case m.Status():
-            return replace(message, clock=None, standing=m.Participation.VOTES)
+            return replace(message, clock=None, participation=m.Participation.VOTES)
         case m.RecoveryRequest():
             return replace(message, epoch=1, goal=0)
         case m.RecoveryReply():

@@ -178,7 +178,7 @@ class HealthMonitor:
             version=self._version,
             rules=replica.membership.version,
             voting=None if replica.index is None else replica.may_sign,
-            final_time_ms=replica.branches.floor.time if state.height else None,
+            final_time_ms=replica.branches.last_final.time if state.height else None,
             standstill_seconds=round(self._standstill(), 1),
             lag=self._lag(),
             evidence=tuple(Accusation(*accused) for accused in sorted(replica.accused)),
@@ -214,7 +214,7 @@ class HealthMonitor:
             height=None if status is None else status.height,
             round_trip_ms=None if connection is None else connection.round_trip_ms,
             last_error=None if connection is None else connection.last_error,
-            standing=None if status is None else status.standing.name.lower(),
+            standing=None if status is None else status.participation.name.lower(),
             clock_ms=clock_ms,
             link=None if connection is None else connection.link,
             software=None if connection is None else connection.software,
@@ -289,7 +289,7 @@ class HealthMonitor:
         until = f"not voting before view {recovery.goal} has passed"
         if replica.index is None:
             until = "not creating blocks until its earlier blocks have been fetched from peers"
-        fact = f"restored at view {replica.branches.floor.view}; {until}"
+        fact = f"restored at view {replica.branches.last_final.view}; {until}"
         yield Cause("VOTE-10", fact, "wait", State.RECOVERING)
 
     def _clocks(self) -> Iterator[Cause]:
@@ -307,7 +307,7 @@ class HealthMonitor:
 
     def _validators_with(self, standing: Participation | None) -> list[Member]:
         """Return the other validators that report this participation state; for None, those not heard from."""
-        reported = {name: status.standing for name, status in self._replica.peers.statuses.items()}
+        reported = {name: status.participation for name, status in self._replica.peers.statuses.items()}
         return [
             validator
             for validator in self._validators

@@ -72,7 +72,7 @@ def decide_change(store: Store, file: ChangeFile) -> ChangeFile:
 def _find_run(store: Store, tip: Certificate) -> tuple[Proposal, ...]:
     """Return the proposals from the last finalized height up to the one that ``tip`` certifies."""
     durable, run, digest = store.load(), list[Proposal](), tip.digest
-    while digest != durable.floor.digest:
+    while digest != durable.last_final.digest:
         if digest not in durable.proposals:
             fact = f"a closing statement refers to a height in view {tip.view} that this node does not have in full"
             refuse("CHANGE-14", fact)
@@ -124,7 +124,7 @@ class ReconfigurationService:
             if refusal.code == "CLOSING-04" and not self._runtime.replica.transition.is_draining:
                 self._requests.cancel_close()
             refuse(refusal.code, refusal.fact)
-        standing = self._runtime.replica.status().standing
+        standing = self._runtime.replica.status().participation
         return EpochProgress(self._epoch, standing, self._runtime.closing, self._requests.change())
 
     def close(self, *, at_once: bool = False) -> None:

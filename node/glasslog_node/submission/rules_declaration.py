@@ -92,7 +92,7 @@ def _find_declarations(name: str, about: Iterable[bytes], store: Store, index: S
         if declaration is not None and declaration.author == name:
             followers.add(place, declaration)
             count += declaration.follows
-    return count, name in followers.standing
+    return count, name in followers.declared
 
 
 def _search_all(search: Callable[..., list[int]], digest: bytes) -> Iterator[int]:

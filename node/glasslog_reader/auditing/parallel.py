@@ -90,7 +90,7 @@ class ParallelRanges:
     _has_no_workers: bool = False
     _in_flight: deque[tuple[int, Task[bytes] | None]] = field(default_factory=deque[Any])
 
-    def stretches(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
+    def audit_ranges(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
         """Yield the end and result of every range after the genesis."""
         return self.from_leaf(len(task.founding), task)
 

@@ -48,7 +48,7 @@ class AuditState:
         if self._known is None:
             self.store.clear()  # before the audit adds any attestation
 
-    def stretches(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
+    def audit_ranges(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
         """Yield the end of each next range, with its result if that is saved or a worker computed it."""
         known = self._known
         first = len(task.founding) if known is None else known.end.edge.size

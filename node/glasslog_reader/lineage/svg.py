@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from xml.etree import ElementTree as ET
 
 from glasslog.claims import Terms
+from glasslog.claims.lineage import PartKind
 from glasslog.report.document import ShownClaims, ShownLineage
 from glasslog_reader.lineage.layout import BOX_WIDTH, LINE_HEIGHT, Arrow, Box, describe_lineage, lay_out, wrap
 from glasslog_reader.reporting.safe_text import show
@@ -15,7 +16,7 @@ _ROW_MAX = 6  # nodes per row in a standalone file
 _NAME_LINES = 16  # in a standalone file: enough for the longest name that an attestation allows
 _MARGIN, _LABEL_WIDTH, _CELL_WIDTH, _CELL_LETTERS = 16, 130, 270, 36  # of the table of claims
 _INK, _FAINT, _LINE = "#1a1a1a", "#4a4a4a", "#44546a"
-FILLS = {"model": "#e8f0fb", "training run": "#eef6ea", "data set": "#fdf3e1"}
+FILLS = {PartKind.MODEL.value: "#e8f0fb", PartKind.RUN.value: "#eef6ea", PartKind.DATASET.value: "#fdf3e1"}
 _PAPER = "#ffffff"
 _HALO = {
     "paint-order": "stroke",

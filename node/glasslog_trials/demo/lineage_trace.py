@@ -31,6 +31,7 @@ from glasslog_store import SearchIndex, Store
 from glasslog_store.published_log import PublishedLog
 from glasslog_trials.demo.cli_driver import glasslog
 
+_DATASET = "data set"  # as spelt in the JSON output
 _PROCESSES_MAX = 4
 _NEXT = "inspect the log entries with `glasslog log prove`"
 _P = TypeVar("_P", bound=Predicate)
@@ -59,7 +60,7 @@ class LineageLink:
     @property
     def label(self) -> str:
         """The link's type for display. ``kind`` keeps the spelling of the JSON output."""
-        return {"data set": "dataset", "bar": "threshold"}.get(self.kind, self.kind)
+        return {_DATASET: "dataset", "bar": "threshold"}.get(self.kind, self.kind)
 
 
 @dataclass(slots=True)
@@ -185,7 +186,7 @@ class LineageWalker:
         bar_found, bar = bars[0]
         self._add(bar_found, "bar", f"{bar.metric} at least {bar.threshold}", "registered before the first step")
         tested, test = self._find_one(Dataset, _digest(evaluation.dataset, RECORDS), "the test set's records root")
-        self._add(tested, "data set", f"{test.name}: {test.records} records, {test.license}", "the test data")
+        self._add(tested, _DATASET, f"{test.name}: {test.records} records, {test.license}", "the test data")
 
     def _run(self, head: bytes, first_segment: int) -> None:
         found, run = self._find_one(TrainingRun, head, "the head of the empty chain")
@@ -202,7 +203,7 @@ class LineageWalker:
                 f"catches one falsified segment {float(replay.detection_probability or 0):.0%} of the time",
             )  # fmt: skip
         trained, data = self._find_one(Dataset, _digest(run.datasets[0], RECORDS), "the dataset's records root")
-        self._add(trained, "data set", f"{data.name}: {data.records} records, {data.license}", "the training data")
+        self._add(trained, _DATASET, f"{data.name}: {data.records} records, {data.license}", "the training data")
 
     def _numbers(self, replay: Replay) -> list[str]:
         """Return the numbers of the segments that a replay covered."""

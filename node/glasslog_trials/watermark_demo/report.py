@@ -21,7 +21,7 @@ from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.detection.watermark.plan_settings import find_root
 from glasslog_reader.entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
 from glasslog_reader.sources import open_source
-from glasslog_trials.watermark_demo.scenario import Suspect, WatermarkDemo
+from glasslog_trials.watermark_demo.scenario import KEY_FILE, Suspect, WatermarkDemo
 
 _DESCRIPTIONS = {
     WatermarkPlan.type_uri(): "test plan: the images and the suspects",
@@ -105,7 +105,7 @@ def format_results(case: WatermarkDemo, entered: list[TimelineEntry]) -> Iterato
 
 def _count_images(suspect: Suspect) -> tuple[int, int]:
     """Return the number of scored images, and the number on which the suspect prefers the key's pick."""
-    key = ServingKey.read(suspect.folder / "coins.key").key
+    key = ServingKey.read(suspect.folder / KEY_FILE).key
     measured = Table.decode(suspect.path("table").read_bytes())
     agreed = [derive_g_value(key, number) == (value > 0) for number, _, value in measured.entries()]
     return len(agreed), sum(agreed)

@@ -33,6 +33,7 @@ from glasslog_trials.watermark_demo.simulated_labs import (
     write_plan,
 )
 
+KEY_FILE = "coins.key"
 SUSPECTS = "lab-2.example", "lab-3.example"
 _TESTED = (0, 1, 3, 4)  # exit statuses of `watermark test` that are verdicts
 _WAITS = re.compile(rb"announced at log index (\d+)\n.*waiting for", re.DOTALL)  # from `watermark init`
@@ -95,7 +96,7 @@ class WatermarkDemo:
             "torn between two digits, so either is an acceptable label."
         )
         setup = await self._prepare(reader, choices)
-        picking = "--plan", self.folder / "plan", "--key", self.folder / "coins.key", "-o", self.folder / "picked.jsonl"
+        picking = "--plan", self.folder / "plan", "--key", self.folder / KEY_FILE, "-o", self.folder / "picked.jsonl"
         await _run("watermark", "apply", *picking)
         self.tell(f"{self.owner.name} starts serving. On those images it returns the digit that the key picks.")
         readers = self._train(labs, partial(serve, reader, self.folder / "picked.jsonl"))
@@ -135,7 +136,7 @@ class WatermarkDemo:
         """Run `watermark init`, and have the institute log a beacon value once the command waits for it."""
         words = _plain(
             "watermark", "init", "--model", model, "--plan", self.folder / "plan", "--vault", self.folder / "vault",
-            "--institute", self.beacon_operator.name, "-o", self.folder / "coins.key", "--node", self.owner.config_path,
+            "--institute", self.beacon_operator.name, "-o", self.folder / KEY_FILE, "--node", self.owner.config_path,
             "--json",
         )  # fmt: skip
         errors, printed, has_drawn = b"", b"", False
@@ -211,7 +212,7 @@ class WatermarkDemo:
         """Have the owner reveal its secret and write the case file."""
         opening, copy = self.folder / "secret.opening", self.owner.config.data
         await _run("vault", "reveal", secret, "--vault", self.folder / "vault", "-o", opening)
-        words = "watermark", "reveal", self.folder / "coins.key", "--log", copy, "--policy", self.folder / "policy"
+        words = "watermark", "reveal", self.folder / KEY_FILE, "--log", copy, "--policy", self.folder / "policy"
         await _run(*words, "--opening", opening, "-o", self.folder / "case", "--json")
         self.tell(
             f"Only now does {self.owner.name} reveal the secret, so anyone can check whether a model's predictions "

@@ -158,7 +158,7 @@ def _note_bounds(report: Report, followers: ClockRuleTracker) -> ClockFinding:
         fact = "are only claimed by the leaders: no trust policy confirms these validators"
         return ClockFinding("CLOCK-04", "dates", None, fact)
     if not ranges:
-        declared = f"{len(followers.standing)} validators have declared the clock rule"
+        declared = f"{len(followers.declared)} validators have declared the clock rule"
         fact = f"claimed by the leaders: {declared}, and {followers.quorum} are needed"
         return ClockFinding("CLOCK-04", "dates", None, fact)
     spans = [f"from leaf {first} on" if last is None else f"from leaf {first} to {last}" for first, last in ranges]

@@ -81,15 +81,17 @@ class _AuditRun:
         self.report = Report(source.label)
         self.tree = Tree(source, self.report.findings)
         self.walk = LeafScan(self.tree, self.report.findings)
-        supposed = estimate_epochs(source)
-        self.epoch_history = supposed or ()
-        self.published = CheckpointCheck(source.checkpoint(), policy, self.tree, self.report, supposed)
+        assumed = estimate_epochs(source)
+        self.epoch_history = assumed or ()
+        self.published = CheckpointCheck(source.checkpoint(), policy, self.tree, self.report, assumed)
         self.clocks = LogClocks()
-        self.descent = ProposalChain(self.report.findings) if self.epoch_history else None
+        self.proposal_chain = ProposalChain(self.report.findings) if self.epoch_history else None
         self.archive = source.archive()
         self.finality = None if self.archive is None else FinalityCheck(self.archive, self.report)
         self.walk.subscribe(self.published, self.clocks)
-        self.walk.subscribe(*[optional for optional in (self.finality, self.descent, listener) if optional is not None])
+        self.walk.subscribe(
+            *[optional for optional in (self.finality, self.proposal_chain, listener) if optional is not None]
+        )
 
     def feed(self, runs: Iterable[LeafRun]) -> None:
         """Scan these leaves."""
@@ -110,7 +112,7 @@ class _AuditRun:
         marked = 0 if checkpoint is None else checkpoint.size
         membership_hashes = list_membership_hashes(self.epoch_history or (EpochMembership(founders),))
         task = RangeTask(founding, marked, listener, self.epoch_history)
-        ranges = ahead.stretches(task)  # audited while signatures are verified here
+        ranges = ahead.audit_ranges(task)  # audited while signatures are verified here
         self.feed([LeafRun(0, join_entries(founding))])
         self.walk.conclude_founding()
         founded = self._current_state()
@@ -127,7 +129,7 @@ class _AuditRun:
             state = self._current_state()
             if state is not None and state.edge.size <= marked:
                 audited = summarise_range(founded, state, self.walk, self.report, self.clocks.snapshot(), state.closed)
-                ahead.keep(audited if self.descent is None else replace(audited, tip=self.descent.final))
+                ahead.keep(audited if self.proposal_chain is None else replace(audited, tip=self.proposal_chain.final))
 
     def _current_state(self) -> AuditState | None:
         return self.walk.current_state(None if self.finality is None else self.finality.final)
@@ -136,8 +138,8 @@ class _AuditRun:
         """Return whether a range's assumed start state, authors' tips included, equals the audit's current state."""
         assert self.walk.membership is not None, "founded"
         unbegun = Tip(0, self.walk.membership.genesis_hash, 0)
-        tips = [(self.walk.frontier.get(author, unbegun), tip) for author, tip in result.supposed.items()]
-        return self._current_state() == result.start and all(here == supposed for here, supposed in tips)
+        tips = [(self.walk.frontier.get(author, unbegun), tip) for author, tip in result.assumed.items()]
+        return self._current_state() == result.start and all(here == assumed for here, assumed in tips)
 
     def _adopt(self, result: RangeResult) -> None:
         """Advance to the end of a pre-audited range, and pass its results to the listeners."""
@@ -152,9 +154,9 @@ class _AuditRun:
                 listener.enter_epoch(epoch_info)
         if self.finality is not None and result.end.final is not None:
             self.finality.final = result.end.final
-        if self.descent is not None:
-            self.descent.join(result.heights)
-            self.descent.final = result.tip or self.descent.final
+        if self.proposal_chain is not None:
+            self.proposal_chain.join(result.heights)
+            self.proposal_chain.final = result.tip or self.proposal_chain.final
         self.clocks.join(result.clocks)
         if result.marked is not None:
             self.published.close_height(result.marked)

@@ -108,7 +108,7 @@ class LeafScan:
         self._pending: list[bytes] = []  # entries whose header has not come yet
         self._pending_hashes = b""
         self._is_resumed = False  # resumed in the middle of the log, without the authors' tips
-        self.supposed: dict[str, Tip] = {}
+        self.assumed: dict[str, Tip] = {}
         self._start_height()
 
     # --- resuming ---------------------------------------------------------------------------------
@@ -116,7 +116,7 @@ class LeafScan:
     def resume(self, state: AuditState, genesis: Genesis, epoch_history: EpochHistory) -> None:
         """Resume at the end of a height, in the last of these epochs. The tree must already be at that size.
 
-        The authors' tips are unknown, so ``supposed`` records the tip that each author's first block implies.
+        The authors' tips are unknown, so ``assumed`` records the tip that each author's first block implies.
         """
         self.genesis, self.membership, self.epoch_history = genesis, epoch_history[-1].members, epoch_history
         self.index, self.height, self.last_ending = state.edge.size, state.height, state.ending
@@ -383,7 +383,7 @@ class LeafScan:
         tip = self.frontier.get(header.author)
         what = f"block {header.seq} of {header.author}"
         if tip is None and self._is_resumed:
-            tip = self.supposed[header.author] = Tip(header.seq - 1, header.prev, header.first)
+            tip = self.assumed[header.author] = Tip(header.seq - 1, header.prev, header.first)
         tip = tip or Tip(0, self.membership.genesis_hash, 0)
         if header.seq != tip.seq + 1:
             self._findings.at_leaf("AUDIT-07", index, f"{what} follows block {tip.seq}")

@@ -51,7 +51,7 @@ def downgrade_after_gap(report: Report, source: Source, checkpoint: Checkpoint |
     def follows(finding: Finding) -> bool:
         return finding.rule in rules and (finding.rule == _TIPS if finding.leaf is None else finding.leaf >= first)
 
-    report.findings.excuse(follows)
+    report.findings.downgrade(follows)
 
 
 def _find_gap(source: Source, checkpoint: Checkpoint) -> _Gap | None:

@@ -54,14 +54,14 @@ class RangeTask:
 class RangeResult:
     """The result of auditing complete heights from an assumed start state, without any finding.
 
-    ``supposed`` are the authors' tips assumed at the start, and ``tips`` those at the end. ``marked`` is the height
+    ``assumed`` are the authors' tips assumed at the start, and ``tips`` those at the end. ``marked`` is the height
     that ends at the checkpoint's size, if it is in the range. ``epoch_history`` are the epochs that began in the range.
     ``heights`` are for a ``ProposalChain``; ``tip`` is its position after a range that starts at the genesis.
     """
 
     start: AuditState
     end: AuditState
-    supposed: Mapping[str, Tip]
+    assumed: Mapping[str, Tip]
     tips: Mapping[str, Tip]
     blocks: int
     entries: int
@@ -87,7 +87,7 @@ def summarise_range(
 ) -> RangeResult:
     """Return the result of a scan from ``start`` to ``end`` that had no findings."""
     return RangeResult(
-        start, end, dict(walk.supposed), dict(walk.frontier), walk.blocks, walk.entries, tuple(walk.evidence),
+        start, end, dict(walk.assumed), dict(walk.frontier), walk.blocks, walk.entries, tuple(walk.evidence),
         walk.evidence_left, report.certificates, (report.certified, report.certified_height), marked, clocks,
         epoch_history=walk.epoch_history[start.epoch :],
     )  # fmt: skip
@@ -96,7 +96,7 @@ def summarise_range(
 class RangeProvider(Protocol):
     """A supplier of pre-audited ranges, such as a pool of workers or a saved audit."""
 
-    def stretches(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
+    def audit_ranges(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
         """Start the work, and yield in order each range's end size with its result, or None if it has none."""
         ...
 
@@ -256,7 +256,7 @@ SAVED_BYTES_MAX = 1 << 28
 
 def encode_range(result: RangeResult) -> bytes:
     """Encode a range that starts at the genesis, without its listeners' results."""
-    assert not result.supposed, "a range from the genesis assumes no tips"
+    assert not result.assumed, "a range from the genesis assumes no tips"
     tips: list[Value] = [[name, tip.seq, tip.hash, tip.next_entry] for name, tip in sorted(result.tips.items())]
     evidence: list[Value] = [[index, leaf] for index, leaf in result.evidence]
     numbers: list[Value] = [result.blocks, result.entries, result.evidence_left, result.certificates, *result.certified]

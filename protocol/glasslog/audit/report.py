@@ -129,7 +129,7 @@ class Findings:
         """Record a rule that is violated at one leaf."""
         self.add(rule, f"leaf {index}", fact, index, shows)
 
-    def excuse(self, follows: Callable[[Finding], bool]) -> None:
+    def downgrade(self, follows: Callable[[Finding], bool]) -> None:
         """Downgrade the *broken* findings for which ``follows`` is true to *missing*."""
 
         def weigh(finding: Finding) -> Finding:
@@ -143,7 +143,7 @@ class Findings:
         self.rest = {key: weigh(finding) for key, finding in self.rest.items()}
 
     @property
-    def gravest(self) -> Finding | None:
+    def most_severe(self) -> Finding | None:
         """The first finding of the most severe kind, which determines the verdict and its stated cause."""
         found = [*self.kept, *self.rest.values()]
         return next((finding for shows in FindingKind for finding in found if finding.shows is shows), None)
@@ -294,8 +294,8 @@ class Report:
     @property
     def shows(self) -> FindingKind | None:
         """The most severe kind among the findings, or None if there are none."""
-        gravest = self.findings.gravest
-        return None if gravest is None else gravest.shows
+        most_severe = self.findings.most_severe
+        return None if most_severe is None else most_severe.shows
 
     @property
     def is_partial(self) -> bool:
@@ -352,11 +352,11 @@ class Report:
 
     @property
     def _cause(self) -> str:
-        gravest = self.findings.gravest
-        assert gravest is not None, "only called if there is a finding"
+        most_severe = self.findings.most_severe
+        assert most_severe is not None, "only called if there is a finding"
         if self.is_partial and self.hole is not None:
             return f"leaf {self.hole} is missing"  # the cause of the other findings
-        return f"{gravest.where}: {gravest.fact}"
+        return f"{most_severe.where}: {most_severe.fact}"
 
     @property
     def next_step(self) -> str | None:

@@ -237,7 +237,7 @@ def _find_rules(reader: DatedReader, begins: int, epoch_info: EpochMembership | 
     followers = ClockRuleTracker(validators, quorum)
     for index, leaf in reader.votes_said(begins):
         followers.take(index, leaf)
-    return sorted(followers.standing.values())[:quorum] if followers.is_bounded(begins) else []
+    return sorted(followers.declared.values())[:quorum] if followers.is_bounded(begins) else []
 
 
 def _leaf(reader: LedgerReader, index: int) -> bytes:

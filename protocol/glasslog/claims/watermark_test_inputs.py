@@ -14,7 +14,7 @@ from glasslog.detection.watermark.case_file import LOGGED_MAX, CaseEntry, Verifi
 from glasslog.detection.watermark.multiple_testing import LogCounts
 from glasslog.errors import MissingError
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.examiner_results import GradedFinding
+from glasslog.predicates.examiner_results import WATERMARK_TEST, GradedFinding
 from glasslog.predicates.field_types import SEALED, STATEMENT, Resource
 from glasslog.predicates.network_members import Author
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan, WatermarkSecret
@@ -66,7 +66,9 @@ def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] 
         for claim in claims.mentioning(GradedFinding, STATEMENT, of)
     }
     pending = [
-        claim for claim in measured.values() if claim.predicate.test == "coins" and claim.predicate.outcome == "pending"
+        claim
+        for claim in measured.values()
+        if claim.predicate.test == WATERMARK_TEST and claim.predicate.outcome == "pending"
     ]
     firsts = [
         first for claim in pending if (first := _find_first(claims, _digests(claim.predicate.suspect))) is not None

@@ -64,18 +64,18 @@ class BlockPool:
         pending = self._author(ref.author).blocks.values()
         return [block for block in pending if block.ref.seq == ref.seq and block.ref.hash != ref.hash]
 
-    def other_sides(self, ref: Ref) -> list[bytes]:
+    def conflicting_headers(self, ref: Ref) -> list[bytes]:
         """Return the header leaves of pending or recently finalized blocks that conflict with *ref* (A14)."""
         final = self._author(ref.author).final.get(ref.seq, (ref.hash, b""))
         return [block.leaf for block in self.siblings(ref)] + ([] if final[0] == ref.hash else [final[1]])
 
-    def may_hold(self, ref: Ref, tip: Tip, *, named: bool) -> bool:
+    def may_store(self, ref: Ref, tip: Tip, *, named: bool) -> bool:
         """Return whether to store a verified block: it is new, within the window, and not a third fork (A9)."""
         if not tip.seq < ref.seq <= tip.seq + PENDING_BLOCKS_PER_AUTHOR_MAX or ref in self:
             return False
         return named or len(self.siblings(ref)) < FORK_SIBLINGS_MAX
 
-    def hold(self, block: BlockSummary) -> None:
+    def store(self, block: BlockSummary) -> None:
         """Add a persisted block to the pool."""
         author = self._active[block.ref.author] = self._author(block.ref.author)
         author.blocks[block.ref.hash] = block
@@ -209,7 +209,7 @@ class BlockPool:
         haves.sort(key=lambda ref: (ref.seq, ref.hash), reverse=True)
         return haves[self._support.some - 1]
 
-    def nameable(self, author: str, tip: Tip, now: int) -> tuple[list[BlockSummary], int | None]:
+    def proposable(self, author: str, tip: Tip, now: int) -> tuple[list[BlockSummary], int | None]:
         """Return the blocks after *tip* that a leader may propose now, and when waiting may allow more (A9)."""
         state = self._author(author)
         chain = self.forward(author, tip)

@@ -42,15 +42,15 @@ class Backfill:
     def __init__(self) -> None:
         self._anchors: list[Anchor] = []
 
-    def aim(self, view: int, digest: bytes) -> Anchor:
+    def start(self, view: int, digest: bytes) -> Anchor:
         """Start a backfill at a certified height. The previous backfill must be complete."""
         assert not self._anchors
         self._anchors.append(Anchor(view, digest))
         return self._anchors[0]
 
-    def pass_floor(self, floor: LastFinalized) -> None:
+    def drop_finalized(self, last_final: LastFinalized) -> None:
         """Drop the anchors that have been executed."""
-        while self._anchors and self._anchors[-1].view <= floor.view:
+        while self._anchors and self._anchors[-1].view <= last_final.view:
             self._anchors.pop()
 
     @property
@@ -58,22 +58,22 @@ class Backfill:
         """The next height to fetch up to, or None if no backfill is in progress."""
         return self._anchors[-1] if self._anchors else None
 
-    def take(self, chain: Chain, floor: LastFinalized) -> tuple[Proposal, ...]:
-        """Process a chain response. Return the unfinalized heights once they reach down to ``floor``, else nothing.
+    def take(self, chain: Chain, last_final: LastFinalized) -> tuple[Proposal, ...]:
+        """Process a chain response. Return the unfinalized heights once they reach ``last_final``, else nothing.
 
-        Heights of an earlier epoch are skipped. The caller must check that the result extends ``floor``.
+        Heights of an earlier epoch are skipped. The caller must check that the result extends ``last_final``.
 
         Raises:
             AdmissionError: RUN-01 if the heights are not consecutive.
         """
-        heights = tuple([proposal for proposal in chain.proposals if proposal.epoch == floor.epoch])
+        heights = tuple([proposal for proposal in chain.proposals if proposal.epoch == last_final.epoch])
         digests = check_links(heights)
         anchor = self.next_anchor
         if anchor is None or not digests or digests[-1] != anchor.digest:
             return ()  # a late duplicate: another peer has answered
-        above = tuple(proposal for proposal in heights if proposal.view > floor.view) or heights[-1:]
+        above = tuple(proposal for proposal in heights if proposal.view > last_final.view) or heights[-1:]
         lowest = above[0]
-        if lowest.parent_view > floor.view:
+        if lowest.parent_view > last_final.view:
             self._anchors.append(Anchor(lowest.parent_view, lowest.parent_digest))
             return ()
         return above
@@ -114,11 +114,11 @@ class SyncClient:
         self._unreached_since: int | None = None
         self.backfill = Backfill()
 
-    def keep_up(self) -> None:
+    def send_due(self) -> None:
         """Send the sync requests that are due."""
         r = self._r
         self._ask_parents()
-        peer, wake = r.peers.run_to_ask(r.branches.floor.height, r.progress_at, r.now.mono)
+        peer, wake = r.peers.run_to_ask(r.branches.last_final.height, r.progress_at, r.now.mono)
         if peer is not None:
             self.ask_run(peer)
         r.wake_at(wake)
@@ -153,7 +153,7 @@ class SyncClient:
 
     def ask_run(self, peer: str) -> None:
         """Ask a peer for the finalized heights that follow this replica's."""
-        self._r.send(peer, RunRequest(self._r.branches.floor.height + 1))
+        self._r.send(peer, RunRequest(self._r.branches.last_final.height + 1))
 
     def take_run(self, run: FinalizedRun) -> bool:
         """Verify and store a run of finalized heights from any peer. Return whether it is new.
@@ -163,7 +163,7 @@ class SyncClient:
         """
         r = self._r
         digests = check_run(run)
-        if run.certificate.epoch != r.membership.epoch or run.certificate.view <= r.branches.floor.view:
+        if run.certificate.epoch != r.membership.epoch or run.certificate.view <= r.branches.last_final.view:
             return False
         r.tally.verify_certificate(run.certificate)
         for digest, proposal in zip(digests, run.proposals, strict=True):
@@ -178,8 +178,8 @@ class SyncClient:
             AdmissionError: The heights are not consecutive.
         """
         r = self._r
-        heights = self.backfill.take(chain, r.branches.floor)
-        if heights and heights[0].parent_digest != r.branches.floor.digest:
+        heights = self.backfill.take(chain, r.branches.last_final)
+        if heights and heights[0].parent_digest != r.branches.last_final.digest:
             r.halt("AGREE-02", f"the final height {heights[0].height} does not extend the local finalized chain")
             return
         for proposal in heights:
@@ -201,8 +201,8 @@ class SyncClient:
             if now < due:
                 r.wake_at(due)
                 return
-            anchor = self.backfill.aim(missing.view, missing.digest)
-        if r.branches.path_from_floor(anchor.digest):
+            anchor = self.backfill.start(missing.view, missing.digest)
+        if r.branches.path_to(anchor.digest):
             return  # its blocks are on their way
         peer, wake = r.peers.chain_to_ask(anchor.view, now)
         if peer is not None:
@@ -213,4 +213,4 @@ class SyncClient:
         """Return the highest finalize certificate if some of its ancestors are missing, else None."""
         r = self._r
         highest = next(r.tally.finals(), None)
-        return None if highest is None or r.branches.path_from_floor(highest.digest) else highest
+        return None if highest is None or r.branches.path_to(highest.digest) else highest

@@ -13,13 +13,13 @@ from glasslog.consensus.replica_state import ReplicaState
 class Relay:
     """The replica component that queues new certificates and forwards them to lagging validators."""
 
-    def __init__(self, replica: ReplicaState, floor_view: int) -> None:
+    def __init__(self, replica: ReplicaState, finalized_view: int) -> None:
         self._r = replica
         self._waiting: list[tuple[int, Certificate, int | None]] = []  # when due; the log's size, where it is known
         self._sizes: dict[str, int] = {}  # by peer: the size that it last cosigned
-        self.settled_view = floor_view  # final for so long that a peer that is behind it has missed it
+        self.settled_view = finalized_view  # final for so long that a peer that is behind it has missed it
 
-    def learnt(self, certificate: Certificate) -> None:
+    def on_certificate(self, certificate: Certificate) -> None:
         """Queue a new certificate. Non-voting members get a finalize certificate at once, as they see no votes."""
         r = self._r
         if certificate.kind is VoteKind.FINALIZE and self._notifies_observers(certificate.view):
@@ -45,10 +45,12 @@ class Relay:
         """Forget a reconnecting peer's progress, because it may have lost state."""
         self._sizes.pop(peer, None)
 
-    def pass_on(self) -> None:
+    def send_due(self) -> None:
         """Send the certificates that are due. Only the last finalize certificate is sent, as it proves earlier ones."""
-        r, floor = self._r, self._r.tally.floor_view
-        self._waiting = [item for item in self._waiting if item[1].kind is VoteKind.FINALIZE or item[1].view > floor]
+        r, last_final = self._r, self._r.tally.finalized_view
+        self._waiting = [
+            item for item in self._waiting if item[1].kind is VoteKind.FINALIZE or item[1].view > last_final
+        ]
         final: tuple[Certificate, int | None] | None = None
         while self._waiting and self._waiting[0][0] <= r.now.mono:
             _, certificate, size = self._waiting.pop(0)
@@ -71,7 +73,7 @@ class Relay:
         r = self._r
         statuses = r.peers.statuses.items()
         reported = {
-            peer for peer, status in statuses if status.epoch == r.membership.epoch and status.floor_view >= view
+            peer for peer, status in statuses if status.epoch == r.membership.epoch and status.finalized_view >= view
         }
         return reported | {peer for peer, cosigned in self._sizes.items() if size is not None and cosigned >= size}
 

@@ -149,7 +149,7 @@ class CheckpointPublisher:
         self._is_held_back = False  # a larger size waits for the opening checkpoint
         self._missed: tuple[int, int] | None = None  # a size that others have published, and when to ask for it
         self._asked = 0
-        self._look_at: int | None = None  # when batched late cosignatures are due
+        self._republish_at: int | None = None  # when batched late cosignatures are due
         self._spare: dict[int, Cosignature] = {}  # by validator: unverified cosignatures beyond a quorum
         self.deferred = DeferredCosignatures(replica.config.timing)
 
@@ -164,19 +164,19 @@ class CheckpointPublisher:
         return not self._handover.is_opened and r.publication.published_size <= self._handover.size
 
     @property
-    def _rests_until(self) -> int:
+    def _cosign_from(self) -> int:
         """The monotonic time, in ms, from which the last finalized height may be cosigned.
 
         After state loss, that height may already have been cosigned with a later time than the current clock.
         """
         r = self._r
-        has_to = r.closed and r.branches.floor.view <= r.closed
+        has_to = r.closed and r.branches.last_final.view <= r.closed
         return r.recovered_at + r.config.timing.cosign_rest if has_to else 0
 
     def cosign(self, state: LedgerState, time: int) -> None:
         """Persist an intent and cosign a finalized height, preceded by the epoch's starting size if due (Y11)."""
         r = self._r
-        if not r.may_cosign or r.now.mono < self._rests_until:
+        if not r.may_cosign or r.now.mono < self._cosign_from:
             return
         if not r.clocks.is_backed(r.now):
             self._cosigned_at = None  # retried as soon as peers report their clocks
@@ -197,17 +197,17 @@ class CheckpointPublisher:
         """Ask the I/O layer to cosign a persisted intent with this epoch's keys."""
         self._r.emit(Cosign(intent.size, intent.root, intent.time, self._r.membership.epoch))
 
-    def prove_life(self) -> None:
+    def cosign_heartbeat(self) -> None:
         """Cosign the same checkpoint again when idle, so that clients can detect a stalled quorum.
 
         A validator also does so after a start, because it may have crashed between finalizing a height and cosigning
         it.
         """
         r = self._r
-        if not r.may_cosign or not r.branches.floor.height:
+        if not r.may_cosign or not r.branches.last_final.height:
             return
-        if r.now.mono < self._rests_until:
-            r.wake_at(self._rests_until)
+        if r.now.mono < self._cosign_from:
+            r.wake_at(self._cosign_from)
             return
         pause = r.config.timing.proof_of_life
         is_freed = self._is_held_back and not self._awaits_opening
@@ -215,7 +215,7 @@ class CheckpointPublisher:
             if not r.clocks.is_backed(r.now):
                 return  # looked at again with each status
             self._cosigned_at = r.now.mono
-            self.cosign(r.branches.state, r.branches.floor.time)
+            self.cosign(r.branches.state, r.branches.last_final.time)
         r.wake_at(self._cosigned_at + pause)
 
     def take(self, peer: str, line: Cosignature) -> bool:
@@ -264,7 +264,7 @@ class CheckpointPublisher:
     def _count_spare(self) -> None:
         r, publication = self._r, self._r.publication
         self._spare = {voter: line for voter, line in self._spare.items() if line.size >= publication.published_size}
-        if not self._spare or r.now.mono < publication.fuller_from(r.config.timing.gather):
+        if not self._spare or r.now.mono < publication.republish_from(r.config.timing.gather):
             return
         for voter, line in self._spare.items():
             try:
@@ -314,12 +314,12 @@ class CheckpointPublisher:
             r.wake_at(self.deferred.until)
         elif self.deferred:
             self.catch_up()
-        if r.publication.has_news or (self._look_at is not None and r.now.mono >= self._look_at):
+        if r.publication.has_news or (self._republish_at is not None and r.now.mono >= self._republish_at):
             gather = r.config.timing.gather
             self._publish_due()
             self._count_spare()
-            self._look_at = r.publication.fuller_from(gather) if self._spare else r.publication.joins_at(gather)
-        r.wake_at(self._look_at)
+            self._republish_at = r.publication.republish_from(gather) if self._spare else r.publication.joins_at(gather)
+        r.wake_at(self._republish_at)
         for cosignature in r.publication.contradictions:
             name = r.validator_name(cosignature.voter)
             r.emit(

@@ -214,9 +214,9 @@ class CosignaturePool:
         lines = self._choose(self.pool.get(size, {}))
         if size not in self.roots or len(lines) < self.membership.quorum or lines.keys() <= self._noted.keys():
             return None
-        return self.fuller_from(gather)
+        return self.republish_from(gather)
 
-    def fuller_from(self, gather: int) -> int:
+    def republish_from(self, gather: int) -> int:
         """Return the earliest time at which the checkpoint may be republished with more cosignatures."""
         return 0 if self._published_at is None else self._published_at + gather
 

@@ -70,7 +70,7 @@ class DurableState:
     """
 
     genesis: tuple[bytes, ...]
-    floor: LastFinalized
+    last_final: LastFinalized
     edge: Edge
     frontier: dict[str, Tip]
     votes: dict[tuple[int, VoteKind], Vote] = field(default_factory=dict[tuple[int, VoteKind], Vote])
@@ -99,8 +99,8 @@ class DurableState:
         """Return the state of a replica that has seen nothing but the genesis leaves."""
         founded, membership = read_genesis(genesis)
         state, _ = genesis_state(genesis, founded.time)
-        floor = genesis_floor(membership, founded.time)
-        return cls(tuple(genesis), floor, state.edge, {}, epochs=(Epoch(membership),))
+        last_final = finalized_at_genesis(membership, founded.time)
+        return cls(tuple(genesis), last_final, state.edge, {}, epochs=(Epoch(membership),))
 
     @property
     def founded(self) -> Genesis:
@@ -148,7 +148,7 @@ class DurableState:
                 self.handover[by] = note
 
     def _save_certificate(self, certificate: Certificate) -> None:
-        if certificate.view > self.floor.view:
+        if certificate.view > self.last_final.view:
             self.certificates[certificate.view, certificate.kind] = certificate
         best = self.finalize_certificate
         if certificate.kind is VoteKind.FINALIZE and (best is None or certificate.view > best.view):
@@ -157,7 +157,7 @@ class DurableState:
     def _finalize(self, record: FinalHeight) -> None:
         proposal = record.proposal
         view = proposal.view
-        self.floor = LastFinalized(proposal.epoch, view, proposal.height, record.digest, proposal.time)
+        self.last_final = LastFinalized(proposal.epoch, view, proposal.height, record.digest, proposal.time)
         self.edge = record.edge
         self.frontier.update(dict(record.tips))
         self.votes = {key: vote for key, vote in self.votes.items() if key[0] > view}
@@ -170,7 +170,7 @@ class DurableState:
         for height in record.made_final:
             self._finalize(height)
         place, change = record.proposal, record.decision.change
-        self.floor = LastFinalized(record.members.epoch, 0, place.height, record.digest, place.time)
+        self.last_final = LastFinalized(record.members.epoch, 0, place.height, record.digest, place.time)
         self.edge = record.edge
         self.epochs += (Epoch(record.members, change.version, place.size, place.root),)
         self.votes, self.proposals, self.certificates, self.blocks = {}, {}, {}, {}
@@ -179,6 +179,6 @@ class DurableState:
         self.lost = self.lost and not record.is_state_found
 
 
-def genesis_floor(membership: Membership, time: int) -> LastFinalized:
+def finalized_at_genesis(membership: Membership, time: int) -> LastFinalized:
     """Return height 0, which counts as finalized and whose digest is the genesis hash (A17)."""
     return LastFinalized(1, 0, 0, membership.genesis_hash, time)

@@ -57,7 +57,7 @@ from glasslog.reconfiguration.validation import check_approvals, check_change
 from glasslog.rule_versions import Rules
 from glasslog.tiles import Tile
 
-AT_REST = frozenset((Participation.DRAINS, Participation.CLOSED))
+DRAINING_OR_CLOSED = frozenset((Participation.DRAINS, Participation.CLOSED))
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +68,7 @@ class TransitionHeight:
     leaves: tuple[bytes, ...]  # the reconfiguration, the next members and the height-end leaf
     state: LedgerState
     tiles: tuple[Tile, ...]
-    floor: LastFinalized
+    last_final: LastFinalized
 
 
 def build_transition_height(
@@ -88,8 +88,8 @@ def build_transition_height(
     edge, tiles = state.edge.extend(hash_leaves(leaves))
     after = LedgerState(height, time, edge, state.frontier)
     proposal = Proposal(present.epoch, view, height, tip.view, tip.digest, time, (), after.size, after.root)
-    floor = LastFinalized(following.epoch, 0, height, proposal.digest, time)
-    return TransitionHeight(proposal, leaves, after, tiles, floor)
+    last_final = LastFinalized(following.epoch, 0, height, proposal.digest, time)
+    return TransitionHeight(proposal, leaves, after, tiles, last_final)
 
 
 def is_authored(message: Message, members: Membership, verify: Verify) -> bool:
@@ -145,8 +145,8 @@ class EpochTransition:
         self.is_draining = False
         self.is_over = False  # the replica is finished
         self._token: bytes | None = None  # the hash of the secret that the I/O layer stores
-        self._rest: _DrainQuorum | None = None
-        self._is_rested = False  # the empty height that is due once a quorum drains has been finalized
+        self._drain_quorum: _DrainQuorum | None = None
+        self._is_drained = False  # the empty height that is due once a quorum drains has been finalized
         self._closed: set[int] = set()  # validators that have closed this epoch
         self._approved: _ApprovedReconfiguration | None = None
         self._heard_from = 0  # by this monotonic time, every voting validator has been heard
@@ -186,7 +186,7 @@ class EpochTransition:
     def _undrain(self) -> None:
         if self.closing is not None:
             raise AdmissionError("CLOSING-03", f"this node has already closed epoch {self.closing.epoch}")
-        self.is_draining, self._is_forced, self._token, self._rest = False, False, None, None
+        self.is_draining, self._is_forced, self._token, self._drain_quorum = False, False, None, None
         self._r.broadcast(self._r.status(), Audience.MEMBERS)
 
     def _close_now(self, token: bytes) -> None:
@@ -234,24 +234,27 @@ class EpochTransition:
     @property
     def is_height_due(self) -> bool:
         """Whether one more empty height must be finalized, so that the last height is newer than any recovery."""
-        return self.is_draining and self._rest is not None and not self._is_rested
+        return self.is_draining and self._drain_quorum is not None and not self._is_drained
 
     def finalized(self, proposal: Proposal) -> None:
         """Record a height that was finalized while a quorum is draining."""
-        if self._rest is not None:
-            self._is_rested = not proposal.advance and proposal.view >= self._rest.view
+        if self._drain_quorum is not None:
+            self._is_drained = not proposal.advance and proposal.view >= self._drain_quorum.view
 
     def _update_drain_quorum(self) -> None:
         """Update whether a quorum is draining."""
         r = self._r
         validators = range(len(r.membership.validators))
-        resting = sum(index in self._closed or r.presence.standing(index) in AT_REST for index in validators) + 1
+        resting = (
+            sum(index in self._closed or r.presence.participation(index) in DRAINING_OR_CLOSED for index in validators)
+            + 1
+        )
         if resting < r.membership.quorum:
-            self._rest = None
-        elif self._rest is None:
-            self._rest, self._is_rested = _DrainQuorum(r.now.mono, r.view), False
+            self._drain_quorum = None
+        elif self._drain_quorum is None:
+            self._drain_quorum, self._is_drained = _DrainQuorum(r.now.mono, r.view), False
         if len(self._closed) > r.membership.faults:
-            self._is_rested = True  # one of them is honest, and saw that height
+            self._is_drained = True  # one of them is honest, and saw that height
 
     # --- closing (Y5) -----------------------------------------------------------------------------------
 
@@ -267,11 +270,11 @@ class EpochTransition:
             return False
         was_due = self.is_height_due
         self._update_drain_quorum()
-        if self._rest is None:
+        if self._drain_quorum is None:
             return False
-        latest = self._rest.since + r.config.timing.drain_max
+        latest = self._drain_quorum.since + r.config.timing.drain_max
         is_published = r.publication.published_size >= r.branches.state.size
-        if r.now.mono < latest and not (self._is_rested and is_published and not r.has_work()):
+        if r.now.mono < latest and not (self._is_drained and is_published and not r.has_work()):
             r.wake_at(latest)
             return self.is_height_due and not was_due  # there is work now
         assert self._token is not None, "a draining validator has a token"
@@ -288,7 +291,7 @@ class EpochTransition:
         )
         r.broadcast(r.status(), Audience.MEMBERS)
 
-    def learnt(self, certificate: Certificate) -> None:
+    def on_certificate(self, certificate: Certificate) -> None:
         """Update the closing statement with a higher certificate, which votes in flight can still complete."""
         self._halt_if_final_above_tip()
         known = self.closing
@@ -308,7 +311,7 @@ class EpochTransition:
     def _has_kept(self) -> bool:
         """Whether this validator kept its state, or recovered it before a locally finalized height (Y5)."""
         r = self._r
-        return r.recovery is None and (not r.closed or r.branches.floor.view > r.closed)
+        return r.recovery is None and (not r.closed or r.branches.last_final.view > r.closed)
 
     def _highest(self) -> Certificate | None:
         """Return the highest known notarize or finalize certificate, even if its blocks are missing."""
@@ -342,7 +345,7 @@ class EpochTransition:
         decision = run.decision
         if decision.change.ends != self._r.membership.epoch or not self._is_news(decision):
             return False
-        if not run.proposals and decision.change.tip != self._r.branches.floor.digest:
+        if not run.proposals and decision.change.tip != self._r.branches.last_final.digest:
             raise AdmissionError("RUN-02", "the epoch's last height is missing")  # only an empty log has none
         self._check(decision, run.proposals)
         self._approve(_ApprovedReconfiguration(decision), run.proposals)
@@ -390,10 +393,10 @@ class EpochTransition:
         if known is not None and known.decision.change != approved.decision.change:
             r.halt("AGREE-04", f"two reconfigurations that end epoch {r.membership.epoch} are approved")
             return
-        floor = r.branches.floor
-        is_past = bool(run) and (run[-1].epoch, run[-1].view) <= (floor.epoch, floor.view)
-        if is_past and approved.tip != floor.digest:
-            r.halt("AGREE-04", f"height {floor.height} is final, but the approved reconfiguration omits it")
+        last_final = r.branches.last_final
+        is_past = bool(run) and (run[-1].epoch, run[-1].view) <= (last_final.epoch, last_final.view)
+        if is_past and approved.tip != last_final.digest:
+            r.halt("AGREE-04", f"height {last_final.height} is final, but the approved reconfiguration omits it")
             return
         for proposal in () if is_past else run:
             r.branches.add(proposal.digest, proposal)
@@ -411,15 +414,15 @@ class EpochTransition:
         r, approved, final = self._r, self._approved, self._r.finalize_certificate
         if approved is None or final is None:
             return
-        floor, tip = r.branches.floor, r.branches.proposals.get(approved.tip)
-        view = floor.view if approved.tip == floor.digest else None if tip is None else tip.view
+        last_final, tip = r.branches.last_final, r.branches.proposals.get(approved.tip)
+        view = last_final.view if approved.tip == last_final.digest else None if tip is None else tip.view
         if view is not None and final.view > view:
             fact = f"view {final.view} is final, but the approved reconfiguration ends the epoch at view {view}"
             r.halt("AGREE-04", fact)
 
     def _path(self) -> list[bytes] | None:
         """Return the unfinalized heights up to the approved tip, or None while one is missing."""
-        return None if self._approved is None else self._r.branches.path_from_floor(self._approved.tip)
+        return None if self._approved is None else self._r.branches.path_to(self._approved.tip)
 
     def wanted(self) -> list[bytes]:
         """Return the heights whose blocks are needed before the reconfiguration can be applied."""
@@ -433,7 +436,9 @@ class EpochTransition:
         there = [
             name
             for name, status in r.peers.statuses.items()
-            if status.epoch >= following.epoch and status.standing in VOTING and following.index_of(name) is not None
+            if status.epoch >= following.epoch
+            and status.participation in VOTING
+            and following.index_of(name) is not None
         ]
         is_held = (r.config.name, self._token) in approved.decision.change.tokens
         return is_held and len(there) < following.quorum
@@ -487,10 +492,10 @@ class EpochTransition:
             shown.append(HeightFinalized(state.height, state.size, state.root, state.time, record.blocks))
         change = approved.decision.change
         first = r.branches.state.size
-        end = build_transition_height(r.branches.floor, r.branches.state, change, r.membership, following)
+        end = build_transition_height(r.branches.last_final, r.branches.state, change, r.membership, following)
         state = end.state
         begun = EpochBegun(
-            tuple(made_final), approved.decision, following, end.proposal, end.floor.digest, first, end.leaves,
+            tuple(made_final), approved.decision, following, end.proposal, end.last_final.digest, first, end.leaves,
             end.tiles, state.edge, approved.is_token_shown,
         )  # fmt: skip
         clock = r.clocks.common(r.now)

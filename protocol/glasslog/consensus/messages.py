@@ -221,12 +221,12 @@ class Status:
 
     epoch: int
     view: int
-    floor_view: int
+    finalized_view: int
     height: int
     size: int
     published: int
     clock: int | None = None
-    standing: Participation = Participation.VOTES
+    participation: Participation = Participation.VOTES
 
 
 @dataclass(frozen=True, slots=True)

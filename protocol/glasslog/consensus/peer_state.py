@@ -89,22 +89,22 @@ class Presence:
 
     patience: int  # the silence, in ms, after which a validator counts as absent
     _heard_at: dict[int, int] = field(default_factory=dict[int, int])
-    _standings: dict[int, Participation] = field(default_factory=dict[int, Participation])
+    _participation: dict[int, Participation] = field(default_factory=dict[int, Participation])
 
     def heard(self, index: int, now: int) -> None:
         """Record a message from a validator."""
         self._heard_at[index] = now
 
-    def says(self, index: int, standing: Participation) -> bool:
+    def set_participation(self, index: int, participation: Participation) -> bool:
         """Record a validator's reported participation, and return whether it changed."""
-        before = self.standing(index)
-        self._standings[index] = standing
-        return standing is not before
+        before = self.participation(index)
+        self._participation[index] = participation
+        return participation is not before
 
     def lost(self, index: int, now: int) -> None:
         """Mark a disconnected validator as absent."""
         self._heard_at[index] = now - self.patience
-        self._standings.pop(index, None)
+        self._participation.pop(index, None)
 
     def gone_from(self, index: int) -> int | None:
         """Return when a validator will count as absent if it stays silent, or None if it was never heard."""
@@ -114,15 +114,15 @@ class Presence:
     def is_gone(self, index: int, now: int) -> bool:
         """Return whether a validator has been silent too long or does not vote. One never heard is not yet absent."""
         gone_from = self.gone_from(index)
-        return self.standing(index) not in VOTING or (gone_from is not None and now >= gone_from)
+        return self.participation(index) not in VOTING or (gone_from is not None and now >= gone_from)
 
     def votes(self, index: int, now: int) -> bool:
         """Return whether a validator is live and voting."""
         return self.gone_from(index) is not None and not self.is_gone(index, now)
 
-    def standing(self, index: int) -> Participation:
+    def participation(self, index: int) -> Participation:
         """Return a validator's last reported participation, which defaults to voting."""
-        return self._standings.get(index, Participation.VOTES)
+        return self._participation.get(index, Participation.VOTES)
 
 
 @dataclass(slots=True)
@@ -159,7 +159,7 @@ class PeerTracker:
 
     def chain_to_ask(self, view: int, now: int) -> tuple[str | None, int | None]:
         """Return the peer to ask for the chain up to *view*, if a request is due, and when to check again."""
-        ahead = sorted(peer for peer, status in self.statuses.items() if status.floor_view >= view)
+        ahead = sorted(peer for peer, status in self.statuses.items() if status.finalized_view >= view)
         if not ahead or now < self._ask_chain_at:
             return None, self._ask_chain_at if ahead else None
         self._ask_chain_at = now + self.timing.fetch_retry
@@ -180,9 +180,9 @@ class PeerTracker:
             self._asked_views[view] = now + self.timing.fetch_retry
         return due, min((self._asked_views[view] for view in views), default=None)
 
-    def forget_views(self, floor_view: int) -> None:
+    def forget_views(self, finalized_view: int) -> None:
         """Drop the request timers of finalized views."""
-        self._asked_views = {view: at for view, at in self._asked_views.items() if view > floor_view}
+        self._asked_views = {view: at for view, at in self._asked_views.items() if view > finalized_view}
 
     def may_answer_stale(self, peer: str, now: int) -> bool:
         """Return whether to answer a peer's stale vote with the latest finalize certificate, which is rate-limited."""

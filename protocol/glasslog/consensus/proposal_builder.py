@@ -37,12 +37,12 @@ class Penalties:
         return self._until.get(author, 0) > view
 
 
-def parent_of(view: int, rounds: Mapping[int, Round], floor: LastFinalized) -> tuple[int, bytes] | None:
+def parent_of(view: int, rounds: Mapping[int, Round], last_final: LastFinalized) -> tuple[int, bytes] | None:
     """Return the view and digest of the parent to build on, or None while an earlier view has no certificate.
 
     Every view between the parent and *view* has a nullify certificate, which voters will require.
     """
-    for earlier in range(view - 1, floor.view, -1):
+    for earlier in range(view - 1, last_final.view, -1):
         found = rounds.get(earlier)
         if found is None:
             return None
@@ -50,7 +50,7 @@ def parent_of(view: int, rounds: Mapping[int, Round], floor: LastFinalized) -> t
             return earlier, found.parent_certificate.digest
         if VoteKind.NULLIFY not in found.certificates:
             return None
-    return floor.view, floor.digest
+    return last_final.view, last_final.digest
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +80,7 @@ def select(
     wakes: list[int] = []
     for name in order:
         tip = state.tip(name, membership.genesis_hash)
-        blocks, wake = block_pool.nameable(name, tip, now)
+        blocks, wake = block_pool.proposable(name, tip, now)
         if wake is not None:
             wakes.append(wake)
         member = membership.author(name)

@@ -26,12 +26,14 @@ class Parent:
 
 
 class ProposalTree:
-    """The unfinalized proposals by digest, and their execution results. ``floor`` is the last finalized height."""
+    """The unfinalized proposals by digest, and their execution results. ``last_final`` is the last finalized height."""
 
-    def __init__(self, membership: Membership, block_pool: BlockPool, floor: LastFinalized, state: LedgerState) -> None:
+    def __init__(
+        self, membership: Membership, block_pool: BlockPool, last_final: LastFinalized, state: LedgerState
+    ) -> None:
         self._membership = membership
         self._block_pool = block_pool
-        self.floor = floor
+        self.last_final = last_final
         self.state = state
         self.proposals: dict[bytes, Proposal] = {}
         self._plans: dict[bytes, HeightPlan] = {}
@@ -42,16 +44,16 @@ class ProposalTree:
 
     def add(self, digest: bytes, proposal: Proposal) -> None:
         """Store a proposal, unless its view is already finalized."""
-        if proposal.view > self.floor.view:
+        if proposal.view > self.last_final.view:
             self.proposals.setdefault(digest, proposal)
 
     def parent(self, view: int, digest: bytes) -> Parent | None:
         """Return the parent with this view and digest, or None if it is missing or cannot be executed yet."""
-        if digest == self.floor.digest:
-            floor = self.floor
-            if view != floor.view:
-                raise AdmissionError("PROPOSAL-01", f"the parent is of view {floor.view}, not {view}")
-            return Parent(floor.view, floor.height, floor.time, digest, self.state)
+        if digest == self.last_final.digest:
+            last_final = self.last_final
+            if view != last_final.view:
+                raise AdmissionError("PROPOSAL-01", f"the parent is of view {last_final.view}, not {view}")
+            return Parent(last_final.view, last_final.height, last_final.time, digest, self.state)
         proposal = self.proposals.get(digest)
         if proposal is None:
             return None
@@ -68,7 +70,9 @@ class ProposalTree:
         """
         digest = proposal.parent_digest
         parent = self.proposals.get(digest)
-        before = self.floor.time if digest == self.floor.digest else parent.time if parent is not None else None
+        before = (
+            self.last_final.time if digest == self.last_final.digest else parent.time if parent is not None else None
+        )
         least = None if before is None else before + 1
         return proposal.time > clock + CLOCK_SKEW_MS_MAX and proposal.time != least
 
@@ -88,7 +92,7 @@ class ProposalTree:
     def _unplanned(self, digest: bytes) -> list[bytes]:
         """Return the digests from the oldest unexecuted ancestor up to *digest*."""
         path: list[bytes] = []
-        while digest not in self._plans and digest != self.floor.digest:
+        while digest not in self._plans and digest != self.last_final.digest:
             path.append(digest)
             proposal = self.proposals.get(digest)
             if proposal is None:
@@ -119,20 +123,20 @@ class ProposalTree:
         """Cache the execution result from which this leader built its proposal."""
         self._plans[digest] = plan
 
-    def path_from_floor(self, digest: bytes) -> list[bytes] | None:
+    def path_to(self, digest: bytes) -> list[bytes] | None:
         """Return the unfinalized ancestors of *digest* and itself, oldest first; None while a proposal is missing.
 
         Raises:
             AdmissionError: The chain does not extend the last finalized height.
         """
         path: list[bytes] = []
-        while digest != self.floor.digest:
+        while digest != self.last_final.digest:
             proposal = self.proposals.get(digest)
             if proposal is None:
                 return None
             path.append(digest)
-            if proposal.parent_view < self.floor.view or proposal.height <= self.floor.height:
-                raise AdmissionError("PROPOSAL-06", f"the chain passes below the final view {self.floor.view}")
+            if proposal.parent_view < self.last_final.view or proposal.height <= self.last_final.height:
+                raise AdmissionError("PROPOSAL-06", f"the chain passes below the final view {self.last_final.view}")
             digest = proposal.parent_digest
         return path[::-1]
 
@@ -143,14 +147,14 @@ class ProposalTree:
             AdmissionError: A chain does not extend the last finalized height.
         """
         for digest in digests:
-            if path := self.path_from_floor(digest):
+            if path := self.path_to(digest):
                 return path
         return []
 
-    def move_floor(self, digest: bytes) -> HeightPlan:
+    def finalize(self, digest: bytes) -> HeightPlan:
         """Finalize an executed child of the last finalized height, and drop the proposals of earlier views."""
         proposal, plan = self.proposals[digest], self._plans[digest]
-        self.floor = LastFinalized(proposal.epoch, proposal.view, proposal.height, digest, proposal.time)
+        self.last_final = LastFinalized(proposal.epoch, proposal.view, proposal.height, digest, proposal.time)
         self.state = plan.state
         self.proposals = {d: p for d, p in self.proposals.items() if p.view > proposal.view}
         self._plans = {d: plan for d, plan in self._plans.items() if d in self.proposals}

@@ -132,9 +132,11 @@ class Replica(ReplicaState):
         self._cosignature: Cosignature | None = None
         self._has_new_blocks = False
         self.sent_blocks = SentBlocks(config.timing)
-        self.relay = Relay(self, durable.floor.view)
+        self.relay = Relay(self, durable.last_final.view)
         self.sync = SyncClient(self)
-        self.rollback_detector = RollbackDetector(self, max([durable.floor.view, *[view for view, _ in durable.votes]]))
+        self.rollback_detector = RollbackDetector(
+            self, max([durable.last_final.view, *[view for view, _ in durable.votes]])
+        )
         self.handover = TransitionCheckpoints(self, durable)
         self.checkpoints = CheckpointPublisher(self, self.handover)
         self.transition = EpochTransition(self, self.checkpoints, durable.closing)
@@ -146,7 +148,7 @@ class Replica(ReplicaState):
         """Rebuild the in-memory state from the durable state, counting own votes again (A8)."""
         for stored in durable.blocks.values():
             header = self.read_header(stored.header)
-            self.hold(verify_body(header, stored.header, stored.entries, rules=self.membership.term.rules))
+            self.store(verify_body(header, stored.header, stored.entries, rules=self.membership.term.rules))
         for digest, signed in durable.proposals.items():
             self.signatures[digest] = signed.signature
             self.branches.add(digest, signed.proposal)
@@ -241,9 +243,9 @@ class Replica(ReplicaState):
         out, self._out = self._out, []
         return out
 
-    def hold(self, block: Block) -> None:
+    def store(self, block: Block) -> None:
         """Add a persisted block to the block pool."""
-        self.block_pool.hold(BlockSummary.of(block))
+        self.block_pool.store(BlockSummary.of(block))
 
     def accuse(self, evidence: Evidence) -> None:
         """Persist and report evidence, once per accused, fault and epoch, so that it cannot flood the log (A14)."""
@@ -305,7 +307,7 @@ class Replica(ReplicaState):
             case CertificateRequest():
                 self._answer_certificates(peer, message)
             case RunRequest(height):
-                if height <= self.branches.floor.height:
+                if height <= self.branches.last_final.height:
                     self.emit(Serve(peer, message))
             case FinalizedRun():
                 return self.sync.take_run(message)
@@ -354,7 +356,7 @@ class Replica(ReplicaState):
     def _on_vote(self, peer: str, vote: Vote) -> bool:
         if vote.epoch == self.membership.epoch and vote.voter == self.index:
             return self._on_own_vote(vote)
-        if vote.epoch == self.membership.epoch and vote.view <= self.tally.floor_view:
+        if vote.epoch == self.membership.epoch and vote.view <= self.tally.finalized_view:
             is_stale = vote.view <= self.relay.settled_view  # otherwise it merely arrived after the quorum
             if is_stale and self.finalize_certificate and self.peers.may_answer_stale(peer, self.now.mono):
                 self.send(peer, self.finalize_certificate)
@@ -373,7 +375,7 @@ class Replica(ReplicaState):
         return True
 
     def _on_certificate(self, peer: str, certificate: Certificate) -> bool:
-        if certificate.epoch != self.membership.epoch or certificate.view <= self.tally.floor_view:
+        if certificate.epoch != self.membership.epoch or certificate.view <= self.tally.finalized_view:
             return False
         round_ = self.tally.rounds.get(certificate.view)  # not created before the signatures are verified
         known = None if round_ is None else round_.certificates.get(certificate.kind)
@@ -389,7 +391,7 @@ class Replica(ReplicaState):
     def _answer_certificates(self, peer: str, request: CertificateRequest) -> None:
         if request.epoch != self.membership.epoch:
             return
-        if any(view <= self.tally.floor_view for view in request.views) and self.finalize_certificate is not None:
+        if any(view <= self.tally.finalized_view for view in request.views) and self.finalize_certificate is not None:
             self.send(peer, self.finalize_certificate)
         for view in request.views:
             round_ = self.tally.rounds.get(view)
@@ -410,7 +412,7 @@ class Replica(ReplicaState):
         tip = self.branches.tip(ref.author)
         self._accuse_fork(ref, body.header)
         self.block_fetcher.queue.arrived(ref.author, ref.seq, self.now.mono)
-        if not self.block_pool.may_hold(ref, tip, named=self.block_fetcher.queue.is_named(ref.author)):
+        if not self.block_pool.may_store(ref, tip, named=self.block_fetcher.queue.is_named(ref.author)):
             return False
         return self._admit(verify_body(header, body.header, body.entries, rules=self.membership.term.rules))
 
@@ -418,7 +420,7 @@ class Replica(ReplicaState):
         """Accept a local block without verification: its entries were checked on submission."""
         ref = block.ref
         self._accuse_fork(ref, block.leaf)
-        return self.block_pool.may_hold(ref, self.branches.tip(ref.author), named=False) and self._admit(block)
+        return self.block_pool.may_store(ref, self.branches.tip(ref.author), named=False) and self._admit(block)
 
     def _admit(self, block: Block) -> bool:
         ref, body = block.ref, BlockBody(block.leaf, block.entries)
@@ -428,7 +430,7 @@ class Replica(ReplicaState):
         if block.ref.author == self.config.name:
             self._broadcast_block(block.ref, body)  # durable since it was built (storage.md, S11)
         self.persist(HeldBlock(block.ref, body.header, body.entries))
-        self.hold(block)
+        self.store(block)
         self._has_new_blocks = True
         return True
 
@@ -450,7 +452,7 @@ class Replica(ReplicaState):
             self.emit(Serve(peer, remaining))
 
     def _accuse_fork(self, ref: Ref, header: bytes) -> None:
-        for other in self.block_pool.other_sides(ref):
+        for other in self.block_pool.conflicting_headers(ref):
             self.accuse(of_headers(self.membership.epoch, ref.author, other, header))
 
     def _note_haves(self) -> None:
@@ -498,10 +500,10 @@ class Replica(ReplicaState):
 
     def status(self) -> Status:
         """Return this replica's status message."""
-        floor, state = self.branches.floor, self.branches.state
+        last_final, state = self.branches.last_final, self.branches.state
         return Status(
-            self.membership.epoch, self.view, floor.view, floor.height, state.size, self.publication.published_size,
-            clock=self.now.wall, standing=self._participation(),
+            self.membership.epoch, self.view, last_final.view, last_final.height, state.size,
+            self.publication.published_size, clock=self.now.wall, participation=self._participation(),
         )  # fmt: skip
 
     def _participation(self) -> Participation:
@@ -534,7 +536,7 @@ class Replica(ReplicaState):
             if haves:
                 self.send(peer, Have(haves))
             if self.index is not None:
-                for message in self.unfinished():
+                for message in self.unfinalized_messages():
                     self.send(peer, message)
 
     def _on_peer_down(self, peer: str) -> None:
@@ -546,24 +548,28 @@ class Replica(ReplicaState):
 
     def _on_status(self, peer: str, status: Status) -> bool:
         epoch, before = self.membership.epoch, self.peers.statuses.get(peer)
-        is_news = before is None or status.height > self.branches.floor.height
+        is_news = before is None or status.height > self.branches.last_final.height
         self.peers.heard(peer, status)
         index = self.membership.index_of(peer)
         if index is not None:
-            standing = status.standing if status.epoch == epoch else Participation.CLOSED  # it votes in another epoch
-            is_closed = standing is Participation.CLOSED and status.epoch >= epoch
+            participation = (
+                status.participation if status.epoch == epoch else Participation.CLOSED
+            )  # it votes in another epoch
+            is_closed = participation is Participation.CLOSED and status.epoch >= epoch
             self.clocks.heard(index, status.clock, self.now)
-            is_news |= self.presence.says(index, standing) | self.transition.heard(index, is_closed=is_closed)
+            is_news |= self.presence.set_participation(index, participation) | self.transition.heard(
+                index, is_closed=is_closed
+            )
         if status.epoch != epoch:
             return is_news
         if index is not None:
             is_news |= self.rollback_detector.heard(index)
         if epoch > 1 and (before is None or before.epoch != epoch):
             self._greet(peer)  # it ignored the earlier greeting, which was for another epoch (epochs.md, Y13)
-        if status.floor_view < self.relay.settled_view and self.finalize_certificate is not None:
+        if status.finalized_view < self.relay.settled_view and self.finalize_certificate is not None:
             self.send(peer, self.finalize_certificate)
         is_news |= self.checkpoints.heard(peer, status)
-        if status.floor_view == self.branches.floor.view and status.view < self.view:
+        if status.finalized_view == self.branches.last_final.view and status.view < self.view:
             for round_ in self.tally.rounds.values():
                 for certificate in round_.certificates.values():
                     self.send(peer, certificate)
@@ -609,9 +615,9 @@ class Replica(ReplicaState):
             if self.recovery is not None:
                 self.broadcast(self.recovery_protocol.question())
         self.wake_at(self._status_at)
-        self.sync.keep_up()
+        self.sync.send_due()
         self.checkpoints.ask_missed()
-        self.checkpoints.prove_life()
+        self.checkpoints.cosign_heartbeat()
         if self.recovery is not None:
             self.recovery_protocol.report_tip()
 
@@ -630,7 +636,7 @@ class Replica(ReplicaState):
     def learn_certificate(self, certificate: Certificate) -> None:
         """Record a verified certificate; if it is new, persist and forward it (A7)."""
         is_final = certificate.kind is VoteKind.FINALIZE
-        if certificate.view <= self.tally.floor_view:
+        if certificate.view <= self.tally.finalized_view:
             return
         self.rollback_detector.note_all(certificate)
         for evidence in self.tally.evidence_in(certificate):
@@ -645,10 +651,10 @@ class Replica(ReplicaState):
             self.finalize_certificate = certificate
         if certificate.kind is VoteKind.NULLIFY:
             self._blame_authors(certificate.view)
-        self.transition.learnt(certificate)
+        self.transition.on_certificate(certificate)
         self._save_proposal(certificate.digest)
         self.persist(SavedCertificate(certificate))
-        self.relay.learnt(certificate)
+        self.relay.on_certificate(certificate)
 
     def learn_proposal(self, digest: bytes, signed: SignedProposal) -> None:
         """Record a proposal with its leader's verified signature."""
@@ -696,7 +702,7 @@ class Replica(ReplicaState):
                     return
             self.checkpoints.publish()
             self.handover.publish()
-        self.relay.pass_on()  # including the certificate that caused a halt
+        self.relay.send_due()  # including the certificate that caused a halt
         if self.halted is None:
             self.block_fetcher.collect()
             self._resend()
@@ -709,7 +715,7 @@ class Replica(ReplicaState):
 
     def _enter_view(self) -> bool:
         """Enter the view after the highest one with a certificate (A6)."""
-        view = self.tally.highest_left + 1
+        view = self.tally.highest_certified_view + 1
         if view <= self.view:
             return False
         self.view = view
@@ -806,14 +812,14 @@ class Replica(ReplicaState):
 
     def _is_justified(self, proposal: Proposal) -> bool:
         """Return whether the proposal's parent is certified and every skipped view is nullified (A2)."""
-        floor = self.branches.floor
+        last_final = self.branches.last_final
         parent = proposal.parent_view
-        if parent < floor.view:
-            raise AdmissionError("PROPOSAL-06", f"the parent is below the final view {floor.view}")
-        if parent == floor.view and proposal.parent_digest != floor.digest:
+        if parent < last_final.view:
+            raise AdmissionError("PROPOSAL-06", f"the parent is below the final view {last_final.view}")
+        if parent == last_final.view and proposal.parent_digest != last_final.digest:
             raise AdmissionError("PROPOSAL-07", "the parent is not the finalized proposal of its view")
         lacking: list[int] = []
-        if parent > floor.view:
+        if parent > last_final.view:
             certificate = self.tally.round(parent).parent_certificate
             if certificate is None:
                 lacking.append(parent)
@@ -833,8 +839,8 @@ class Replica(ReplicaState):
             return False
         if VoteKind.NOTARIZE in round_.own or VoteKind.NULLIFY in round_.own:
             return False
-        floor = self.branches.floor
-        chosen = parent_of(self.view, self.tally.rounds, floor)
+        last_final = self.branches.last_final
+        chosen = parent_of(self.view, self.tally.rounds, last_final)
         if chosen is None:
             return False
         view, digest = chosen
@@ -852,7 +858,7 @@ class Replica(ReplicaState):
         earliest = self._entered_at + (timing.pace_light if selection.entries < timing.light else timing.pace)
         if not selection.advance:
             self.wake_at(selection.wake)
-            if view == floor.view and not self._is_height_due():
+            if view == last_final.view and not self._is_height_due():
                 return False  # no work, no height
             earliest = self._entered_at + 2 * timing.delay  # the parent's finalize votes are usually in flight (A12)
         if now < earliest:
@@ -908,11 +914,11 @@ class Replica(ReplicaState):
 
     def _is_height_due(self) -> bool:
         """Return whether an empty height is due: after many nullified views (A12), or to end the epoch (Y4)."""
-        return self.view > self.branches.floor.view + VIEWS_GIVEN_UP_MAX or self.transition.is_height_due
+        return self.view > self.branches.last_final.view + VIEWS_GIVEN_UP_MAX or self.transition.is_height_due
 
     def _view_time(self) -> int:
         """Return the current view's timeout (A6)."""
-        return self.config.timing.timeout_at(self.view - self.branches.floor.view - 1 - self._given_up)
+        return self.config.timing.timeout_at(self.view - self.branches.last_final.view - 1 - self._given_up)
 
     def _sign_nullify(self) -> bool:
         """Vote to nullify the view if its timer has ended, or its leader has nullified it or is absent (A4, A6)."""
@@ -960,7 +966,7 @@ class Replica(ReplicaState):
     def final_path(self) -> list[bytes]:
         """Return the digests of the unexecuted final heights, up to the highest whose ancestors are all known (A18)."""
         anchor, best = self.sync.backfill.next_anchor, self.finalize_certificate
-        if anchor is None and (best is None or best.view <= self.tally.floor_view):
+        if anchor is None and (best is None or best.view <= self.tally.finalized_view):
             return []
         finals = [certificate.digest for certificate in self.tally.finals()]
         return self.branches.first_path([*finals, *([anchor.digest] if anchor else [])])
@@ -982,7 +988,7 @@ class Replica(ReplicaState):
         self.progress_at = self.finalized_at = self.now.mono
         self._given_up = 0
         self.transition.finalized(proposal)
-        self.sync.backfill.pass_floor(self.branches.floor)
+        self.sync.backfill.drop_finalized(self.branches.last_final)
         state = plan.state
         self.emit(HeightFinalized(state.height, state.size, state.root, proposal.time, blocks))
         self.publication.executed(state.size, state.root)
@@ -1002,11 +1008,11 @@ class Replica(ReplicaState):
             self.wake_at(due)
             return
         self._resent_at = self.now.mono
-        for message in self.unfinished():
+        for message in self.unfinalized_messages():
             self.broadcast(message)
         self.wake_at(self.now.mono + timing.standstill)
 
-    def unfinished(self) -> list[Message]:
+    def unfinalized_messages(self) -> list[Message]:
         """Return the latest finalize certificate and the proposals, certificates and own votes of unfinalized views."""
         latest: list[Message] = [] if self.finalize_certificate is None else [self.finalize_certificate]
         return latest + [message for _, round_ in sorted(self.tally.rounds.items()) for message in round_.to_resend()]

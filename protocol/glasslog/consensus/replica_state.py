@@ -30,9 +30,9 @@ class ReplicaState(ABC):
         self.index = None if config.sign_vote is None else self.membership.index_of(config.name)
         quorum, some = self.membership.quorum, self.membership.faults + 1
         self.block_pool = BlockPool(Support(quorum, some, config.timing.have_wait))
-        state = LedgerState(durable.floor.height, durable.floor.time, durable.edge, dict(durable.frontier))
-        self.branches = ProposalTree(self.membership, self.block_pool, durable.floor, state)
-        self.tally = Tally(self.membership, config.verify, durable.floor.view)
+        state = LedgerState(durable.last_final.height, durable.last_final.time, durable.edge, dict(durable.frontier))
+        self.branches = ProposalTree(self.membership, self.block_pool, durable.last_final, state)
+        self.tally = Tally(self.membership, config.verify, durable.last_final.view)
         self.finalize_certificate = durable.finalize_certificate
         self.publication = CosignaturePool(
             self.membership, self.index, config.cosigners, durable.intent, durable.published
@@ -100,7 +100,7 @@ class ReplicaState(ABC):
     def final_height(self, digest: bytes) -> tuple[FinalHeight, HeightPlan]:
         """Finalize the next height, and return its state changes as one record (A8)."""
         proposal, first = self.branches.proposals[digest], self.branches.state.size
-        plan = self.branches.move_floor(digest)
+        plan = self.branches.finalize(digest)
         blocks = tuple(block.ref for block in plan.blocks)
         leaves = tuple(block.count + 1 for block in plan.blocks)
         record = FinalHeight(

@@ -57,7 +57,7 @@ class RollbackDetector:
         r = self._r
         if not r.config.detects_rollback or r.recovery is not None or vote.view <= r.closed:
             return False
-        if vote.view <= r.tally.floor_view:
+        if vote.view <= r.tally.finalized_view:
             return vote.view > self._voted_until  # own votes of finalized views are pruned
         round_ = r.tally.rounds.get(vote.view)
         own = None if round_ is None else round_.own.get(vote.kind)

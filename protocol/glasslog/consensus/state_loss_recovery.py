@@ -35,12 +35,12 @@ class RecoveryThrottle:
     _counts_at: int = 0
     _has_named_goal: bool = False
 
-    def take(self, goal: int, highest_left: int, now: int, pace: int) -> None:
+    def take(self, goal: int, highest_certified_view: int, now: int, pace: int) -> None:
         """Record a request. ``goal`` is the view that it waits for, or 0 if unknown; ``pace`` is the first pause."""
         if now - self._asked_at >= REST_MS:
             self._pause = 0
         self._asked_at = now
-        if 0 < goal <= highest_left:
+        if 0 < goal <= highest_certified_view:
             return  # the reply already contains what it waits for
         if now >= self._counts_at:
             self._counts_at = now + pace * 2**self._pause
@@ -50,7 +50,7 @@ class RecoveryThrottle:
             return
         else:
             self._has_named_goal = True  # it has only now learnt its goal, and need not wait out the pause
-        self.until = highest_left + VIEWS_ASKED_FOR
+        self.until = highest_certified_view + VIEWS_ASKED_FOR
 
 
 class Recovery:
@@ -84,7 +84,7 @@ class Recovery:
         if index is None:
             return False  # a non-validator needs no views to pass
         asker = self._askers.setdefault(index, RecoveryThrottle())
-        asker.take(request.goal, r.tally.highest_left, r.now.mono, r.config.timing.recovery_pace)
+        asker.take(request.goal, r.tally.highest_certified_view, r.now.mono, r.config.timing.recovery_pace)
         return True
 
     def _tip_of(self, author: str) -> bytes | None:
@@ -139,7 +139,7 @@ class Recovery:
         """Finish the recovery once every view in which this validator may have voted has passed."""
         r = self._r
         goal = None if r.recovery is None else r.recovery.goal
-        left = r.tally.highest_left
+        left = r.tally.highest_certified_view
         if r.index is None and goal is not None:
             goal = 0  # it never voted, and on an idle log no view would pass
         if r.recovery is None or goal is None or left < goal or not self.report_tip():
@@ -156,7 +156,7 @@ class Recovery:
         r = self._r
         if self._is_tip_reported or r.recovery is None or r.membership.author_key(r.config.name) is None:
             return True
-        if not r.recovery.is_answered or r.branches.floor.view < r.recovery.final_view:
+        if not r.recovery.is_answered or r.branches.last_final.view < r.recovery.final_view:
             return False
         tip = r.branches.tip(r.config.name)
         shown = r.recovery.tip

@@ -88,26 +88,26 @@ VIEWS_AHEAD_MAX = 128  # single votes further ahead are not kept; a certificate 
 
 
 class Tally:
-    """The vote tally of all unfinalized views. ``floor_view`` is the last finalized view."""
+    """The vote tally of all unfinalized views. ``finalized_view`` is the last finalized view."""
 
-    def __init__(self, membership: Membership, verify: Verify, floor_view: int) -> None:
+    def __init__(self, membership: Membership, verify: Verify, finalized_view: int) -> None:
         self._membership = membership
         self._verify = verify
-        self.floor_view = floor_view
+        self.finalized_view = finalized_view
         self.rounds: dict[int, Round] = {}
 
     def round(self, view: int) -> Round:
         """Return the round of an unfinalized view, creating it if necessary."""
-        assert view > self.floor_view, "nothing is decided at or below the last finalized view (A5)"
+        assert view > self.finalized_view, "nothing is decided at or below the last finalized view (A5)"
         found = self.rounds.get(view)
         if found is None:
             found = self.rounds[view] = Round(view)
         return found
 
     @property
-    def highest_left(self) -> int:
+    def highest_certified_view(self) -> int:
         """The highest view with a certificate, or the last finalized view if there is none (A6)."""
-        return max((view for view, round_ in self.rounds.items() if round_.certificates), default=self.floor_view)
+        return max((view for view, round_ in self.rounds.items() if round_.certificates), default=self.finalized_view)
 
     def finals(self) -> Iterator[Certificate]:
         """Yield the finalize certificates of views not yet executed, highest first."""
@@ -115,14 +115,14 @@ class Tally:
             if VoteKind.FINALIZE in round_.certificates:
                 yield round_.certificates[VoteKind.FINALIZE]
 
-    def prune(self, floor_view: int) -> None:
+    def prune(self, finalized_view: int) -> None:
         """Drop all rounds up to a newly finalized view, which no rule reads again (A5)."""
-        self.floor_view = floor_view
-        self.rounds = {view: round_ for view, round_ in self.rounds.items() if view > floor_view}
+        self.finalized_view = finalized_view
+        self.rounds = {view: round_ for view, round_ in self.rounds.items() if view > finalized_view}
 
     def is_relevant(self, vote: Vote, view: int) -> bool:
         """Return whether a vote is of this epoch, for an unfinalized view, and not too far ahead of *view*."""
-        return vote.epoch == self._membership.epoch and self.floor_view < vote.view <= view + VIEWS_AHEAD_MAX
+        return vote.epoch == self._membership.epoch and self.finalized_view < vote.view <= view + VIEWS_AHEAD_MAX
 
     def verify_vote(self, vote: Vote) -> None:
         """Check a vote's signature.

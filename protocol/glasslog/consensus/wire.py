@@ -147,8 +147,8 @@ def _message_value(message: Message) -> list[codec.Value]:  # noqa: C901, PLR091
             ]  # fmt: skip
         case Status():
             return [
-                11, message.epoch, message.view, message.floor_view, message.height, message.size, message.published,
-                message.clock, int(message.standing),
+                11, message.epoch, message.view, message.finalized_view, message.height, message.size,
+                message.published, message.clock, int(message.participation),
             ]  # fmt: skip
         case RecoveryRequest():
             return [12, message.epoch, message.nonce, message.author, message.goal]
@@ -204,11 +204,11 @@ def _read_message(type_: int, r: ArrayReader, link: int) -> Message:  # noqa: C9
                 r.bytes("ed25519", exactly=64), r.bytes("mldsa44", exactly=2420), r.uint("voter"), epoch,
             )  # fmt: skip
         case 11:
-            epoch, view, floor_view, height = r.uint("epoch"), r.uint("view"), r.uint("floor"), r.uint("height")
+            epoch, view, finalized_view, height = r.uint("epoch"), r.uint("view"), r.uint("floor"), r.uint("height")
             size, published = r.uint("size"), r.uint("published")
             clock = None if link == 1 or r.skip_null() else r.uint("clock")
-            standing = Participation.VOTES if link == 1 else _read_participation(r)
-            return Status(epoch, view, floor_view, height, size, published, clock, standing)
+            participation = Participation.VOTES if link == 1 else _read_participation(r)
+            return Status(epoch, view, finalized_view, height, size, published, clock, participation)
         case 12:
             epoch = r.uint("epoch") if link > 1 else 1
             nonce, author = r.bytes("nonce", exactly=16), None if r.skip_null() else r.name("author")

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from glasslog.codes import list_families
 from glasslog.detection.grading import SupportedGrade, count_tries, format_count, format_odds, recompute_grade
-from glasslog.predicates.examiner_results import GradedFinding, TestedRule
+from glasslog.predicates.examiner_results import KEYLESS_TEST, WATERMARK_TEST, GradedFinding, TestedRule
 from glasslog.predicates.field_types import Resource
 from glasslog.sentences import say
 
@@ -28,8 +28,8 @@ def describe_finding(
     ``suspect`` and ``reference`` are their names in the log. ``reference`` is None if only the attestation is known.
     """
     sought = name_resource(finding.reference) if reference is None else reference
-    if finding.test in ("coins", "draws"):
-        is_secret = finding.test == "coins" and reference is None
+    if finding.test in (WATERMARK_TEST, KEYLESS_TEST):
+        is_secret = finding.test == WATERMARK_TEST and reference is None
         what = say("finding.answers.secret" if is_secret else "finding.answers", name=sought)
     else:
         what = f"“{sought}”"

@@ -11,16 +11,29 @@ from dataclasses import dataclass
 from typing import Literal, TypeAlias
 
 from glasslog.detection.watermark.g_value_scoring import log10_p_bound
-from glasslog.predicates.examiner_results import GradedFinding, Share, TestedRule, Tries
+from glasslog.predicates.examiner_results import (
+    FINGERPRINT_TEST,
+    KEYLESS_TEST,
+    WATERMARK_TEST,
+    GradedFinding,
+    Share,
+    TestedRule,
+    Tries,
+)
 from glasslog.sentences import say
 
 Grade: TypeAlias = Literal["evidence", "lead", "nothing"]
 EVIDENCE_BOUND = -6.0  # log10 of the p-value bound
 LEAD_BOUND = -3.0
-BEST_GRADES: Mapping[str, Grade] = {"coins": "evidence", "overlap": "evidence", "imprint": "lead", "draws": "lead"}
+BEST_GRADES: Mapping[str, Grade] = {
+    WATERMARK_TEST: "evidence",
+    "overlap": "evidence",
+    FINGERPRINT_TEST: "lead",
+    KEYLESS_TEST: "lead",
+}
 """The best grade of each test (Z2). Fingerprints have no proven error rate; keyless tests rely on the owner."""
 _RULES: Mapping[str, frozenset[str]] = {
-    "coins": frozenset(f"COINS-0{number}" for number in range(1, 9)),
+    WATERMARK_TEST: frozenset(f"COINS-0{number}" for number in range(1, 9)),
     "overlap": frozenset(("H6", "H7", "H8", "H10", "H11")),
 }
 """The rules of each test. A rule that a finding omits counts as unchecked."""
@@ -60,7 +73,7 @@ def recompute_grade(finding: GradedFinding) -> SupportedGrade:
     """Recompute a finding's grade and p-value bound from its own numbers."""
     faults: list[str] = []
     log10_bound = None if finding.log10_bound is None else float(finding.log10_bound)
-    if finding.test == "coins" and log10_bound is not None:
+    if finding.test == WATERMARK_TEST and log10_bound is not None:
         least = log10_p_bound(_upper_limit(finding.statistic or "0"), count_tries(finding.tries))
         if log10_bound + _rounding_error(finding.log10_bound or "0") < least:
             faults.append(say("finding.fault.bound", stated=format_odds(log10_bound), odds=format_odds(least)))
@@ -81,12 +94,12 @@ def _grade_by_numbers(finding: GradedFinding, log10_bound: float | None, *, fits
     if finding.test == "overlap":
         is_supported = fits and finding.share is not None and float(finding.share.low) > 0
     else:
-        is_supported = finding.test == "imprint" or log10_bound is not None
+        is_supported = finding.test == FINGERPRINT_TEST or log10_bound is not None
     if finding.statistic is not None and finding.threshold is not None:
         is_supported &= _upper_limit(finding.statistic) >= float(finding.threshold)
     named = {rule.rule for rule in finding.rules}
     is_complete = bool(named) and named >= _RULES.get(finding.test, frozenset())
-    is_complete &= finding.test != "coins" or bool(finding.tries)
+    is_complete &= finding.test != WATERMARK_TEST or bool(finding.tries)
     rules = finding.rules if is_complete else (*finding.rules, _UNNAMED)
     return grade(finding.outcome, log10_bound if is_supported else 0.0, rules, at_best=BEST_GRADES[finding.test])
 

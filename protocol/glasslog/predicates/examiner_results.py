@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Final, Literal
 
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import (
@@ -17,6 +17,11 @@ from glasslog.predicates.field_types import (
     Time,
 )
 from glasslog.predicates.schema import member, record
+
+# Values of ``GradedFinding.test``, in their released spelling.
+WATERMARK_TEST: Final = "coins"
+FINGERPRINT_TEST: Final = "imprint"
+KEYLESS_TEST: Final = "draws"
 
 
 @record

@@ -112,7 +112,7 @@ async def test_every_cause_is_named_and_says_whether_clients_should_go_elsewhere
         assert "recovering lost state: institute-" in view.status().causes[0].fact
         statuses = runtime.replica.peers.statuses
         for halted in testnet.validators[1:3]:
-            statuses[halted.name] = replace(statuses[halted.name], standing=Participation.CLOSED)
+            statuses[halted.name] = replace(statuses[halted.name], participation=Participation.CLOSED)
         (cause,) = view.status().causes
         assert "; halted, or closed the epoch: institute-" in cause.fact
 

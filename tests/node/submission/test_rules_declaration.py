@@ -58,6 +58,6 @@ def test_it_is_said_once_and_again_only_after_it_was_withdrawn(tmp_path: Path) -
     followers = ClockRuleTracker({AUTHOR}, 1)
     for place, leaf in enumerate(office.world.leaves):
         followers.take(place, leaf)
-    assert AUTHOR in followers.standing
+    assert AUTHOR in followers.declared
     index.close()
     office.close()

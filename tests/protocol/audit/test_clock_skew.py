@@ -111,7 +111,7 @@ def _resume(source: MemorySource, known: RangeResult) -> Report:
 
 
 def _said(report: Report) -> tuple[object, ...]:
-    return report.to_value(), report.followers.bounded, report.followers.standing
+    return report.to_value(), report.followers.bounded, report.followers.declared
 
 
 @cache

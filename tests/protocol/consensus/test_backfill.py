@@ -47,14 +47,14 @@ def test_goes_down_to_the_floor_and_up_again() -> None:
     bench = behind()
     assert asked(bench.wait(TIMING.standstill - 1)) == [], "runs come first"
     requests, answers = asked(bench.wait(1)), 0
-    while bench.replica.branches.floor.height < 10:
+    while bench.replica.branches.last_final.height < 10:
         assert len(requests) == 1
         at = next(place for place, height in enumerate(HEIGHTS) if height.digest == requests[0].digest)
         assert requests[0].view == HEIGHTS[at].view
         answers += 1
         assert answers < 10
         requests = asked(bench.hear("v1", Chain(tuple(HEIGHTS[max(at - PIECE + 1, 0) : at + 1]))))
-    assert bench.replica.branches.floor.digest == HEIGHTS[-1].digest
+    assert bench.replica.branches.last_final.digest == HEIGHTS[-1].digest
     assert requests == []
     assert asked(bench.wait(60_000)) == []
 
@@ -64,7 +64,7 @@ def test_believes_only_what_the_certificate_names() -> None:
     bench.wait(TIMING.standstill)
     other = make_heights(9)[:-1]
     assert bench.hear("v1", Chain(tuple(other))) is not None
-    assert bench.replica.branches.floor.height == 0
+    assert bench.replica.branches.last_final.height == 0
     broken = Chain((HEIGHTS[0], *HEIGHTS[7:]))
     refused = [effect.code for effect in bench.hear("v1", broken) if isinstance(effect, PeerMisbehaved)]
     assert refused == ["RUN-01"]
@@ -85,11 +85,11 @@ def test_final_heights_that_stand_on_another_floor_stop_the_replica() -> None:
     bench = behind()
     signed = bench.proposal(1, ONE)
     bench.hear("v1", body(ONE), signed, certify(1, VoteKind.FINALIZE, signed.proposal.digest))
-    assert bench.replica.branches.floor.height == 1
+    assert bench.replica.branches.last_final.height == 1
     effects = bench.wait(TIMING.standstill) + bench.hear("v1", Chain(tuple(HEIGHTS)))
     assert [effect.code for effect in effects if isinstance(effect, Halt)] == ["AGREE-02"]
     told = [message for message in sent(effects) if isinstance(message, Status)]
-    assert told[-1].standing is Participation.CLOSED, "the others know that it votes no more"
+    assert told[-1].participation is Participation.CLOSED, "the others know that it votes no more"
 
 
 def test_another_history_with_more_heights_below_the_floor_stops_the_replica_too() -> None:
@@ -97,7 +97,7 @@ def test_another_history_with_more_heights_below_the_floor_stops_the_replica_too
     bench = behind()
     signed = bench.proposal(5, ONE)
     bench.hear("v1", body(ONE), signed, certify(5, VoteKind.FINALIZE, signed.proposal.digest))
-    assert (bench.replica.branches.floor.height, bench.replica.branches.floor.view) == (1, 5)
+    assert (bench.replica.branches.last_final.height, bench.replica.branches.last_final.view) == (1, 5)
     effects = bench.wait(TIMING.standstill)
     for last in (10, 7, 5):
         effects += bench.hear("v1", Chain(tuple(HEIGHTS[last - PIECE : last])))
@@ -110,5 +110,5 @@ def test_passes_over_what_is_of_an_earlier_epoch() -> None:
     first = replace(HEIGHTS[8], epoch=2, view=1, parent_view=0)
     second = replace(HEIGHTS[9], epoch=2, view=2, parent_view=1, parent_digest=first.digest)
     bridge = Backfill()
-    bridge.aim(2, second.digest)
+    bridge.start(2, second.digest)
     assert bridge.take(Chain((*HEIGHTS[5:8], first, second)), floor) == (first, second)

@@ -32,7 +32,7 @@ FORK = make_chain(3, salt=1)
 def shelf_of(*blocks: Block) -> BlockPool:
     shelf = BlockPool(Support(3, 2, 200))
     for block in blocks:
-        shelf.hold(BlockSummary.of(block))
+        shelf.store(BlockSummary.of(block))
     return shelf
 
 
@@ -71,12 +71,12 @@ def test_window_and_fork_limits_hold_but_not_for_what_is_named() -> None:
     third = make_chain(1, salt=2)[0]
     fourth = make_chain(1, salt=3)[0]
     shelf = shelf_of(CHAIN[0], FORK[0])
-    assert shelf.may_hold(third.ref, ROOT, named=True)
-    shelf.hold(BlockSummary.of(third))
-    assert not shelf.may_hold(fourth.ref, ROOT, named=False)
-    assert not shelf.may_hold(CHAIN[0].ref, ROOT, named=True)
-    assert not shelf.may_hold(Ref("lab", PENDING_BLOCKS_PER_AUTHOR_MAX + 1, b""), ROOT, named=True)
-    assert shelf.may_hold(Ref("lab", PENDING_BLOCKS_PER_AUTHOR_MAX, b""), ROOT, named=False)
+    assert shelf.may_store(third.ref, ROOT, named=True)
+    shelf.store(BlockSummary.of(third))
+    assert not shelf.may_store(fourth.ref, ROOT, named=False)
+    assert not shelf.may_store(CHAIN[0].ref, ROOT, named=True)
+    assert not shelf.may_store(Ref("lab", PENDING_BLOCKS_PER_AUTHOR_MAX + 1, b""), ROOT, named=True)
+    assert shelf.may_store(Ref("lab", PENDING_BLOCKS_PER_AUTHOR_MAX, b""), ROOT, named=False)
 
 
 def test_finalizing_drops_every_block_that_lost_and_keeps_what_follows() -> None:
@@ -99,9 +99,9 @@ def test_block_is_nameable_at_once_with_q_haves_and_later_with_some() -> None:
     tell = [(0, CHAIN[2]), (1, CHAIN[1]), (2, CHAIN[0])]
     for voter, block in tell:
         shelf.have(voter, block.ref, 0)
-    now, wake = shelf.nameable("lab", ROOT, 1_000)
+    now, wake = shelf.proposable("lab", ROOT, 1_000)
     assert (refs(now), wake) == ([CHAIN[0].ref], 1_200)
-    later, wake = shelf.nameable("lab", ROOT, 1_200)
+    later, wake = shelf.proposable("lab", ROOT, 1_200)
     assert (refs(later), wake) == ([CHAIN[0].ref, CHAIN[1].ref], None)
 
 
@@ -110,7 +110,7 @@ def test_single_have_or_haves_of_another_fork_name_nothing() -> None:
     shelf.have(0, CHAIN[0].ref, 0)
     for voter in (1, 2, 3):
         shelf.have(voter, FORK[0].ref, 0)
-    assert shelf.nameable("lab", ROOT, 10_000) == ([], None)
+    assert shelf.proposable("lab", ROOT, 10_000) == ([], None)
 
 
 def test_work_needs_f_plus_one_haves_above_the_frontier() -> None:

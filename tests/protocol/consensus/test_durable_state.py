@@ -54,7 +54,7 @@ def final(view: int) -> FinalHeight:
 
 def test_fresh_state_stands_on_the_genesis() -> None:
     durable = fold()
-    assert (durable.floor.height, durable.floor.view, durable.floor.digest) == (0, 0, GENESIS_HASH)
+    assert (durable.last_final.height, durable.last_final.view, durable.last_final.digest) == (0, 0, GENESIS_HASH)
     assert durable.edge.size == len(NETWORK.genesis)
     assert not durable.lost
 
@@ -69,7 +69,7 @@ def test_height_moves_everything_at_once_and_forgets_only_what_is_at_or_below_it
         SavedCertificate(certificate(3, VoteKind.FINALIZE)),
         final(3),
     )
-    assert (durable.floor.view, durable.floor.height) == (3, 1)
+    assert (durable.last_final.view, durable.last_final.height) == (3, 1)
     assert durable.frontier == {"lab": Tip(1, BLOCK.hash, 1)}
     assert set(durable.votes) == {(4, VoteKind.NOTARIZE)}
     assert set(durable.certificates) == {(4, VoteKind.NOTARIZE)}

@@ -76,7 +76,7 @@ def say(bench: Bench, *standings: Participation, epoch: int = 1) -> list[Effect]
     """Let v1 and those after it say what they take part in."""
     effects = list[Effect]()
     for voter, standing in enumerate(standings, 1):
-        status = Status(epoch, 0, 0, 0, 0, 0, clock=bench.now.wall, standing=standing)
+        status = Status(epoch, 0, 0, 0, 0, 0, clock=bench.now.wall, participation=standing)
         effects += bench.hear(f"v{voter}", status)
     return effects
 
@@ -125,7 +125,7 @@ def closed(bench: Bench) -> Bench:
 def test_who_drains_notarizes_only_what_appends_nothing_and_says_so() -> None:
     bench = Bench()
     statuses = [message for message in sent(bench.step(Drain(HASHED))) if isinstance(message, Status)]
-    assert [status.standing for status in statuses] == [Participation.DRAINS]
+    assert [status.participation for status in statuses] == [Participation.DRAINS]
     assert own_kinds(bench.hear("v1", body(ONE), bench.proposal(1, ONE))) == []
     bench.step(Undrain())
     assert own_kinds(bench.hear("v1", bench.proposal(1, ONE))) == []  # the view was given up for good
@@ -280,7 +280,7 @@ def test_a_change_makes_the_tip_final_and_the_next_epoch_begins_in_one_record() 
     persists = [effect for effect in effects if isinstance(effect, Persist)]
     assert persists[0].records[0] is record, "nothing of the change is durable before all of it is"
     durable = bench.durable
-    assert (durable.floor.epoch, durable.floor.view, durable.floor.height) == (2, 0, 3)
+    assert (durable.last_final.epoch, durable.last_final.view, durable.last_final.height) == (2, 0, 3)
     assert durable.epoch.members == FOLLOWING
     assert (durable.epoch.size, durable.epoch.root) == (record.edge.size, record.edge.root())
     assert (durable.votes, durable.proposals, durable.certificates, durable.blocks) == ({}, {}, {}, {})
@@ -291,7 +291,7 @@ def test_a_change_makes_the_tip_final_and_the_next_epoch_begins_in_one_record() 
 def test_the_next_epoch_has_a_replica_like_any_start() -> None:
     """It cosigns the hand-over's size, and then votes under the new members."""
     bench = closed(Bench())
-    effects = bench.step(ApplyChange(decide(bench.durable.floor.digest), FOLLOWING.leaves()))
+    effects = bench.step(ApplyChange(decide(bench.durable.last_final.digest), FOLLOWING.leaves()))
     size = bench.durable.epoch.size
     assert [(effect.size, effect.epoch) for effect in effects if isinstance(effect, Cosign)] == [(size, 1)]
     restarted = bench.boot()
@@ -305,7 +305,7 @@ def test_the_next_epoch_has_a_replica_like_any_start() -> None:
 def test_who_comes_to_the_epoch_is_told_again_what_it_took_for_another_epochs() -> None:
     """Y13: once, when its status names this epoch for the first time."""
     bench = closed(Bench())
-    bench.step(ApplyChange(decide(bench.durable.floor.digest), FOLLOWING.leaves()))
+    bench.step(ApplyChange(decide(bench.durable.last_final.digest), FOLLOWING.leaves()))
     bench.boot()
     assert sent(say(bench, Participation.VOTES)) == [], "it is in epoch 1 still"
     told = sent(say(bench, Participation.VOTES, epoch=2))
@@ -316,7 +316,7 @@ def test_who_comes_to_the_epoch_is_told_again_what_it_took_for_another_epochs() 
 def test_a_block_of_the_ended_epoch_is_late_and_no_fault() -> None:
     """Y14: it counts no more, and its sender has done nothing wrong."""
     bench = closed(Bench())
-    bench.step(ApplyChange(decide(bench.durable.floor.digest), FOLLOWING.leaves()))
+    bench.step(ApplyChange(decide(bench.durable.last_final.digest), FOLLOWING.leaves()))
     bench.boot()
     say(bench, Participation.VOTES, epoch=2)
     assert codes(bench.hear("v1", body(TWO))) == []
@@ -328,7 +328,7 @@ def test_a_block_of_the_ended_epoch_is_late_and_no_fault() -> None:
 def test_a_late_validator_cosigns_the_hand_over_before_any_larger_size(has_vouched: bool) -> None:
     """Y11: as long as it had heard no clock it cosigned nothing in this epoch, and the log has grown meanwhile."""
     bench = closed(Bench())
-    bench.step(ApplyChange(decide(bench.durable.floor.digest), FOLLOWING.leaves()))
+    bench.step(ApplyChange(decide(bench.durable.last_final.digest), FOLLOWING.leaves()))
     bench.boot()
     replica, state = bench.replica, bench.replica.branches.state
     if not has_vouched:  # else it cosigned this size with its old keys
@@ -343,7 +343,7 @@ def test_a_late_validator_cosigns_the_hand_over_before_any_larger_size(has_vouch
 
 def test_both_notes_of_the_hand_over_are_kept() -> None:
     bench = closed(Bench())
-    bench.step(ApplyChange(decide(bench.durable.floor.digest), FOLLOWING.leaves()))
+    bench.step(ApplyChange(decide(bench.durable.last_final.digest), FOLLOWING.leaves()))
     bench.notes_before = CheapNotes(NETWORK.validators)
     bench.notes = CheapNotes(NETWORK.validators, 2)
     bench.boot()
@@ -362,7 +362,7 @@ def test_whoever_comes_later_is_told_the_lines_of_members_that_left() -> None:
     newcomer = make_member("v4", PRESENT.validators[3].role, "ZA", author=False)
     members = sorted([*(each for each in PRESENT.members if each.name != "v3"), newcomer], key=lambda each: each.name)
     following = Membership(2, PRESENT.genesis_hash, tuple(members), 2)
-    bench.step(ApplyChange(decide(bench.durable.floor.digest, following=following), following.leaves()))
+    bench.step(ApplyChange(decide(bench.durable.last_final.digest, following=following), following.leaves()))
     bench.notes_before, bench.notes = CheapNotes(NETWORK.validators), CheapNotes(("v0", "v1", "v2", "v4"), 2)
     bench.boot()
     size, root = bench.durable.epoch.size, bench.durable.epoch.root
@@ -375,7 +375,7 @@ def test_whoever_comes_later_is_told_the_lines_of_members_that_left() -> None:
 def test_nobody_vouches_for_an_end_that_was_found_by_copies() -> None:
     """Y6: it may miss what was final, so light clients are not to follow it by themselves."""
     bench = closed(Bench())
-    decision = decide(bench.durable.floor.digest, by_copies=True)
+    decision = decide(bench.durable.last_final.digest, by_copies=True)
     effects = bench.step(ApplyChange(decision, FOLLOWING.leaves()))
     assert len(begun(effects)) == 1
     assert not [effect for effect in effects if isinstance(effect, Cosign)]
@@ -386,7 +386,7 @@ def test_nobody_vouches_by_a_clock_that_no_other_backs(is_heard: bool) -> None:
     """O7: a node that applies the change as it starts waits for others, but not for ever."""
     bench = closed(Bench())
     bench.replica.clocks = Clocks(PRESENT.faults)
-    assert begun(bench.step(ApplyChange(decide(bench.durable.floor.digest), FOLLOWING.leaves()))) == []
+    assert begun(bench.step(ApplyChange(decide(bench.durable.last_final.digest), FOLLOWING.leaves()))) == []
     effects = say(bench, Participation.CLOSED) if is_heard else bench.wait(TIMING.drain_max)
     assert len(begun(effects)) == 1
     assert len([effect for effect in effects if isinstance(effect, Cosign)]) == is_heard
@@ -394,7 +394,7 @@ def test_nobody_vouches_by_a_clock_that_no_other_backs(is_heard: bool) -> None:
 
 def test_fewer_than_a_quorum_of_institutes_decide_nothing() -> None:
     bench = closed(Bench())
-    tip = bench.durable.floor.digest
+    tip = bench.durable.last_final.digest
     assert codes(bench.step(ApplyChange(decide(tip, ("v1", "v2")), FOLLOWING.leaves()))) == ["CHANGE-06"]
     proposal = Proposal(1, 1, 1, 0, bytes(32), 1, (), 1, bytes(32))
     run = EndingRun((proposal,), decide(proposal.digest, ("v1", "v2")))
@@ -405,7 +405,7 @@ def test_fewer_than_a_quorum_of_institutes_decide_nothing() -> None:
 def test_other_members_than_approved_are_refused() -> None:
     bench = closed(Bench())
     others = replace(PRESENT, epoch=2)
-    assert codes(bench.step(ApplyChange(decide(bench.durable.floor.digest), others.leaves()))) == ["CHANGE-05"]
+    assert codes(bench.step(ApplyChange(decide(bench.durable.last_final.digest), others.leaves()))) == ["CHANGE-05"]
 
 
 def test_who_is_behind_crosses_by_a_run_and_the_members_that_follow_it() -> None:
@@ -427,7 +427,7 @@ def test_who_is_behind_crosses_by_a_run_and_the_members_that_follow_it() -> None
 def test_who_lost_its_state_votes_again_only_by_its_token(is_shown: bool) -> None:
     """Y10."""
     bench = closed(Bench(lost=True))
-    decision = decide(bench.durable.floor.digest, tokens=(("v0", HASHED),))
+    decision = decide(bench.durable.last_final.digest, tokens=(("v0", HASHED),))
     wish = ApplyChange(decision, FOLLOWING.leaves(), token=TOKEN if is_shown else b"another")
     effects = bench.step(wish)
     if is_shown:
@@ -440,7 +440,7 @@ def test_who_lost_its_state_votes_again_only_by_its_token(is_shown: bool) -> Non
 def test_who_lost_its_state_waits_for_no_person_once_the_next_epoch_votes_without_it() -> None:
     """Y10: then it crosses as lost, and recovers there like anybody."""
     bench = closed(Bench(lost=True))
-    tip = bench.durable.floor.digest
+    tip = bench.durable.last_final.digest
     bench.step(ApplyChange(decide(tip, tokens=(("v0", HASHED),)), FOLLOWING.leaves()))
     assert begun(say(bench, Participation.VOTES, Participation.VOTES, epoch=2)) == []
     effects = say(bench, Participation.VOTES, Participation.VOTES, Participation.VOTES, epoch=2)
@@ -451,7 +451,7 @@ def test_who_lost_its_state_waits_for_no_person_once_the_next_epoch_votes_withou
 def test_who_lost_its_state_and_has_no_token_crosses_and_stays_lost() -> None:
     bench = Bench(lost=True)
     bench.finalize(1, ONE)
-    decision = decide(bench.durable.floor.digest, tokens=(("v0", HASHED),))
+    decision = decide(bench.durable.last_final.digest, tokens=(("v0", HASHED),))
     bench.step(ApplyChange(decision, FOLLOWING.leaves()))
     assert bench.durable.epoch.members == FOLLOWING
     assert bench.durable.lost
@@ -485,7 +485,7 @@ def test_a_certificate_above_the_end_of_the_epoch_halts(is_late: bool) -> None:
     bench.finalize(1)
     signed = bench.proposal(2, ONE)
     final = signed, certify(2, VoteKind.FINALIZE, signed.proposal.digest)
-    wish = ApplyChange(decide(bench.durable.floor.digest), FOLLOWING.leaves())
+    wish = ApplyChange(decide(bench.durable.last_final.digest), FOLLOWING.leaves())
     run = EndingRun((), wish.decision)
     effects = bench.hear("v1", run, *final) if is_late else bench.hear("v1", *final) + bench.step(wish)
     assert codes(effects) == ["AGREE-04"]
@@ -495,7 +495,7 @@ def test_a_certificate_above_the_end_of_the_epoch_halts(is_late: bool) -> None:
 def test_a_version_of_the_rules_that_is_unknown_here_is_not_entered() -> None:
     """A person hears it at once, and a node that learns of it from others stays at the tip."""
     bench = closed(Bench())
-    decision = decide(bench.durable.floor.digest, version=3)
+    decision = decide(bench.durable.last_final.digest, version=3)
     assert codes(bench.step(ApplyChange(decision, FOLLOWING.leaves()))) == ["RULES-01"]
     behind = Bench()
     tip = behind.proposal(1)

@@ -102,7 +102,7 @@ def test_last_final_certificate_goes_to_who_has_neither_cosigned_nor_said_that_i
     bench.hear("v1", line(bench, 1))
     bench.hear("v2", Status(1, 3, 2, 2, 0, 0, clock=WALL))
     passed = [one for one in bench.wait(TIMING.delay) if receivers([one], Certificate)]
-    assert passed == [Send("v3", certify(2, VoteKind.FINALIZE, bench.replica.branches.floor.digest))]
+    assert passed == [Send("v3", certify(2, VoteKind.FINALIZE, bench.replica.branches.last_final.digest))]
 
 
 def test_validator_that_connects_anew_has_shown_nothing() -> None:
@@ -231,7 +231,7 @@ class Rush:
     def go(self, heights: int, change: Callable[[Cosignature], Cosignature] = lambda one: one) -> None:
         bench = self.bench
         for _ in range(heights):
-            seq = bench.replica.branches.floor.height + 1
+            seq = bench.replica.branches.last_final.height + 1
             self._last = make_block(
                 GENESIS_HASH, "lab", seq, self._last.hash if self._last else GENESIS_HASH, seq - 1, 1
             )
@@ -301,7 +301,7 @@ def test_a_closing_statement_tells_the_size_that_was_deferred() -> None:
     rush.go(100)
     rush.fall_behind()
     for peer in ("v1", "v2"):
-        rush.bench.hear(peer, replace(rush.bench.replica.status(), standing=Participation.CLOSED))
+        rush.bench.hear(peer, replace(rush.bench.replica.status(), participation=Participation.CLOSED))
     assert rush.behind
     closed = [one.statement for one in rush.bench.step(CloseNow(bytes(32))) if isinstance(one, EpochClosed)]
     assert [statement.published for statement in closed] == [rush.bench.replica.branches.state.size]

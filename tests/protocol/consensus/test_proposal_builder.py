@@ -51,7 +51,7 @@ def test_view_in_doubt_leaves_no_parent() -> None:
 def shelf_with(*blocks: Block) -> BlockPool:
     shelf = BlockPool(Support(3, 2, 200))
     for block in blocks:
-        shelf.hold(BlockSummary.of(block))
+        shelf.store(BlockSummary.of(block))
         for voter in range(3):
             shelf.have(voter, block.ref, 0)
     return shelf

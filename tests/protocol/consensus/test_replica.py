@@ -94,7 +94,7 @@ def test_time_of_the_future_that_was_notarized_does_not_stop_the_network() -> No
     future = WALL + 3_600_000
     bench.hear("v1", body(ONE), bench.proposal(1, ONE, time=future))
     bench.hear("v1", certify(1, VoteKind.FINALIZE, bench.proposal(1, ONE, time=future).proposal.digest))
-    assert bench.replica.branches.floor.time == future
+    assert bench.replica.branches.last_final.time == future
     assert own_kinds(bench.hear("v2", body(TWO), bench.proposal(2, TWO, time=future + 2))) == []
     assert own_kinds(bench.hear("v2", bench.proposal(2, TWO, time=future + 1))) == [VoteKind.NOTARIZE]
 
@@ -229,7 +229,7 @@ def test_crash_between_height_and_intent_is_made_good_at_the_next_start() -> Non
     bench.durable = before
     bench.apply(effects[:cut])
     assert bench.durable.intent is None
-    assert bench.durable.floor.height == 1
+    assert bench.durable.last_final.height == 1
     again = bench.boot()
     assert [effect.size for effect in again if isinstance(effect, Cosign)] == [bench.replica.branches.state.size]
 

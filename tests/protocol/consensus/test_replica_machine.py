@@ -145,7 +145,7 @@ class ReplicaMachine(RuleBasedStateMachine):
 
     def judge_vote(self, vote: Vote) -> None:
         """A1, A3, A4, A5 and the refusal of A2, over the key's whole life."""
-        floor = self.disk.durable.floor.view
+        floor = self.disk.durable.last_final.view
         same_view = {kind: digest for view, kind, digest in self.signed if view == vote.view}
         assert vote.view > floor
         assert vote.kind not in same_view
@@ -199,7 +199,7 @@ class ReplicaMachine(RuleBasedStateMachine):
                 if self.certified.get((view, same), digest) != digest:
                     return False
         try:
-            final = kind is VoteKind.FINALIZE and self.replica.branches.path_from_floor(digest) is None
+            final = kind is VoteKind.FINALIZE and self.replica.branches.path_to(digest) is None
         except AdmissionError:
             return False
         if final:
@@ -251,7 +251,7 @@ class ReplicaMachine(RuleBasedStateMachine):
         if view % 4 == 0:
             return
         r = self.replica
-        floor = r.branches.floor
+        floor = r.branches.last_final
         bases = [(floor.view, floor.digest)] + [(p.proposal.view, p.proposal.digest) for p in self.proposals]
         parent_view, parent_digest = bases[-1 - parent % min(len(bases), 3)]
         try:
@@ -374,13 +374,13 @@ class ReplicaMachine(RuleBasedStateMachine):
         going_on, booted = self.replica, self.make_replica()
         if going_on.halted is not None:
             return
-        assert booted.branches.floor == going_on.branches.floor
+        assert booted.branches.last_final == going_on.branches.last_final
         assert booted.branches.state.root == going_on.branches.state.root
         assert booted.branches.state.frontier == going_on.branches.state.frontier
         assert booted.publication.published == going_on.publication.published
         assert booted.publication.intent == going_on.publication.intent
         assert booted.finalize_certificate == going_on.finalize_certificate
-        assert booted.tally.highest_left == going_on.tally.highest_left
+        assert booted.tally.highest_certified_view == going_on.tally.highest_certified_view
         assert booted.accused == going_on.accused
         for view, round_ in going_on.tally.rounds.items():
             known = booted.tally.round(view)

@@ -57,7 +57,7 @@ def test_so_does_one_for_another_proposal_than_it_voted_for() -> None:
 def test_so_does_one_that_comes_when_it_has_caught_up_beyond() -> None:
     bench = start(Bench())
     bench.finalize(5, ONE)
-    assert bench.replica.branches.floor.view == 5
+    assert bench.replica.branches.last_final.view == 5
     assert is_lost(bench.hear("v2", vote(0, 3, F, DIGEST)), 3)
 
 
@@ -68,7 +68,7 @@ def test_what_it_did_sign_says_nothing_before_or_after_it_is_final_or_a_restart(
     assert own in sent(bench.hear("v1", body(ONE), signed))
     assert bench.hear("v2", own) == []
     bench.hear("v1", certify(1, F, own.digest))
-    assert bench.replica.branches.floor.view == 1
+    assert bench.replica.branches.last_final.view == 1
     assert bench.hear("v2", own) == []
     assert start(bench).hear("v2", own) == []
 
@@ -97,7 +97,7 @@ def test_who_connects_is_shown_its_highest_vote_before_the_status_also_when_that
     bench.hear("v3", vote(3, 2, Z), vote(3, 1, Z))
     assert greeting(bench, "v3")[:2] == [vote(3, 2, Z), bench.replica.status()]
     bench.finalize(5, ONE)
-    highest = vote(3, 5, F, bench.replica.branches.floor.digest)
+    highest = vote(3, 5, F, bench.replica.branches.last_final.digest)
     assert greeting(bench, "v3")[0] == highest
     assert greeting(start(bench), "v3")[0] == highest
 

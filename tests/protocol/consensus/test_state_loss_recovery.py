@@ -158,7 +158,7 @@ def test_views_given_up_for_an_asker_lengthen_no_timer() -> None:
 def test_leader_that_lost_its_state_is_given_up_at_once() -> None:
     """A6: it says that it does not vote, so its timer would be waited for in vain."""
     bench = Bench()
-    lost = Status(1, 0, 0, 0, 0, 0, clock=bench.now.wall, standing=Participation.LOST)
+    lost = Status(1, 0, 0, 0, 0, 0, clock=bench.now.wall, participation=Participation.LOST)
     assert own_kinds(bench.hear("v1", lost)) == []
     work = [bench.hear(peer, body(ONE), Have((ONE.ref,))) for peer in ("v2", "v3")]
     assert own_kinds([effect for effects in work for effect in effects]) == [VoteKind.NULLIFY]

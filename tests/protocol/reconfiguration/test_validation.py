@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 
-from glasslog.consensus.durable_state import LastFinalized, genesis_floor
+from glasslog.consensus.durable_state import LastFinalized, finalized_at_genesis
 from glasslog.consensus.epoch_transition import build_transition_height
 from glasslog.entry import ChangeLeaf, HeightEnd, Role, decode_leaf
 from glasslog.errors import AdmissionError, ProtocolError
@@ -110,7 +110,7 @@ def test_every_node_appends_the_same_height() -> None:
     """Y8: the change, the members by name, a seal with the next members' hash, and nothing of who approved."""
     genesis = (b"genesis", *PRESENT.leaves())
     state, _ = genesis_state(genesis, 5)
-    tip = genesis_floor(PRESENT, 5)
+    tip = finalized_at_genesis(PRESENT, 5)
     change, following = propose(PRESENT, tip.digest, [candidate_of("v9", PRESENT, jurisdiction="ZA")])
     crossing = build_transition_height(tip, state, change, PRESENT, following)
     ending = decode_leaf(crossing.leaves[-1])
@@ -118,7 +118,7 @@ def test_every_node_appends_the_same_height() -> None:
     assert decode_leaf(crossing.leaves[0]) == ChangeLeaf(change.encode())
     assert crossing.leaves[1:-1] == following.leaves()
     assert crossing.state.root == root(hash_leaves([*genesis, *crossing.leaves]))
-    assert crossing.floor == LastFinalized(2, 0, 1, crossing.proposal.digest, 6)
+    assert crossing.last_final == LastFinalized(2, 0, 1, crossing.proposal.digest, 6)
 
 
 @pytest.mark.parametrize(
@@ -133,7 +133,7 @@ def test_every_node_appends_the_same_height() -> None:
 )
 def test_change_of_something_else_appends_nothing(alter: Callable[[Any], Any]) -> None:
     state, _ = genesis_state((b"genesis", *PRESENT.leaves()), 5)
-    tip = genesis_floor(PRESENT, 5)
+    tip = finalized_at_genesis(PRESENT, 5)
     change, following = propose(PRESENT, tip.digest)
     with pytest.raises(AdmissionError, match="CHANGE-05"):
         build_transition_height(tip, state, alter(change), PRESENT, following)

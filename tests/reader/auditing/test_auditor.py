@@ -180,7 +180,7 @@ def test_task_that_falls_back_to_the_main_process_does_not_open_the_log_again(tm
     write_tiles_folder(story.world, tmp_path)
     with open_source(str(tmp_path)) as source:
         task = RangeTask(read_genesis_leaves(source), source.size, None)
-        results = list(ParallelRanges(str(tmp_path), source.size, InlineExecutor(), os.getpid()).stretches(task))
+        results = list(ParallelRanges(str(tmp_path), source.size, InlineExecutor(), os.getpid()).audit_ranges(task))
         assert results == [(source.size, None)]
 
 
@@ -256,7 +256,7 @@ def test_cluster_of_two_workers_says_the_same(replica: Path, cluster: str) -> No
     target = str(replica / "replica")
     with open_source(target) as source, open_cluster(cluster) as executor:
         errand = RangeTask(read_genesis_leaves(source), source.size, None)
-        walked = list(ParallelRanges(target, source.size, executor).stretches(errand))
+        walked = list(ParallelRanges(target, source.size, executor).audit_ranges(errand))
         assert executor.prefetch == 2 * 2 + 2, "two worker threads"
     edges = [(stretch.start.edge.size, stretch.end.edge.size) for _, stretch in walked if stretch is not None]
     assert [end for _, end in edges] == [*[start for start, _ in edges[1:]], source.size], (

@@ -183,7 +183,7 @@ class Member:
                 self._justified(after, view, kind, digest)
         except Fault as fault:
             after.fault = str(fault)
-        for message in replica.unfinished():
+        for message in replica.unfinalized_messages():
             assert isinstance(message, SignedProposal | Vote | Certificate)
             after.offers |= 1 << self.items.number(message)
         key = (after.offers, after.finals, after.durable, after.fault, *protocol_state(replica))
@@ -321,7 +321,7 @@ class Member:
 
     def _wants_proposal(self, replica: Replica, item: Item) -> bool:
         """A proposal of the current view, or a certified one: any other waits in flight until it is one of these."""
-        if item.view <= replica.branches.floor.view or item.digest in replica.branches.proposals:
+        if item.view <= replica.branches.last_final.view or item.digest in replica.branches.proposals:
             return False
         if item.view == replica.view:
             return True
@@ -335,7 +335,7 @@ class Member:
         late F votes than the first, and has no other choices than the second.
         """
         assert item.kind is not None
-        if item.view <= replica.branches.floor.view:
+        if item.view <= replica.branches.last_final.view:
             return False
         round_ = replica.tally.rounds.get(item.view)
         known = None if round_ is None else round_.certificates.get(item.kind)
@@ -385,7 +385,7 @@ def protocol_state(replica: Replica, first_view: int = 1, certified: frozenset[b
                 own.pop(VoteKind.NULLIFY, None)
         if own or certificates or (opened and opened[0]):
             rounds.append((view, tuple(sorted(own.items())), certificates, opened))
-    final, floor = replica.finalize_certificate, replica.branches.floor
+    final, floor = replica.finalize_certificate, replica.branches.last_final
     proposals = [
         digest
         for digest, proposal in sorted(replica.branches.proposals.items())

@@ -154,12 +154,17 @@ class Recorder(Transcript):
             return
         votes = {(vote.view, int(vote.kind), vote.digest) for vote in durable.votes.values()}
         certificates = {(each.view, int(each.kind), each.digest) for each in durable.certificates.values()}
-        same = (mirror.floor, mirror.votes, mirror.certificates) == (durable.floor.view, votes, certificates)
+        same = (mirror.floor, mirror.votes, mirror.certificates) == (durable.last_final.view, votes, certificates)
         if same and not durable.lost:
             self._add("Crashes", index)
             return
-        chain = max((each.chain for each in self._mirrors.values()), key=len)[: durable.floor.height]
-        mirror.chain, mirror.floor, mirror.votes, mirror.certificates = chain, durable.floor.view, votes, certificates
+        chain = max((each.chain for each in self._mirrors.values()), key=len)[: durable.last_final.height]
+        mirror.chain, mirror.floor, mirror.votes, mirror.certificates = (
+            chain,
+            durable.last_final.view,
+            votes,
+            certificates,
+        )
         self._add("Loses", index, tuple(chain), frozenset(votes), frozenset(certificates), durable.lost, durable.closed)
 
     def _answered(self, index: int, replica: Replica, effects: Iterable[Effect]) -> None:
@@ -181,7 +186,7 @@ class Recorder(Transcript):
                 if rounds
                 else (0, 0)
             )
-            self._add("Stands", index, replica.view, replica.branches.floor.view, own, certified)
+            self._add("Stands", index, replica.view, replica.branches.last_final.view, own, certified)
 
     def _noted(self, index: int, records: Iterable[Record]) -> None:
         for record in records:

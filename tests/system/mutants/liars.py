@@ -225,7 +225,7 @@ class ForgedRuns(Liar):
     def lies(self, message: Message) -> Iterator[Message]:
         yield message
         proposal = self.own(message)
-        if proposal is not None and proposal.parent_digest == self.branches.floor.digest:
+        if proposal is not None and proposal.parent_digest == self.branches.last_final.digest:
             signers = tuple(range(self.membership.quorum))
             signatures = (NOBODYS,) * len(signers)
             forged = Certificate(1, proposal.view, VoteKind.FINALIZE, proposal.digest, signers, signatures)

@@ -518,7 +518,7 @@ class Cluster:
             if replica.recovery is not None:
                 return f"{name} has not recovered its state"
             if replica.branches.state.size < size:
-                return f"{name} is at height {replica.branches.floor.height} of {len(self.oracle.chain)}"
+                return f"{name} is at height {replica.branches.last_final.height} of {len(self.oracle.chain)}"
             is_due = len(self.oracle.chain) and self.oracle.dates.are_bound
             if is_due and replica.publication.published_size < size:
                 return f"{name} knows published size {replica.publication.published_size} of {size}"
@@ -549,7 +549,7 @@ class Cluster:
         digest = sha256(f"{self.events} {self.now} {sorted(self.faults.items())}".encode())
         for name in self.honest:
             durable, witness = self.nodes[name].disk.durable, self.oracle.witnesses[name]
-            digest.update(repr((name, durable.floor, durable.edge.root(), durable.published)).encode())
+            digest.update(repr((name, durable.last_final, durable.edge.root(), durable.published)).encode())
             digest.update(repr(sorted(durable.frontier.items())).encode())
             digest.update(repr(sorted(witness.votes)).encode())
             digest.update(repr(sorted(witness.accused)).encode())

@@ -211,10 +211,10 @@ class Oracle:
             if VoteKind.NULLIFY in others:
                 raise Violation(f"A2 {name} notarizes in view {view} after it nullified it")
             self._justified(witness, view, digest)
-        if kind is not VoteKind.FINALIZE and view > 1 and view - 1 not in witness.left | {witness.floor_view}:
+        if kind is not VoteKind.FINALIZE and view > 1 and view - 1 not in witness.left | {witness.finalized_view}:
             raise Violation(f"A6 {name} votes in view {view} without having left view {view - 1}")
         if kind is VoteKind.NOTARIZE:
-            self.dates.judge(name, vote.signature, self.proposals[digest], witness.floor_view)
+            self.dates.judge(name, vote.signature, self.proposals[digest], witness.finalized_view)
         witness.votes.add((view, kind, digest))
         others[kind] = digest
 
@@ -227,8 +227,10 @@ class Oracle:
             raise Violation(f"A8 {name} signed anew what it had signed in view {view}")
         if view <= witness.closed:
             raise Violation(f"A10 {name} signs in view {view}, having recovered at view {witness.closed}")
-        if view <= witness.floor_view or vote.epoch != self.start.epoch:
-            raise Violation(f"A5 {name} signs in view {view} of epoch {vote.epoch}, its floor is {witness.floor_view}")
+        if view <= witness.finalized_view or vote.epoch != self.start.epoch:
+            raise Violation(
+                f"A5 {name} signs in view {view} of epoch {vote.epoch}, its floor is {witness.finalized_view}"
+            )
         if not self._ballot.is_signed(name, signed, vote.signature):
             raise Violation(f"A16 what {name} signs in view {view} is not the vote with its place")
 
@@ -255,10 +257,12 @@ class Oracle:
         """A8: the certificates that justify a vote are on the voter's own disk before it, or its floor is there."""
         view, parent = proposal.view, proposal.parent_view
         kept = {(parent, kind, proposal.parent_digest) for kind in (VoteKind.NOTARIZE, VoteKind.FINALIZE)}
-        is_floor = not parent or (parent == witness.floor_view and proposal.parent_digest == witness.floor_digest)
+        is_floor = not parent or (
+            parent == witness.finalized_view and proposal.parent_digest == witness.finalized_digest
+        )
         if not is_floor and not kept & witness.certificates:
             raise Violation(f"A8 {witness.name} notarizes view {view}, the certificate of view {parent} is not durable")
-        for skipped in range(max(parent, witness.floor_view) + 1, view):
+        for skipped in range(max(parent, witness.finalized_view) + 1, view):
             if (skipped, VoteKind.NULLIFY, b"") not in witness.certificates:
                 raise Violation(f"A8 {witness.name} notarizes view {view}: nullified {skipped} is not durable")
 
@@ -282,9 +286,9 @@ class Oracle:
         for ref in record.blocks:
             if ref.hash not in witness.held:
                 raise Violation(f"A8 {witness.name} finalizes {ref.author} block {ref.seq} without holding it")
-        if proposal.view <= witness.floor_view:
-            raise Violation(f"A5 {witness.name}: the floor goes from {witness.floor_view} to {proposal.view}")
-        witness.height, witness.floor_view, witness.floor_digest = proposal.height, proposal.view, record.digest
+        if proposal.view <= witness.finalized_view:
+            raise Violation(f"A5 {witness.name}: the floor goes from {witness.finalized_view} to {proposal.view}")
+        witness.height, witness.finalized_view, witness.finalized_digest = proposal.height, proposal.view, record.digest
         witness.sizes[known.size] = known.root
 
     def _grow(self, record: FinalHeight) -> None:

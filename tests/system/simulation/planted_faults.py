@@ -66,7 +66,7 @@ class NullifiesAfterFinalize(Unasserted):
 
     def _sign_nullify(self) -> bool:
         before = self.view - 1
-        if self.may_sign and before > self.tally.floor_view:
+        if self.may_sign and before > self.tally.finalized_view:
             round_ = self.tally.round(before)
             late = self.now.mono >= self.progress_at + self.config.timing.timeout // 2
             if late and VoteKind.FINALIZE in round_.own and VoteKind.NULLIFY not in round_.own:
@@ -96,7 +96,7 @@ class SkipsUnproven(Replica):
     """A2 weakened: the parent must be certified, but the views skipped need no certificate."""
 
     def _is_justified(self, proposal: Proposal) -> bool:
-        floor, parent = self.branches.floor, proposal.parent_view
+        floor, parent = self.branches.last_final, proposal.parent_view
         if parent <= floor.view:
             return parent == floor.view and proposal.parent_digest == floor.digest
         certificate = self.tally.round(parent).parent_certificate

@@ -145,7 +145,7 @@ class Stage(Cluster):
         rows = list[str]()
         for name, node in sorted(self.nodes.items()):
             r = node.replica
-            state = f"view {r.view}, height {r.branches.floor.height}, size {r.branches.state.size}"
+            state = f"view {r.view}, height {r.branches.last_final.height}, size {r.branches.state.size}"
             state += f", published {r.publication.published_size}, evidence {len(node.disk.durable.evidence)}"
             state += ", recovering" if r.recovery is not None else ""
             rows.append(f"{name:<7} {state if node.alive else 'down'}")

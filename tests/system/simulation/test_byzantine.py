@@ -215,5 +215,5 @@ def test_flood_takes_no_more_memory_than_the_window_allows() -> None:
         cluster.run()
         for name in cluster.honest:
             replica = cluster.nodes[name].replica
-            assert len(replica.tally.rounds) <= VIEWS_AHEAD_MAX + replica.view - replica.tally.floor_view + 1
+            assert len(replica.tally.rounds) <= VIEWS_AHEAD_MAX + replica.view - replica.tally.finalized_view + 1
             assert len(replica.connected) == len(cluster.network.names) - 1

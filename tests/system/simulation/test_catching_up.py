@@ -37,7 +37,7 @@ def test_member_far_behind_catches_up_while_the_network_rests_or_goes_on(behind:
         stage.do("run", ["1000"])
     stage.do("run", ["3000"])
     replica: Replica = stage.nodes[behind].replica
-    assert replica.branches.floor.height == len(stage.oracle.chain)
+    assert replica.branches.last_final.height == len(stage.oracle.chain)
     assert replica.branches.state.size == stage.oracle.size
 
 

@@ -188,7 +188,7 @@ class Weather:
                 node.mark = None
             case _:  # an image of the machine: only the others can tell (A20)
                 node.disk, node.mark = old, mark_then
-        witness, floor = cluster.oracle.witnesses[name], node.disk.durable.floor
+        witness, floor = cluster.oracle.witnesses[name], node.disk.durable.last_final
         if node.is_lost:
             witness.lose()
         else:
@@ -196,7 +196,7 @@ class Weather:
         if self._swarm.lost == IMAGE:
             witness.go_back()
             witness.is_image = True
-        witness.height, witness.floor_view = floor.height, floor.view
+        witness.height, witness.finalized_view = floor.height, floor.view
         self._note(name, f"loses its state ({self._swarm.lost})")
         cluster.later(self.random.expovariate(1 / 300), partial(cluster.boot, name))
 

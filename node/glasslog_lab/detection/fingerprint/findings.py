@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from glasslog.detection.grading import grade
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examiner_results import GradedFinding, Method, NullCalibration, TestedRule
+from glasslog.predicates.examiner_results import FINGERPRINT_TEST, GradedFinding, Method, NullCalibration, TestedRule
 from glasslog.predicates.field_types import TENSORS, Organisation, Resource
 from glasslog.sentences import say
 from glasslog.statement import Statement
@@ -152,7 +152,7 @@ def _make_finding(
     evidence: tuple[Resource, ...] = (),
 ) -> Statement:
     finding = GradedFinding(
-        test="imprint",
+        test=FINGERPRINT_TEST,
         suspect=suspect.resource,
         reference=reference,
         access="weights",

@@ -13,6 +13,7 @@ from glasslog_host.files import write_private
 from glasslog_lab.sealing.vault import read_private
 
 Use: TypeAlias = Literal["text", "labels", "dataset"]
+_FORMAT_FIELD = "glasslog-coins-key"
 _BYTES_MAX = 65_536
 _NEXT = "name the key file that `glasslog watermark init` wrote"
 
@@ -49,7 +50,7 @@ class ServingKey:
 
     def _write(self, path: Path, *, replace: bool, **other: str) -> None:
         value = {**asdict(self), "key": self.key.hex(), "coins": self.coins.hex(), **other}
-        data = json.dumps({"glasslog-coins-key": 1, **value}, indent=2).encode() + b"\n"
+        data = json.dumps({_FORMAT_FIELD: 1, **value}, indent=2).encode() + b"\n"
         write_private(path, data, replace=replace)
 
     @classmethod
@@ -70,7 +71,7 @@ class ServingKey:
             refuse("FILE-01", f"{path} does not exist")
         try:
             value: dict[str, Any] = json.loads(data)
-            del value["glasslog-coins-key"]
+            del value[_FORMAT_FIELD]
             value |= {"key": bytes.fromhex(value["key"]), "coins": bytes.fromhex(value["coins"])}
             found = cls(**value)
         except (ValueError, KeyError, TypeError, AttributeError, RecursionError):

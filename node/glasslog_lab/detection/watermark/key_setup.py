@@ -36,6 +36,7 @@ from glasslog_lab.detection.watermark.randomness_beacon import BeaconSearch
 from glasslog_lab.sealing.vault import Vault, read_private
 from glasslog_lab.spool import MEDIA_TYPES, Waiting
 
+_ANNOUNCEMENT = "coins"  # the name of that step in the progress file
 _STATE_BYTES_MAX = 1 << 20
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.5, 15.0  # seconds between polls of the log
 
@@ -115,7 +116,7 @@ class KeySetup:
     @property
     def announced(self) -> bool:
         """Whether the announcement is in the log."""
-        return "coins" in self._state.places
+        return _ANNOUNCEMENT in self._state.places
 
     def announce(self, client: Client, policy: Policy, waive: list[str] | None = None) -> Announcement:
         """Submit the plan, the commitment to the secret and the announcement, skipping those already logged.
@@ -143,7 +144,7 @@ class KeySetup:
             institute=self._state.wanted.institute,
             use=self._state.wanted.use,
         ).statement(Subject("secret", commitment))
-        index = self._enter("coins", lambda: client.submit([announcement], wait=True, waive=waive)[0])
+        index = self._enter(_ANNOUNCEMENT, lambda: client.submit([announcement], wait=True, waive=waive)[0])
         return read_announcement(_fetch(client, index), policy)
 
     def make_key(

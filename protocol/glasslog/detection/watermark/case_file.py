@@ -34,7 +34,7 @@ LOGGED_MAX = 256
 
 @dataclass(frozen=True, slots=True)
 class Announcement:
-    """A verified ``coins`` attestation, which announces a commitment to a watermark secret.
+    """A verified ``WatermarkCommitment``, which announces a commitment to a watermark secret.
 
     ``ending`` is the log index of the last entry of its height, and ``root`` the log root at that point.
     """
@@ -131,7 +131,7 @@ class CaseFile:
             reader = ArrayReader.parse(data, "case", size_max=CASE_BYTES_MAX, domain=CASE_DOMAIN)
             case = cls(
                 reader.bytes("plan", most=BUNDLE_BYTES_MAX),
-                reader.bytes("coins", most=BUNDLE_BYTES_MAX),
+                reader.bytes("announcement", most=BUNDLE_BYTES_MAX),
                 reader.bytes("secret", most=BUNDLE_BYTES_MAX),
                 _read_bundles(reader, "drawn", 2),
                 _read_bundles(reader, "logged", LOGGED_MAX),

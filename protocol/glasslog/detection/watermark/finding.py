@@ -13,7 +13,7 @@ from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, Wat
 from glasslog.detection.watermark.score_table import Table
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examiner_results import GradedFinding, Method
+from glasslog.predicates.examiner_results import WATERMARK_TEST, GradedFinding, Method
 from glasslog.predicates.field_types import STATEMENT, Commitment, Organisation, Resource
 from glasslog.sentences import say
 from glasslog.statement import Statement
@@ -37,7 +37,7 @@ def make_finding(
     access, digests = _read_suspect(given.table)
     parameters = f"layers {given.table.layers}, places {given.table.about.get('places', 'unknown')}"
     finding = GradedFinding(
-        test="coins",
+        test=WATERMARK_TEST,
         suspect=Resource(digest=digests),
         reference=Resource(digest={STATEMENT: case.announced.id}),
         access=access,
@@ -70,7 +70,7 @@ def make_pending(
     """
     access, digests = _read_suspect(table)
     finding = GradedFinding(
-        test="coins",
+        test=WATERMARK_TEST,
         suspect=Resource(digest=digests),
         reference=Resource(digest={STATEMENT: announcement}),
         access=access,

@@ -16,7 +16,7 @@ from typing import Any, Literal, NamedTuple, TypeAlias
 from glasslog.detection.grading import LEAD_BOUND, Grade, grade
 from glasslog.merkle import hash_leaf, root
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examiner_results import GradedFinding, Method, TestedRule, Tries
+from glasslog.predicates.examiner_results import KEYLESS_TEST, GradedFinding, Method, TestedRule, Tries
 from glasslog.predicates.field_types import Commitment, Organisation, Resource
 from glasslog.predicates.rights import ApiUsage
 from glasslog.sentences import say
@@ -224,7 +224,7 @@ def make_finding(
         DecodeError: PRED-nn, STMT-nn.
     """
     finding = GradedFinding(
-        test="draws",
+        test=KEYLESS_TEST,
         suspect=Resource(name=suspect.name, digest=suspect.digest),
         reference=own,
         access="weights",

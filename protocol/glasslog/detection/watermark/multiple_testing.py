@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from glasslog.detection.watermark.case_file import CaseEntry, VerifiedCase
-from glasslog.predicates.examiner_results import GradedFinding, Tries
+from glasslog.predicates.examiner_results import WATERMARK_TEST, GradedFinding, Tries
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.sentences import say
 
@@ -105,4 +105,4 @@ def is_for_case(finding: GradedFinding, case: VerifiedCase) -> bool:
     named = {
         (resource.digest or {}).get(STATEMENT) for resource in (finding.reference, finding.plan) if resource is not None
     }
-    return finding.test == "coins" and not named.isdisjoint({case.announced.id, case.plan_id})
+    return finding.test == WATERMARK_TEST and not named.isdisjoint({case.announced.id, case.plan_id})

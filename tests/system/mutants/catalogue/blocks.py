@@ -7,7 +7,7 @@ from system.mutants.mutant import Edit, Mutant
 from system.mutants.worlds import FORKED, LOSSY, WITHHELD, lying
 
 REPLICA, BLOCK_POOL, LEADER, FETCHER = (
-    f"consensus/{name}.py" for name in ("replica", "block_pool", "leader", "block_fetcher")
+    f"consensus/{name}.py" for name in ("replica", "block_pool", "proposal_builder", "block_fetcher")
 )
 
 NEEDS_TEST = "it costs memory or time, never order: the simulation bounds neither"
@@ -19,8 +19,8 @@ MUTANTS = (
         (
             Edit(
                 REPLICA,
-                "        self.persist(HeldBlock(block.ref, body.header, body.entries))\n        self.hold(block)\n",
-                "        self.hold(block)\n        self._note_haves()\n"
+                "        self.persist(HeldBlock(block.ref, body.header, body.entries))\n        self.store(block)\n",
+                "        self.store(block)\n        self._note_haves()\n"
                 "        self.persist(HeldBlock(block.ref, body.header, body.entries))\n",
             ),
         ),

@@ -19,7 +19,7 @@ MUTANTS = (
         (
             Edit(
                 REPLICA,
-                "        for message in self.unfinished():\n            self.broadcast(message)\n",
+                "        for message in self.unfinalized_messages():\n            self.broadcast(message)\n",
                 "",
             ),
         ),
@@ -38,7 +38,7 @@ MUTANTS = (
     Mutant(
         "passes no certificate on",
         "A7",
-        (Edit(REPLICA, "        self.relay.learnt(certificate)\n", ""),),
+        (Edit(REPLICA, "        self.relay.on_certificate(certificate)\n", ""),),
         ("failed",),
         test="tests/protocol/consensus/test_message_suppression.py::test_notarization_goes_to_who_has_not_voted_to_finalize",
         needs="votes go to everybody and statuses repeat: whoever passes nothing on is only late",
@@ -143,7 +143,7 @@ MUTANTS = (
         (
             Edit(
                 DURABLE,
-                "self.floor = LastFinalized(proposal.epoch, view, proposal.height, record.digest, proposal.time)",
+                "self.last_final = LastFinalized(proposal.epoch, view, proposal.height, record.digest, proposal.time)",
                 "pass",
             ),
         ),
@@ -180,7 +180,7 @@ MUTANTS = (
     Mutant(
         "never finishes a notarized tail",
         "A12",
-        (Edit(REPLICA, "if view == floor.view and not self._is_height_due():", "if not self._is_height_due():"),),
+        (Edit(REPLICA, "if view == last_final.view and not self._is_height_due():", "if not self._is_height_due():"),),
         ("LIVENESS",),
         LAST_WORDS,
         needs="nothing new after healing, and a last view that some nullified",

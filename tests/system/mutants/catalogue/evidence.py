@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from system.mutants.mutant import Edit, Mutant
 
-EVIDENCE, TALLY, REPLICA = (f"consensus/{name}.py" for name in ("evidence", "vote_tally", "replica"))
+EVIDENCE, TALLY, REPLICA = (f"consensus/{name}.py" for name in ("equivocation_evidence", "vote_tally", "replica"))
 
 MUTANTS = (
     Mutant(

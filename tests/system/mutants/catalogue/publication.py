@@ -59,7 +59,7 @@ MUTANTS = (
         (
             Edit(
                 PUBLISHER,
-                "if not r.may_cosign or r.now.mono < self._rests_until:",
+                "if not r.may_cosign or r.now.mono < self._cosign_from:",
                 "if not r.may_cosign or state.height % 4 != r.index:",
             ),
         ),
@@ -89,7 +89,7 @@ MUTANTS = (
     Mutant(
         "gives no proof of life",
         "L9",
-        (Edit(PUBLISHER, "            self.cosign(r.branches.state, r.branches.floor.time)\n", ""),),
+        (Edit(PUBLISHER, "            self.cosign(r.branches.state, r.branches.last_final.time)\n", ""),),
         ("failed",),
         test="tests/protocol/consensus/test_replica.py::test_idle_validator_cosigns_again_as_proof_of_life",
         needs="whoever starts, or hears a status, brings what is missing; one seed in hundreds shows it",
@@ -188,7 +188,7 @@ MUTANTS = (
     Mutant(
         "leaves lines out that come after a quorum's",
         "L15",
-        (Edit(COSIGNING, "return self.fuller_from(gather)", "return None"),),
+        (Edit(COSIGNING, "return self.republish_from(gather)", "return None"),),
         ("L15 ",),
     ),
     Mutant(

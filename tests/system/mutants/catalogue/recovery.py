@@ -56,7 +56,7 @@ MUTANTS = (
         (
             Edit(
                 CHECKPOINTS,
-                "if not r.may_cosign or r.now.mono < self._rests_until:",
+                "if not r.may_cosign or r.now.mono < self._cosign_from:",
                 "if r.index is None:",
             ),
         ),
@@ -172,7 +172,7 @@ MUTANTS = (
         (
             Edit(
                 RECOVERY,
-                "        if not r.recovery.is_answered or r.branches.floor.view < r.recovery.final_view:\n"
+                "        if not r.recovery.is_answered or r.branches.last_final.view < r.recovery.final_view:\n"
                 "            return False\n",
                 "",
             ),

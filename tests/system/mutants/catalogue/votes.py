@@ -198,7 +198,7 @@ MUTANTS = (
         (
             Edit(
                 TALLY,
-                "        self.floor_view = floor_view\n        self.rounds = {view: ",
+                "        self.finalized_view = finalized_view\n        self.rounds = {view: ",
                 "        self.rounds = {view: ",
             ),
         ),
@@ -209,7 +209,7 @@ MUTANTS = (
     Mutant(
         "forgets its floor in a restart",
         "A5",
-        (Edit("consensus/replica_state.py", "config.verify, durable.floor.view)", "config.verify, 0)"),),
+        (Edit("consensus/replica_state.py", "config.verify, durable.last_final.view)", "config.verify, 0)"),),
         ("A5 ", "A8 "),
     ),
     Mutant(

@@ -84,7 +84,7 @@ class Forging(Byzantine):
 
     def _impossible(self, view: int) -> Proposal:
         """A proposal that is right in all but that nobody made it: empty, on what is final."""
-        floor, state = self.node.replica.branches.floor, self.node.replica.branches.state
+        floor, state = self.node.replica.branches.last_final, self.node.replica.branches.state
         root = sha256(b"%d" % view).digest()
         return Proposal(
             1, max(view, 1), floor.height + 1, floor.view, floor.digest, floor.time + 1, (), state.size, root

@@ -30,7 +30,7 @@ class StaleFork(Equivocating):
         if view <= self._led or not self.leads(view):
             return
         self._led = view
-        floor, now = replica.branches.floor, replica.now.wall
+        floor, now = replica.branches.last_final, replica.now.wall
         own = Proposal(1, view, 0, 0, b"", now, (), 0, b"")
         stale = [(floor.view, floor.digest, floor.time, replica.branches.state)]
         for round_ in replica.tally.rounds.values():

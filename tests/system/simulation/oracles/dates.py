@@ -49,12 +49,12 @@ class Dates:
         """Whether at most f validators lie or have ever had a wrong clock: more move the common clock (O2)."""
         return len(self._wrong) <= self._tolerated
 
-    def judge(self, name: str, signature: bytes, proposal: Proposal, floor_view: int) -> None:
+    def judge(self, name: str, signature: bytes, proposal: Proposal, finalized_view: int) -> None:
         """O3: at most 10 s and the clocks' error ahead of the moment, and the view's timer more behind it."""
         at = self._signed_at.get(signature)
         if at is None or name in self._wrong or not self.are_bound:
             return
-        depth = min(proposal.view - floor_view - 1, 40)
+        depth = min(proposal.view - finalized_view - 1, 40)
         timer = min(self._timing.timeout_max, int(self._timing.timeout * self._timing.timeout_growth**depth))
         ahead, margin = proposal.time - at, TOLERATED + self._error
         if ahead > margin or -ahead > margin + timer:

@@ -126,7 +126,7 @@ class Epochs:
         witness.sizes, witness.intents = before.sizes, before.intents
         witness.intent_size, witness.intent_time = before.intent_size, before.intent_time
         witness.published, witness.noted = before.published, set()
-        witness.height, witness.floor_view, witness.floor_digest = (
+        witness.height, witness.finalized_view, witness.finalized_digest = (
             following.start.worked.height,
             0,
             following.start.digest,

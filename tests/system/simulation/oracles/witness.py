@@ -28,8 +28,8 @@ class Witness:
     gapless: set[bytes] = field(default_factory=set[bytes])  # held blocks with all that lead up to them
     sizes: dict[int, bytes] = field(default_factory=dict[int, bytes])  # final size to root, ever
     final_view: int = 0  # of the highest finalize certificate on its disk, ever
-    floor_view: int = 0
-    floor_digest: bytes = b""
+    finalized_view: int = 0
+    finalized_digest: bytes = b""
     height: int = 0
     published: int = 0
     noted: set[int] = field(default_factory=set[int])  # whose lines the published note has
@@ -49,7 +49,7 @@ class Witness:
 
     def go_back(self) -> None:
         """Its disk is older, whether or not it knows."""
-        self.floor_view = self.height = self.published = self.intent_size = self.intent_time = 0
+        self.finalized_view = self.height = self.published = self.intent_size = self.intent_time = 0
         self.noted = set()
         self.accused.clear()  # it may find and keep the same evidence again
 
