@@ -21,7 +21,7 @@ from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 
 if TYPE_CHECKING:
-    from glasslog.detection.watermark.keyless import GroupMeasurement, KeylessResult
+    from glasslog.detection.watermark.keyless_detection import GroupMeasurement, KeylessResult
     from glasslog.predicates.base import Subject
     from glasslog.predicates.examiner_results import TestedRule
     from glasslog.statement import Statement
@@ -149,7 +149,7 @@ def run_keyless_test(  # noqa: PLR0913 - a command's options
 
     Exit status: 1 not testable, 2 missing input, 3 a lead, 4 nothing found.
     """
-    from glasslog.detection.watermark.keyless import evaluate, skip_day_check
+    from glasslog.detection.watermark.keyless_detection import evaluate, skip_day_check
 
     check_destination(to)
     if examiner is None and to.is_named:
@@ -173,7 +173,7 @@ def _read_day(bundle: Path, policy: Path | None) -> Callable[[Sequence[tuple[str
     """
     from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
     from glasslog.bundle.verifier import verify_bundle
-    from glasslog.detection.watermark.keyless import DAY_METHOD, check_day
+    from glasslog.detection.watermark.keyless_detection import DAY_METHOD, check_day
     from glasslog.predicates.registry import read_statement
     from glasslog.predicates.rights import ApiUsage
     from glasslog_reader.trust_files import about_file, load_policy
@@ -243,7 +243,7 @@ def _measure(files: Sequence[Path], serving: Serving, model: str, reference: str
 
 
 def _make_finding(measured: _Measurement, judged: KeylessResult, serving: Serving, examiner: str) -> Statement:
-    from glasslog.detection.watermark.keyless import make_finding
+    from glasslog.detection.watermark.keyless_detection import make_finding
     from glasslog.predicates.field_types import Organisation, Resource
 
     group, *others = measured.files
@@ -275,7 +275,7 @@ def commit_day(
     This writes a facts file for `glasslog attest usage`, which puts the commitment in the log. Keep the file of
     outputs: `glasslog watermark test-keyless` needs all of it.
     """
-    from glasslog.detection.watermark.keyless import DAY_METHOD, digest_day
+    from glasslog.detection.watermark.keyless_detection import DAY_METHOD, digest_day
     from glasslog_lab.detection.watermark.model_outputs import read_outputs
 
     _, outputs = read_outputs(answers)

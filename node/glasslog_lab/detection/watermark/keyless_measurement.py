@@ -18,7 +18,7 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from glasslog.detection.watermark.keyless import LOG_RATIO_MAX, STRENGTHS, Fit, GroupMeasurement, sum_fits
+from glasslog.detection.watermark.keyless_detection import LOG_RATIO_MAX, STRENGTHS, Fit, GroupMeasurement, sum_fits
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab.detection.watermark.input_files import Row, find_field, read_number

@@ -16,7 +16,7 @@ from typing import Any, TypeAlias
 import pytest
 import tenacity
 
-from glasslog.detection.watermark.keyless import digest_day
+from glasslog.detection.watermark.keyless_detection import digest_day
 from glasslog_host.errors import OperatingError
 from glasslog_lab.detection.watermark.api_client import SAMPLES_MAX, ApiEndpoint, collect_outputs, open_client
 from glasslog_lab.detection.watermark.model_outputs import SavedOutputs, read_output, read_usable_outputs

@@ -12,7 +12,7 @@ import numpy as np
 import pytest
 
 from glasslog.detection.watermark.g_value_scoring import apply_tournament, derive_g_values
-from glasslog.detection.watermark.keyless import KeylessResult, digest_day, evaluate, skip_day_check, sum_fits
+from glasslog.detection.watermark.keyless_detection import KeylessResult, digest_day, evaluate, skip_day_check, sum_fits
 from glasslog.predicates.rights import ApiUsage
 from glasslog.statement import from_json
 from glasslog_lab.detection.watermark.key_file import ServingKey

@@ -9,7 +9,7 @@ from itertools import product
 import pytest
 
 from glasslog.detection.grading import recompute_grade
-from glasslog.detection.watermark.keyless import (
+from glasslog.detection.watermark.keyless_detection import (
     DAY_METHOD,
     OUTPUTS_MIN,
     STRENGTHS,
