@@ -15,6 +15,27 @@ OptionalConfig = Annotated[Path | None, typer.Option("--config", help="The node'
 UrlOption = Annotated[str | None, typer.Option("--url", help="The node's address.")]
 TokenOption = Annotated[Path | None, typer.Option(help="The file with the node's token, if --node is an address.")]
 ConfigOption = Annotated[Path, typer.Option("--node", "--config", help="The node's configuration file.")]
+DryRun = Annotated[
+    bool, typer.Option("--dry-run", "--show-public", help="Print exactly what would become public, and send nothing.")
+]
+AsIs = Annotated[
+    bool, typer.Option("--as-is", help="Skip the pre-submission check for secrets and typos. The log is permanent.")
+]
+Waivers = Annotated[
+    list[str] | None, typer.Option("--waive", metavar="ID", help="Ignore one finding of the pre-submission check.")
+]
+AuthorName = Annotated[
+    str | None, typer.Option("--author", envvar="GLASSLOG_AUTHOR", help="With --dry-run: your member name.")
+]
+OutputOrStdout = Annotated[
+    Path | None, typer.Option("--output", "-o", help="The output file. Default: standard output.")
+]
+ApiTokenFile = Annotated[
+    Path | None,
+    typer.Option(
+        "--api-token-file", "--interface-token", metavar="FILE", help="For an HTTP address: a file with the API token."
+    ),
+]
 
 
 def location_argument(about: str, *, dataset: bool = False, metavar: str | None = None) -> Any:  # noqa: ANN401 - Typer returns Any too

@@ -30,8 +30,10 @@ Verdict: TypeAlias = Literal["pass", "fail", "warn"]
 COLUMNS = 100
 _STYLES = {"pass": "1;32", "fail": "1;31", "warn": "1;33", "bold": "1"}
 _ERROR_CODE = r"\b(?!SHA-|UTF-)[A-Z][A-Z0-9]+-\d\d(?= )"
+_PROSE = r"(?:adds|and|can|cannot|did|does|is|knows|needs|reads|runs|that|to|uses|writes|wrote)\b"  # after "glasslog"
+_COMMAND = rf"\S*(?:glasslog|deploy/run)'? (?!{_PROSE})[a-z-](?:'[^']*'|[^,;`]|[,;](?! ))*\S*"
 # A word with its leading spaces. Quoted text counts as one word, and so does a command up to the end of its clause.
-_WORD = r""" *(?:\S*(?:glasslog|deploy/run)'? [a-z-](?:'[^']*'|[^,;`]|[,;](?! ))*\S*|(?:`[^`]*`|(?<!\w)'[^']*'|\S)+)"""
+_WORD = rf" *(?:{_COMMAND}|(?:`[^`]*`|(?<!\w)'[^']*'|\S)+)"
 _UNIX_MODULES = ("fcntl", "grp", "pwd", "resource", "termios")
 
 

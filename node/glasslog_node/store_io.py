@@ -14,7 +14,6 @@ from glasslog_store.ledger import Ledger
 
 _T = TypeVar("_T")
 _CLIENTS = trio.CapacityLimiter(4)  # a separate limit, so that archive reads cannot use up the node's other threads
-T = TypeVar("T")
 
 
 async def read_without_blocking(read: Callable[[], _T], *, is_archived: bool) -> _T:
@@ -27,12 +26,12 @@ async def read_entry(log: Ledger, index: int) -> bytes | None:
     return await read_without_blocking(partial(log.entry, index), is_archived=index < log.archived_size)
 
 
-async def await_commit(future: Future[T]) -> T:
+async def await_commit(future: Future[_T]) -> _T:
     """Return a commit's result once it is durable, or raise its error. Does not yield if the commit is already done."""
     if not future.done():
         done, token = trio.Event(), trio.lowlevel.current_trio_token()
 
-        def wake(_future: Future[T]) -> None:
+        def wake(_future: Future[_T]) -> None:
             with suppress(trio.RunFinishedError):  # the node has already stopped
                 token.run_sync_soon(done.set)
 

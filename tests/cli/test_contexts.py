@@ -304,7 +304,7 @@ def test_precedence_is_option_environment_context(cli: Cli, ledger: Path, monkey
 def test_without_a_context_required_options_are_missing(cli: Cli) -> None:
     assert "Missing option '--log'." in cli("find " + "00" * 32).stderr
     assert "Missing option '--log'." in cli("audit").stderr
-    assert cli("status").stderr.startswith("CLIENT-03 name one node")
+    assert cli("status").stderr.startswith("CLIENT-03 no node was given")
 
 
 def test_a_failure_says_which_defaults_were_used(cli: Cli, ledger: Path) -> None:

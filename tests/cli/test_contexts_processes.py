@@ -56,7 +56,7 @@ def test_one_context_serves_writing_reading_and_operating(cli: Cli, config: Path
     assert json.loads(cli("status --json")[0])["name"] == "lab-1.example"
     assert json.loads(cli("list --author lab-1.example --json")[0])["origin_confirmed"] is True
     assert cli("audit")[0].startswith("INTACT")
-    assert "lab-1.example takes part" in cli("network change status")[0]
+    assert "lab-1.example is active" in cli("network change status")[0]
     for words in (f"prove {index} -o bundle", "backup copy", "trust show"):
         cli(words)
 

@@ -52,6 +52,10 @@ def test_text_to_copy_is_never_split(piece: str) -> None:
     assert " ".join(each.strip() for each in lines) == line
 
 
+def test_prose_about_glasslog_is_not_mistaken_for_a_command() -> None:
+    assert max(map(len, fold(f"No attestation that glasslog can read {PROSE}", 100))) <= 100
+
+
 def test_table_row_continues_below_its_last_column() -> None:
     first, second = fold(f"  12  model  {PROSE}", 100)
     assert first.index("the") == len(second) - len(second.lstrip())

@@ -27,7 +27,7 @@ def test_older_installation_gets_its_first_key(node: testnets.TestnetNode, capsy
         manage_receipt_key(node.config_path)
     manage_receipt_key(node.config_path, new=True)
     printed = capsys.readouterr()
-    assert printed.err == "The node signs with it from its next start on.\n"
+    assert printed.err == "The node signs with this key after its next restart.\n"
     (signer,) = read_signers(node.config.keys, node.name)
     assert parse_keyring(printed.out.encode()) == {node.name: (signer.public,)}
     assert (signer.public.algorithm, path.stat().st_mode & 0o777) == (ES256, 0o600)

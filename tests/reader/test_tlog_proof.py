@@ -37,7 +37,7 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Path:
         "-o", folder / "proof", "--leaf", folder / "leaf",
     )  # fmt: skip
     assert done.returncode == 0, done.stderr
-    assert "carries no author signature" in done.stdout
+    assert "but not that the author signed it" in done.stdout
     assert (folder / "leaf").read_bytes() == world.leaves[INDEX]
     (folder / "other-leaf").write_bytes(world.leaves[INDEX + 1])
     return folder

@@ -308,9 +308,9 @@ def _finish_index(indexed: IndexedDataset, remarks: Sequence[str], named_secret:
     if needs_manifest(measured):
         manifest = Path(f"{indexed.index}.files")
         keep_manifest(manifest, measured.manifest, measured.files, indexed.blinding)
-        note(f"its files are listed in {manifest}: keep it")
+        note(f"the dataset's files are listed in {manifest}: keep it")
     if indexed.secret is not None:
-        note(f"its secret is {indexed.secret}: keep it, and keep it private")
+        note(f"the dataset's secret is {indexed.secret}: keep it, and keep it private")
     kind = {"as": _name_record_kind(measured.record_form)}
     step = format_command("dataset", "prove", indexed.index, "RECORD", secret=named_secret, **kind)
     note(f"Next, to prove that a record is or is not in the dataset: {step}, where RECORD is the record's file")

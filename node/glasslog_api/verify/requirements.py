@@ -41,7 +41,7 @@ class Requirements:
         """
         if not publisher:
             step = "add --publisher with the member's name, such as lab-1.example"
-            refuse("VERIFY-06", "no publisher is given, and it is never taken from the model's folder", step)
+            refuse("VERIFY-06", "no publisher was given, and the model's own files cannot be trusted to name it", step)
         required = frozenset(word.strip() for words in require for word in words.split(","))
         if unknown := sorted(required.difference(REQUIREMENTS)):
             refuse("VERIFY-06", f"{quote(unknown[0])} cannot be required", f"use any of {','.join(REQUIREMENTS)}")

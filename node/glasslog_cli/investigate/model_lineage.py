@@ -4,21 +4,20 @@ from __future__ import annotations
 
 import json
 from enum import Enum
-from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from glasslog.audit import Report, Verdict
 from glasslog.claims import Claims, Lineage, list_terms, trace
-from glasslog.claims.findings import list_examinations, list_links
+from glasslog.claims.finding_descriptions import list_examinations, list_links
 from glasslog.report.builder import PARTS_MAX, truncate_lineage
 from glasslog.report.summary import show_claims
 from glasslog_api.assess_model import read_claims
 from glasslog_api.model_digests import read_roots
 from glasslog_cli.investigate.assess_model import describe_lineage
 from glasslog_cli.log_options import LogOption, PolicyOption, Publisher
-from glasslog_cli.options import location_argument
+from glasslog_cli.options import OutputOrStdout, location_argument
 from glasslog_cli.output import print_document, print_error, print_text, printable
 from glasslog_cli.verdicts import describe_claims
 from glasslog_cli.verify.audit import show_audit_progress
@@ -44,9 +43,7 @@ def show_lineage(
         int | None, typer.Option(metavar="SIZE", help="Use the log as of this size. Default: the whole log.")
     ] = None,
     form: Annotated[Format, typer.Option("--format", help="The output format.")] = Format.TEXT,
-    output: Annotated[
-        Path | None, typer.Option("--output", "-o", help="The output file. Default: standard output.")
-    ] = None,
+    output: OutputOrStdout = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object, as --format json does.")] = False,
     publisher: Publisher = None,
 ) -> None:

@@ -69,7 +69,7 @@ _ROUNDED = (
 Files = Annotated[
     list[str] | None, location_argument("The record's file. Several files are the parts of one sample.", dataset=True)
 ]
-Kind = Annotated[str, typer.Option("--as", help=f"How to read the record: {', '.join(KINDS_BY_HAND)}.")]
+Kind = Annotated[str, typer.Option("--as", metavar="KIND", help=f"How to read the record: {', '.join(KINDS_BY_HAND)}.")]
 Value = Annotated[str | None, typer.Option(help="The record's text, instead of a file.")]
 Digest = Annotated[str | None, typer.Option(help="The record's digest (64 hexadecimal digits), instead of a file.")]
 Normal = Annotated[

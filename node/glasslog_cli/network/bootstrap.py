@@ -64,7 +64,7 @@ def new_member(  # noqa: PLR0913, PLR0917 - a command's options
     """Create a member's keys, and a signed card with the public keys to send to the other members."""
     home, target = Path(name), Path(f"{name}.card")
     if target.exists():
-        raise OperatingError("FILE-10", f"{target} is there already")
+        raise OperatingError("FILE-10", f"{target} already exists")
     applicant = MemberDetails(name, Role[role.upper()], jurisdiction, address, public, quota_entries, quota_bytes)
     with as_operating(), open_governance(governance or Path(f"{name}.governance")) as offline:
         card, signature = create_member(home, offline, applicant, time.time_ns() // 1_000_000)
@@ -111,7 +111,7 @@ def create_genesis(
         return
     print_lines(describe_network(genesis))
     print_line(f"{output}: the genesis {genesis.hash.hex()}")
-    print_line("Next: compare this number with the other founders, by telephone, before anybody signs")
+    print_line("Next: before anybody signs, compare this hash with the other founders by telephone")
 
 
 def sign_as_founder(
@@ -135,7 +135,7 @@ def sign_as_founder(
         print_json({"name": signed.name, "genesis": genesis.hash.hex(), "signature": str(target)})
         return
     print_lines(describe_network(genesis))
-    print_line(f"{target}: {signed.name} founds this network, {genesis.hash.hex()}")
+    print_line(f"{target}: the signature of {signed.name} on the genesis {genesis.hash.hex()}")
     print_line("Next: send the signature to the other members, and get theirs")
 
 
@@ -160,7 +160,7 @@ def init(
         print_json({"config": str(config), "policy": str(folder / "policy")})
         return
     print_line(f"{config}: the node's settings, with the addresses of {len(given.cards) - 1} other members")
-    print_line(f"{folder / 'policy'}: for auditors. Publish it where they find your institute")
+    print_line(f"{folder / 'policy'}: the trust policy. Publish it for auditors, for example on your website")
     print_line(f"Next: {format_command('node', 'check', node=config)}")
 
 
@@ -173,7 +173,7 @@ def move_key(
 ) -> None:
     """Move the governance key out of a node's folder, where testnets of earlier releases stored it."""
     if is_uri(str(folder)):
-        step = "name a folder. For a key in a token, ask for a new one in the next change, with --new-key governance"
+        step = "give a folder. To use a token, request a new key in the next reconfiguration, with --new-key governance"
         refuse("PKCS11-10", "a key that was stored in a file cannot be moved into a token", step)
     settings = load_config(config)
     path = move_governance_key(settings.keys, folder, settings.name)
@@ -185,7 +185,9 @@ def _read_genesis(files: list[Path]) -> tuple[BootstrapFiles, NetworkGenesis]:
     given = read_bootstrap_files(files)
     if given.genesis is None:
         refuse(
-            "FOUND-07", "the genesis is not among the files", "name it too: `glasslog network genesis create` writes it"
+            "FOUND-07",
+            "the genesis is not among the files",
+            "add the file that `glasslog network genesis create` wrote",
         )
     return given, given.genesis
 

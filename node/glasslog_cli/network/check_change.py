@@ -29,6 +29,7 @@ from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.reconfiguration import open_log
 
 _REPAIRED = "Confirm that the last reconfiguration was a repair, whose epoch transition proof stays incomplete."
+AfterRepair = Annotated[bool, typer.Option("--after-repair", help=_REPAIRED)]
 _BEHIND_MAX = 64  # heights; reports about peers are a few seconds old while the log grows
 
 
@@ -72,7 +73,7 @@ def _read_local_state(path: Path, settings: NodeConfig) -> _LocalState:
 
 def check(
     file: Annotated[Path, typer.Argument(help="The change file.")],
-    after_repair: Annotated[bool, typer.Option("--after-repair", help=_REPAIRED)] = False,
+    after_repair: AfterRepair = False,
     config: ConfigOption = Path("config.toml"),
     json: JsonFlag = False,
 ) -> None:
@@ -101,7 +102,7 @@ def check(
             print_json({**change_value(change), "ready": True, "warnings": warnings})
             return
         print_lines([*describe_file(change), *warnings])
-    print_line("Ready, as this node sees it", verdict="pass")
+    print_line("Ready, according to this node", verdict="pass")
 
 
 def _find_foreign_keys(change: ChangeFile, settings: NodeConfig) -> Iterator[str]:
@@ -113,14 +114,17 @@ def _find_foreign_keys(change: ChangeFile, settings: NodeConfig) -> Iterator[str
     new = {MEMBER_KEYS[place]: member.key_fields[place] for place in list_new_keys(member, change.present.member(name))}
     new.pop(Purpose.GOVERNANCE, None)  # it is stored offline
     if foreign := [purpose.value for purpose, key in new.items() if find_key(folder, purpose, name, key) is None]:
-        yield f"it gives {name} keys that are not in {folder} ({', '.join(foreign)}): tell all not to approve it"
+        yield f"it gives {name} keys that are not in {folder} ({', '.join(foreign)}): warn the others not to approve it"
 
 
 def _find_wrong_epoch(change: ChangeFile, local: _LocalState) -> Iterator[str]:
     if change.present != local.epoch.members:
-        yield f"it ends epoch {change.present.epoch} of {change.founded.network}, and this node is elsewhere"
+        yield (
+            f"it ends epoch {change.present.epoch} of {change.founded.network}, but this node is in another epoch "
+            "or network"
+        )
     elif change.version < local.epoch.rules:
-        yield f"it goes back from version {local.epoch.rules} of the rules to {change.version}"
+        yield f"it would downgrade the rules from version {local.epoch.rules} to {change.version}"
 
 
 def _find_missing(change: ChangeFile, local: _LocalState) -> Iterator[str]:
@@ -138,12 +142,12 @@ def _find_missing(change: ChangeFile, local: _LocalState) -> Iterator[str]:
             if peer["standing"] == "lost" and change.present.index_of(member.name) is None:
                 away.append(member.name)
         elif _is_new(member, change.present.member(member.name)):
-            state = "not linked" if peer is None or not peer["connected"] else f"at height {peer['height']}"
-            yield f"{member.name} is new, and {state}: it has to follow the log first"
+            state = "not connected" if peer is None or not peer["connected"] else f"at height {peer['height']}"
+            yield f"{member.name} is new and {state}: it must catch up with the log first"
         else:
             away.append(member.name)
     if len(away) > change.following.faults:
-        why = "they are away, behind, or still recover from their copies"
+        why = "they are offline, behind or still recovering"
         yield f"{', '.join(away)} would not vote, and only {change.following.faults} may fail: {why}"
 
 
@@ -156,15 +160,15 @@ def _find_old_rules(change: ChangeFile, local: _LocalState) -> Iterator[str]:
     """Report validators of the next epoch whose software does not support its version of the rules (Y3)."""
     for name in _list_outdated(change, local):
         if change.following.index_of(name) is not None:
-            yield f"the software of {name} does not know version {change.version} of the rules: it has to be upgraded"
+            yield f"the software of {name} does not support rules version {change.version}: it must be upgraded"
 
 
 def _warn_of_old_followers(change: ChangeFile, local: _LocalState) -> Iterator[str]:
     """Warn of authors and observers whose outdated nodes will fall behind. They do not block the change."""
     for name in _list_outdated(change, local):
         if change.following.index_of(name) is None:
-            fact = f"The software of {name} does not know version {change.version} of the rules"
-            yield f"{fact}: its node stays behind until it is upgraded, and what it submits waits"
+            fact = f"The software of {name} does not support rules version {change.version}"
+            yield f"{fact}: its node and its submissions stall until it is upgraded"
 
 
 def _list_outdated(change: ChangeFile, local: _LocalState) -> Iterator[str]:
@@ -184,7 +188,9 @@ def _find_open_ends(change: ChangeFile, local: _LocalState) -> Iterator[str]:
         return
     size = change.run[-1].size if change.run else 0
     if not change.change.by_copies and local.size > size:
-        yield f"{local.size} leaves are published, and the epoch would end at {size}: a closing statement is missing"
+        yield (
+            f"the published log size is {local.size}, but the epoch would end at {size}: a closing statement is missing"
+        )
     name = local.status["name"]
     if change.present.index_of(name) is None:
         return
@@ -194,15 +200,17 @@ def _find_open_ends(change: ChangeFile, local: _LocalState) -> Iterator[str]:
     closing, tip = decode_closing(b64decode(local.ending["closing"])), change.run[-1:]
     view = tip[0].view if tip and tip[0].epoch == change.present.epoch else 0
     if (name, closing.token) not in change.change.tokens:
-        yield f"{name} closed the epoch with another statement than the one in the change: put in the one it has now"
+        yield f"the change has an outdated closing statement of {name}: add its current one with --closing"
     elif closing.certificate is not None and closing.certificate.view > view and not change.change.by_copies:
-        fact = f"{name} knows a certified height of view {closing.certificate.view}, and the epoch would end at {view}"
-        yield f"{fact}: close again, and put in the statement that it has now"
+        fact = (
+            f"{name} has a certified height in view {closing.certificate.view}, but the epoch would end in view {view}"
+        )
+        yield f"{fact}: close the epoch again, and add the new closing statement with --closing"
 
 
 def status(
     json: JsonFlag = False,
-    after_repair: Annotated[bool, typer.Option("--after-repair", help=_REPAIRED)] = False,
+    after_repair: AfterRepair = False,
     config: ConfigOption = Path("config.toml"),
 ) -> None:
     """Show the progress of the epoch transition, each peer's state, and the old keys to destroy."""
@@ -221,31 +229,31 @@ def status(
         print_json(value)
         return
     members = local.epoch.members
-    rules = f"version {local.epoch.rules} of the rules"
+    rules = f"rules version {local.epoch.rules}"
     print_line(f"Epoch {members.epoch}: {len(members.validators)} validators, a quorum of {members.quorum}, {rules}")
     print_line(f"{settings.name} {_STANDINGS[local.ending['standing']]}, at height {local.status['height']}")
     print_lines(local.status["why"])
     if local.ending["change"] is not None:
         fingerprint = format_fingerprint(bytes.fromhex(local.ending["change"]))
-        print_line(f"A change waits until this node has every height before it: {fingerprint}")
+        print_line(f"A reconfiguration is pending until this node has caught up: {fingerprint}")
     if not local.has_transition_proof:
         print_line(
-            "The last epoch transition proof is not complete. Until it is, keep old keys, and the nodes of "
-            "members that left"
+            "The last epoch transition proof is not complete. Until it is, keep the old keys, and keep former "
+            "members' nodes running"
         )
-        print_line("After a repair it may stay so: then --after-repair names the old keys")
+        print_line("After a repair it may never complete: use --after-repair to list the old keys")
     print_lines(map(describe_peer, local.status["peers"]))
     for path in old:
         print_line(f"Destroy this old key, and every copy of it: {path}")
     if is_over and _has_old_governance_key(settings.name, local):
-        print_line(f"Your governance key of epoch {members.epoch - 1} counts no more: destroy its offline copies")
+        print_line(f"Your governance key of epoch {members.epoch - 1} is no longer valid: destroy its offline copies")
 
 
 _STANDINGS = {
-    "votes": "takes part",
-    "drains": "appends nothing more, and closes once a quorum does so",
+    "votes": "is active",
+    "drains": "has stopped appending, and closes the epoch once a quorum has stopped too",
     "closed": "has closed the epoch, or halted",
-    "lost": "lost its state, and recovers",
+    "lost": "lost its state and is recovering",
 }
 
 

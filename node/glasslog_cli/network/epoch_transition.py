@@ -55,19 +55,22 @@ def close(
         if undo:
             node.post("/v1/epoch/reopen", b"", {})
             value = {"name": settings.name, "closed": False, "file": None}
-            print_result(value, [f"{settings.name} takes part in the epoch again"], json=json)
+            print_result(value, [f"{settings.name} is active in the epoch again"], json=json)
             return
         state = node.post_json(f"/v1/epoch/close{'-now' if now else ''}", b"", {})
         epoch = state["epoch"]
         if state["closing"] is None and not now and not json:
-            print_line(f"{settings.name} appends nothing more in epoch {epoch}, and closes once a quorum does so")
+            print_line(f"{settings.name} has stopped appending, and closes epoch {epoch} once a quorum has stopped too")
         while state["closing"] is None and state["epoch"] == epoch:
             time.sleep(_PAUSE)
             state = node.get_json("/v1/epoch")
         time.sleep(_SETTLED)
         state = node.get_json("/v1/epoch")
     if state["closing"] is None:
-        line = f"{settings.name} is in epoch {state['epoch']}: others ended epoch {epoch} without its statement"
+        line = (
+            f"{settings.name} is in epoch {state['epoch']}: the others ended epoch {epoch} without its closing "
+            "statement"
+        )
         print_result({"name": settings.name, "closed": False, "file": None}, [line], json=json)
         return
     statement = decode_closing(b64decode(state["closing"]))
@@ -111,17 +114,19 @@ def apply(
     elif epoch > change.present.epoch:
         print_line(f"{settings.name} is in epoch {epoch}")
     elif is_running:
-        print_line(f"{settings.name} applies the change once it has every height before it")
-        print_line(f"Next: {format_command('node', 'status', node=config)}, which says what it waits for")
+        print_line(f"{settings.name} applies the change once it has caught up with the log")
+        print_line(f"Next: see what it is waiting for: {format_command('node', 'status', node=config)}")
     else:
-        print_line(f"{settings.name} does not run: it applies the change when it is started")
+        print_line(f"{settings.name} is not running: it applies the change when it starts")
 
 
 def _queue_change(settings: NodeConfig, change: ChangeFile) -> int:
     """Store a change for a stopped node to apply when it starts, unless it already has. Return the node's epoch."""
     current = begin_change(settings).present
     if change.present.genesis_hash != current.genesis_hash:
-        refuse("CHANGE-05", f"it is a change of {change.founded.network}, and not of the network of {settings.name}")
+        refuse(
+            "CHANGE-05", f"this reconfiguration is for {change.founded.network}, not for the network of {settings.name}"
+        )
     if change.present.epoch < current.epoch:
         with open_log(settings) as store:
             check_past(store, change)

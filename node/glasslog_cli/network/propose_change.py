@@ -32,7 +32,6 @@ _SELF = "Request your own membership, with new keys."
 _NEW_KEY = "With --self: rotate only this key."
 _GOVERNANCE = "With --self: the folder of your governance key, or the pkcs11: URI of a new one in a hardware token."
 _JURISDICTION = "With --self: the code of your country, such as DE."
-_QUOTA = "Set a member's quota per height: NAME=ENTRIES,BYTES."
 _QUOTA_FORM = re.compile(r"([^=]+)=(\d{1,10}),(\d{1,10})")
 _ROLES = {role.name.lower(): role for role in Role}
 
@@ -45,9 +44,11 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
     governance: Annotated[str | None, typer.Option(metavar="FOLDER|URI", help=_GOVERNANCE)] = None,
     role: Annotated[str | None, typer.Option(help="With --self: validator, author or observer.")] = None,
     jurisdiction: Annotated[str | None, typer.Option(help=_JURISDICTION)] = None,
-    quota: Annotated[list[str] | None, typer.Option(help=_QUOTA)] = None,
+    quota: Annotated[
+        list[str] | None, typer.Option(metavar="NAME=ENTRIES,BYTES", help="Set a member's quota per height.")
+    ] = None,
     put: Annotated[list[Path] | None, typer.Option(help="Include a member's request, as written by --self.")] = None,
-    drop: Annotated[list[str] | None, typer.Option(help="Remove this member.")] = None,
+    drop: Annotated[list[str] | None, typer.Option(metavar="NAME", help="Remove this member.")] = None,
     rules: Annotated[
         int, typer.Option(help="The version of the protocol rules for the next epoch.", show_default="unchanged")
     ] = 0,
@@ -59,15 +60,15 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
     named = files or []
     target = output or next(iter(named), None)
     if target is None:
-        raise typer.BadParameter("name the file to write, with -o FILE")
+        raise typer.BadParameter("give the output file with -o FILE")
     if not own and (new_key or governance or role or jurisdiction):
         raise typer.BadParameter(
             "--new-key, --governance, --role and --jurisdiction describe your own membership: add --self"
         )
     if role is not None and role not in _ROLES:
-        raise typer.BadParameter(f"a member is one of {', '.join(_ROLES)}")
+        raise typer.BadParameter(f"--role must be one of {', '.join(_ROLES)}")
     if {*(new_key or [])} - {*MEMBER_KEYS}:
-        raise typer.BadParameter(f"a member's keys are {', '.join(purpose.value for purpose in MEMBER_KEYS)}")
+        raise typer.BadParameter(f"--new-key must be one of {', '.join(purpose.value for purpose in MEMBER_KEYS)}")
     quotas = dict(map(_read_quota, quota or []))
     file = load_change(named[0]) if named else begin_change(load_config(config))
     for path in (*named[1:], *(put or []), *(closing or [])):
@@ -76,12 +77,12 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
         if own:
             settings = load_config(config)
             home = governance or _find_governance(settings.keys, config.absolute().parent, settings.name)
-            wish = MemberRequest(_ROLES.get(role or ""), jurisdiction, quotas.pop(settings.name, None), new_key)
+            request = MemberRequest(_ROLES.get(role or ""), jurisdiction, quotas.pop(settings.name, None), new_key)
             with open_governance(home) as place:
-                asked = _ask_for_own(settings, wish, file.present, place)
-                for line in _describe_new_key(asked, file.present, place):
+                candidate = _ask_for_own(settings, request, file.present, place)
+                for line in _describe_new_key(candidate, file.present, place):
                     (print_error if json else print_line)(line)
-            file = file.ask(asked)
+            file = file.ask(candidate)
         file = file.ask(
             *[alter_quota(file, *quota_entry) for quota_entry in quotas.items()], drop=drop or [], version=rules
         )
@@ -99,33 +100,35 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
 
 def _describe_next_step(file: ChangeFile, *, own: bool) -> str:
     if file.change is not None:
-        return "the complete change. Next: send it to all validators, who check it and read out its fingerprint"
+        return "the complete change. Next: send it to all validators, who check it and compare its fingerprint"
     if own:
-        return "what you ask for. Next: send it to the member who assembles the change"
+        return "your request. Next: send it to the member who assembles the change"
     return "the change. Next: send it to all validators, who check it"
 
 
-def _ask_for_own(settings: NodeConfig, wish: MemberRequest, present: Membership, governance: Governance) -> Candidate:
+def _ask_for_own(
+    settings: NodeConfig, request: MemberRequest, present: Membership, governance: Governance
+) -> Candidate:
     """Return the membership request of this node's institute.
 
     A newcomer's keys have never been used, so they have lost no state. The rollback guard records that as soon as the
     first key exists, even if creating another key fails.
     """
     places = {purpose: governance if purpose is Purpose.GOVERNANCE else settings.keys for purpose in MEMBER_KEYS}
-    mark, first = default_guard_path(settings.data), key_path(settings.keys, Purpose.NETWORK)
+    guard, first = default_guard_path(settings.data), key_path(settings.keys, Purpose.NETWORK)
     is_new = present.member(settings.name) is None and not first.exists()
     try:
-        return create_candidate(settings.name, wish, present, places)
+        return create_candidate(settings.name, request, present, places)
     finally:
-        if not adopt_guard(mark, present.genesis_hash) and is_new and first.exists():
-            create_guard(mark, present.genesis_hash)
+        if not adopt_guard(guard, present.genesis_hash) and is_new and first.exists():
+            create_guard(guard, present.genesis_hash)
 
 
-def _describe_new_key(asked: Candidate, present: Membership, place: Governance) -> list[str]:
+def _describe_new_key(candidate: Candidate, present: Membership, place: Governance) -> list[str]:
     """Return a line on where a new governance key is stored, in case the operator meant to name a token."""
-    name = asked.member.name
+    name = candidate.member.name
     before = present.member(name)
-    if asked.member.governance_key in (None, before and before.governance_key):
+    if candidate.member.governance_key in (None, before and before.governance_key):
         return []
     if isinstance(place, Path):
         return [f"{find_new_folder(place, name, present)}: the governance key, in a file. Take it offline"]

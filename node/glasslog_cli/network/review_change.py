@@ -28,7 +28,6 @@ from glasslog_host.member_candidates import MEMBER_KEYS
 from glasslog_host.reconfiguration_file import load_change, write_change
 
 _ROLES = {Role.VALIDATOR: "a validator", Role.AUTHOR: "an author", Role.OBSERVER: "an observer"}
-_NUMBERS = ("no fault", "one fault", "two faults", "three faults", "four faults", "five faults", "six faults")
 _NEW_POLICY = "Write the next epoch's trust policy to this file, for readers that cannot follow the transition."
 _FINGERPRINT = "The reconfiguration's fingerprint, as compared with all other institutes."
 _GOVERNANCE_HELP = "The folder of your governance key, or its pkcs11: URI in a hardware token."
@@ -70,13 +69,16 @@ def describe_file(file: ChangeFile) -> Iterator[str]:
         ProtocolError: the next membership breaks a rule.
     """
     before, requested, after = file.present, _list_next(file), _try_next_membership(file)
-    yield f"A change of {file.founded.network}: it ends epoch {before.epoch}"
+    yield f"Reconfiguration of {file.founded.network}, ending epoch {before.epoch}"
     names = sorted({member.name for member in before.members} | {*requested})
     lines = [line for name in names for line in _describe_member(before.member(name), requested.get(name))]
-    yield from lines or ["  the members stay as they are"]
-    yield f"  the rules are of version {file.version}"
+    yield from lines or ["  no membership changes"]
+    yield f"  rules version {file.version}"
     if isinstance(after, AdmissionError):
-        yield f"This is valid only if other members join or leave by the same change. Alone: {after.code} {after.fact}"
+        yield (
+            f"This is valid only if other members join or leave in the same change. By itself: {after.code} "
+            f"{after.fact}"
+        )
         return
     yield describe_strength(before, after)
     yield from _describe_readers(file)
@@ -86,34 +88,38 @@ def describe_file(file: ChangeFile) -> Iterator[str]:
 def _describe_readers(file: ChangeFile) -> Iterator[str]:
     """Warn of readers whose software cannot follow the log past the change."""
     if file.present.epoch == 1:
-        yield "Auditors with software of release 0c148d4 will call the log broken: tell them to upgrade before it"
+        yield "Release 0.1.0 will report the log as broken after this change: tell auditors to upgrade first"
     lost = {closing.name for closing in file.closings} - _list_kept(
         file
     )  # a validator that is merely off signs when it returns
     if file.change is not None and (file.change.by_copies or len(lost) > file.present.faults):
-        yield "Light clients will not follow by themselves: publish the new policy, and tell users to start from it"
+        yield (
+            "Light clients cannot follow this transition: publish the new trust policy, and tell users to switch to it"
+        )
 
 
 def _describe_progress(file: ChangeFile) -> Iterator[str]:
     closed = {closing.name for closing in file.closings}
     if not closed:
-        yield "Not decided yet: first every validator closes the epoch"
+        yield "Not final yet: every validator must first close the epoch"
         return
     lost = sorted(closed - _list_kept(file))
     missing = [member.name for member in file.present.validators if member.name not in closed]
     yield f"Closed by {len(closed)} of {len(file.present.validators)} validators"
-    yield from [f"  without its state: {name}" for name in lost]
-    yield from [f"  no statement of {name}: put it in, or keep the node off until it applies this" for name in missing]
+    yield from [f"  closed after losing its state: {name}" for name in lost]
+    yield from [
+        f"  no closing statement from {name}: add it, or keep that node off until it applies this" for name in missing
+    ]
     if file.change is None:
-        yield "Not decided yet"
+        yield "Not final yet"
         return
     if file.run:
-        yield f"The epoch ends with height {file.run[-1].height}, at {file.run[-1].size} leaves"
+        yield f"The epoch ends at height {file.run[-1].height}, log size {file.run[-1].size}"
     claims = list_claims(file.closings, file.run[-1].size if file.run else 0)
-    yield from [f"  {name} says that more leaves are published: ask it for that checkpoint" for name in claims]
+    yield from [f"  {name} reports a larger published log: ask it for that checkpoint" for name in claims]
     if file.change.by_copies:
-        yield "Too few validators kept their state: the log may miss what was published last"
-    yield f"Approved by {len(file.approvals)} institutes, and {file.present.quorum} must"
+        yield "Too few validators kept their state: the most recently published entries may be lost"
+    yield f"Approved by {len(file.approvals)} institutes; {file.present.quorum} are required"
     yield from [f"  {approval.name}" for approval in file.approvals]
     yield f"Fingerprint: {format_fingerprint(file.change.digest)}"
 
@@ -128,24 +134,24 @@ def describe_strength(before: Membership, after: Membership) -> str:
     """Return a line on the next epoch's number of validators, quorum and fault tolerance."""
     count, places = len(after.validators), len({member.jurisdiction for member in after.validators})
     still = "still " if before.faults == after.faults else ""
-    faults = _NUMBERS[after.faults] if after.faults < len(_NUMBERS) else f"{after.faults} faults"
+    faults = "one fault" if after.faults == 1 else f"{after.faults} faults"
     size = f"{count} validators in {places} jurisdictions"
-    return f"After it: {size}, a quorum of {after.quorum}, {still}{faults} tolerated"
+    return f"Next epoch: {size}, a quorum of {after.quorum}, {still}{faults} tolerated"
 
 
 def _describe_member(before: Member | None, after: Member | None) -> Iterator[str]:
     if after is None:
         assert before is not None, "each name is a member before or after the change"
-        yield f"  {before.name} ({before.jurisdiction}) leaves: it was {_ROLES[before.role]}"
+        yield f"  {before.name} ({before.jurisdiction}) leaves (was {_ROLES[before.role]})"
         return
     if before is None:
         yield f"  {after.name} ({after.jurisdiction}) joins as {_ROLES[after.role]}, with {_format_quota(after)}"
         yield f"    its network key: {(after.network_key or b'').hex()}"
         return
     if before.role is not after.role:
-        yield f"  {after.name} becomes {_ROLES[after.role]}: it was {_ROLES[before.role]}"
+        yield f"  {after.name} becomes {_ROLES[after.role]} (was {_ROLES[before.role]})"
     if before.jurisdiction != after.jurisdiction:
-        yield f"  {after.name} is in {after.jurisdiction}: it was in {before.jurisdiction}"
+        yield f"  {after.name} moves from {before.jurisdiction} to {after.jurisdiction}"
     if new := list_new_keys(after, before):
         yield f"  {after.name} gets new keys: {', '.join(MEMBER_KEYS[place].value for place in new)}"
     gone = [
@@ -154,9 +160,9 @@ def _describe_member(before: Member | None, after: Member | None) -> Iterator[st
         if old is not None and key is None
     ]
     if gone:
-        yield f"  {after.name} has these keys no more: {', '.join(gone)}"
+        yield f"  {after.name} gives up these keys: {', '.join(gone)}"
     if (before.quota_entries, before.quota_bytes) != (after.quota_entries, after.quota_bytes):
-        yield f"  {after.name} may submit {_format_quota(after)}: it was {_format_quota(before)}"
+        yield f"  {after.name} may submit {_format_quota(after)} (was {_format_quota(before)})"
 
 
 def _format_quota(member: Member) -> str:
@@ -224,7 +230,7 @@ def approve(
     with as_operating(), open_governance(governance) as place:
         digest = change.decided().digest
         if re.sub(r"[\s-]", "", fingerprint).lower() != digest.hex():
-            refuse("CHANGE-10", f"{file} has another fingerprint: {format_fingerprint(digest)}")
+            refuse("CHANGE-10", f"{file} has a different fingerprint: {format_fingerprint(digest)}")
         name = find_governance_key(change, place).owner
         for line in describe_file(change):
             (print_error if json else print_line)(line)  # the operator reads this before confirming
@@ -236,19 +242,19 @@ def approve(
         approved = approve_change(change, place, stopped)
     write_change(output, approved)
     value = {"approval": str(output), "name": name, "fingerprint": digest.hex()}
-    print_result(value, [f"{output}: {name} approves. Next: send it to the others"], json=json)
+    print_result(value, [f"{output}: the approval of {name}. Next: send it to the other members"], json=json)
 
 
 def _ask_stopped(change: ChangeFile, name: str, option: str | None) -> Stopped:
     """Return why the institute's validator no longer votes, from the option or by asking the operator."""
     has_closed = any(closing.name == name for closing in change.closings)
     if option is None:
-        state = "has closed" if has_closed else "is switched off, and stays so until this change is applied there"
-        if not _confirm(f"{name} votes no more: it {state}"):
+        state = "has closed the epoch" if has_closed else "is switched off, and stays off until it applies this change"
+        if not _confirm(f"{name} no longer votes: it {state}"):
             refuse("CHANGE-11", f"you did not confirm that {name} no longer votes in epoch {change.present.epoch}")
         return Stopped.CLOSED if has_closed else Stopped.SWITCHED_OFF
     if option == "closed" and not has_closed:
-        step = "put its closing statement into the change; or switch the machine off, and say --validator off"
+        step = "add its closing statement to the change; or switch the machine off and pass --validator off"
         refuse("CHANGE-11", f"the closing statement of {name} is not in this change", step)
     return _STOPPED_BY_OPTION[option]
 
@@ -259,9 +265,9 @@ def _describe_tip(change: ChangeFile) -> str:
     tip = change.run[-1]
     if change.decided().by_copies:
         return f"Your institute knows of no copy with a complete height above view {tip.view}"
-    return f"Your institute knows of nothing certified above view {tip.view}, or published above {tip.size} leaves"
+    return f"Your institute knows of nothing certified above view {tip.view}, or published above log size {tip.size}"
 
 
 def _confirm(statement: str) -> bool:
     """Ask the operator to confirm a claim. Return False if there is no terminal."""
-    return sys.stdin.isatty() and typer.confirm(f"{statement}. Is this so?", err=True)
+    return sys.stdin.isatty() and typer.confirm(f"{statement}. Is this correct?", err=True)

@@ -28,7 +28,7 @@ class NodeClient:
         """``config`` is the configuration file that the address came from; error messages mention it."""
         self._address = address
         self._next_step = (
-            "check the address, and that the node runs"
+            "check the address, and that the node is running"
             if config is None
             else f"read its log to see why it stopped, or start it again: {format_command('node', 'run', node=config)}"
         )
@@ -104,7 +104,8 @@ def locate(
         OperatingError: the configuration or the token cannot be read.
     """
     if (config is None) == (url is None):
-        raise RequestError("CLIENT-03", "name one node", status=0)
+        fact = "no node was given" if url is None else "two nodes were given"
+        raise RequestError("CLIENT-03", fact, status=0)
     if config is not None:
         node = ConfiguredNode.read(config)
         url, token_file = node.url, node.token_file if write else None
@@ -144,7 +145,7 @@ def _problem(response: HttpResponse, address: str) -> RequestError:
         value: dict[str, Any] = json.loads(response.body)
         return RequestError(str(value["code"]), str(value["fact"]), str(value["next"]), status=response.status)
     except (ValueError, TypeError, KeyError, ProtocolError):
-        fact = f"{address} answered {response.status}, not as a glasslog node does"
+        fact = f"{address} is not a glasslog node: it answered with HTTP status {response.status}"
         return RequestError("CLIENT-02", fact, status=response.status)
 
 

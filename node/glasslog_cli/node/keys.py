@@ -10,8 +10,9 @@ import typer
 from glasslog.audit import Listener, Verdict
 from glasslog.audit.listeners import AuditedBlock
 from glasslog.policy import Policy
-from glasslog.scitt.keys import TYPES, declare, format_keyring, read_attestation, read_receipt_keys
+from glasslog.scitt.receipt_keys import TYPES, declare, format_keyring, read_attestation, read_receipt_keys
 from glasslog.statement import Statement, encode_statement
+from glasslog_cli.log_options import LOG_HELP
 from glasslog_cli.node.client import connect
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_text
@@ -21,16 +22,15 @@ from glasslog_host.keys import KeyEncryption, Purpose, check_private_folder, ree
 from glasslog_host.passphrases import FILE_VARIABLE, ask_new_passphrase, read_passphrase
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
-from glasslog_reader.files import read_policy_file
+from glasslog_reader.trust_files import read_policy_file
 
 if TYPE_CHECKING:
-    from glasslog.scitt.keys import ReceiptSigner
+    from glasslog.scitt.receipt_keys import ReceiptSigner
 
 
 _NEW = "Create or rotate the key. The old key is declared in the log before it is retired."
 _ED25519 = "With --new: use Ed25519 instead of P-256, which more SCITT clients support."
 _DECLARE = "Publish the key in the log through the running node, so that a trust policy is enough to find it."
-_LOG = "The log: a node's store, a mirror's folder, or a URL."
 
 
 def manage_receipt_key(
@@ -63,7 +63,7 @@ def manage_receipt_key(
         return
     print_text(line + "\n")
     if new:
-        print_error("The node signs with it from its next start on.")
+        print_error("The node signs with this key after its next restart.")
 
 
 def _declare(path: Path, settings: NodeConfig, signers: list[ReceiptSigner]) -> None:
@@ -79,7 +79,7 @@ def _declare(path: Path, settings: NodeConfig, signers: list[ReceiptSigner]) -> 
 
 
 def collect_receipt_keys(
-    log: Annotated[str, typer.Argument(metavar="LOG", help=_LOG)],
+    log: Annotated[str, typer.Argument(metavar="LOG", help=LOG_HELP)],
     policy: Annotated[Path, typer.Option(help="The trust policy.")],
     output: Annotated[Path | None, typer.Option("--output", "-o", help="Write the keys to this file.")] = None,
     json: JsonFlag = False,
@@ -93,7 +93,7 @@ def collect_receipt_keys(
     declared = ReceiptKeyListener()
     report, _ = run_audit(log, policy, (), declared)
     if report.verdict is not Verdict.INTACT:
-        fact = f"{log} is not intact by {policy}: its keys may be forged or incomplete"
+        fact = f"{log} failed the audit against {policy}, so its keys may be forged or incomplete"
         raise RequestError("KEY-12", fact, format_command("audit", log=log, policy=policy), status=0)
     bft = Policy.parse(read_policy_file(policy)).bft()
     names = [member.name for member in bft.members]
@@ -118,7 +118,7 @@ def collect_receipt_keys(
     else:
         print_line(f"{output}: the keys of {len(keys)} of {len(names)} validators")
     if missing:
-        print_error(f"no key is declared by {', '.join(missing)}")
+        print_error(f"these validators have declared no receipt key: {', '.join(missing)}")
 
 
 class ReceiptKeyListener(Listener):
@@ -164,12 +164,14 @@ def encrypt_keys(
     lock = None if undo else KeyEncryption(ask_new_passphrase() if new is None else read_passphrase(new))
     done = reencrypt_keys(folder, lock)
     if not done:
-        refuse("FILE-01", f"{folder} holds no keys", "name the folder that `keys` in the node's configuration names")
+        refuse(
+            "FILE-01", f"{folder} contains no keys", "give the folder that is set as `keys` in the node's configuration"
+        )
     if json:
         print_json({"folder": str(folder), "keys": len(done), "encrypted": lock is not None})
         return
     if lock is None:
-        print_line(f"{folder}: {len(done)} keys are in the clear again.")
+        print_line(f"{folder}: {len(done)} keys are decrypted.")
         return
     print_line(f"{folder}: {len(done)} keys are encrypted. They cannot be recovered without the passphrase.")
-    print_line(f"Commands ask for it, or read it from the file that {FILE_VARIABLE} names.")
+    print_line(f"Commands prompt for the passphrase, or read it from the file in {FILE_VARIABLE}.")

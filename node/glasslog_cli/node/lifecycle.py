@@ -45,7 +45,7 @@ if TYPE_CHECKING:
 
 Work = Callable[[NodeConfig], Awaitable[None]]
 PUBLIC_NICENESS = 10  # the node on the same machine gets the CPU before public readers
-_WITH_PARENT = "Stop when standard input closes, which means that the parent process has exited."
+WithParent = Annotated[bool, typer.Option("--with-parent", help="Stop when the parent process closes standard input.")]
 
 # Errors that may be gone after a restart. All others need an operator.
 _TRANSIENT_ERRNOS = {
@@ -85,16 +85,11 @@ def prepare_downgrade(config: ConfigOption, json: JsonFlag = False) -> None:
     if json:
         print_json({"name": settings.name, "submission": answer["submission"]})
         return
-    print_line(f"{settings.name} no longer says that it votes by the clock rule.")
-    print_line(
-        "Next: stop the node, and start the older software. This release declares the rule again at every start."
-    )
+    print_line(f"{settings.name} has withdrawn its declaration that it votes by the clock rule.")
+    print_line("Next: stop the node and start the older release. This release declares the rule again at every start.")
 
 
-def check(
-    config: ConfigOption,
-    json: JsonFlag = False,
-) -> None:
+def check(config: ConfigOption, json: JsonFlag = False) -> None:
     """Check a node's keys, ports, clock, disk and peers, without changing anything.
 
     Exit status: 0 all checks passed, 2 something here needs repair, 75 only some peers do not answer yet.
@@ -145,10 +140,7 @@ def _fetch_own_status(config: Path, settings: NodeConfig) -> dict[str, Any] | No
     return status if status.get("name") == settings.name else None
 
 
-def run(
-    config: ConfigOption,
-    with_parent: Annotated[bool, typer.Option("--with-parent", help=_WITH_PARENT)] = False,
-) -> None:
+def run(config: ConfigOption, with_parent: WithParent = False) -> None:
     """Run a node in the foreground until Ctrl-C or SIGTERM. The network's membership determines its role.
 
     Exit status: 0 stopped, 2 an operator must act, 75 a temporary failure: start it again.
@@ -162,10 +154,7 @@ def run(
     _run(config, work, with_parent=with_parent)
 
 
-def serve_public(
-    config: ConfigOption,
-    with_parent: Annotated[bool, typer.Option("--with-parent", help=_WITH_PARENT)] = False,
-) -> None:
+def serve_public(config: ConfigOption, with_parent: WithParent = False) -> None:
     """Serve a node's log read-only at http.public_bind, in a separate process next to the node."""
 
     async def work(settings: NodeConfig) -> None:
@@ -214,7 +203,9 @@ async def _until_signal(
         task_status.started()
         async for number in signals:
             if number == signal.SIGHUP:
-                log.info("SIGHUP changes nothing: the configuration is read at the start, the log is standard error")
+                log.info(
+                    "SIGHUP is ignored: the configuration is read only at start-up, and the log goes to standard error"
+                )
                 continue
             log.info("stopping", signal=signal.Signals(number).name)
             scope.cancel()

@@ -23,17 +23,15 @@ from glasslog_host.errors import RequestError
 from glasslog_host.files import read_small, write_atomically
 from glasslog_host.shell_commands import format_command
 
-_UNSIGNED = "It carries no author signature: it shows what the log's quorum holds, not that the author signed it"
+_UNSIGNED = "It shows that a quorum logged the entry, but not that the author signed it"
 _LOG_HELP = (
     "Build the proof from a copy of the log instead of asking a node. ID is then a log index, an attestation id "
     "or AUTHOR/NUMBER."
 )
 
 
-_DATED = (
-    "It has the entry's date. An older glasslog refuses such a bundle (BUNDLE-01): for its readers, add --format bundle"
-)
-_UNDATED = "The node is older and proves no dates: the bundle shows by when the entry was in the log, not its date"
+_DATED = "The bundle also proves the entry's date. Older releases reject it (BUNDLE-01): for them, add --format bundle"
+_UNDATED = "The node runs an older release: the bundle proves only a time by which the entry was logged, not its date"
 
 
 class ProofFormat(Enum):

@@ -14,9 +14,9 @@ import typer
 
 from glasslog.entry import SIGNED_START
 from glasslog.errors import ProofError, ProtocolError
-from glasslog.scitt.keys import ReceiptKey
 from glasslog.scitt.receipt import CoseReceipt
-from glasslog.scitt.transparent import TRANSPARENT_BYTES_MAX, TransparentStatement
+from glasslog.scitt.receipt_keys import ReceiptKey
+from glasslog.scitt.transparent_statement import TRANSPARENT_BYTES_MAX, TransparentStatement
 from glasslog_cli.node.client import NodeClient
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
@@ -126,14 +126,16 @@ class ReceiptCollector:
                 return CoseReceipt.parse(answer.body)
             pause = _read_pause(answer.headers.get("retry-after", ""))
             if time.monotonic() + pause > self._deadline:
-                raise RequestError("RECEIPT-09", "the entry is not published there yet", status=0)
+                raise RequestError("RECEIPT-09", "that validator has not published the entry yet", status=0)
             time.sleep(pause)
 
     def _leaf(self, address: str, entry: str, index: int) -> bytes:
         with NodeClient(address, None, timeout=ANSWER_SECONDS) as node:
             leaf = node.get(f"/v1/entries/{index}", headers={"accept": "application/cbor"}).body
         if not entry.isdecimal() and sha256(leaf).hexdigest() != entry:
-            raise RequestError("RECEIPT-09", f"leaf {index} there is not {entry}", "ask another validator", status=0)
+            raise RequestError(
+                "RECEIPT-09", f"that validator's entry {index} is not {entry}", "ask another validator", status=0
+            )
         return leaf
 
 
@@ -160,18 +162,18 @@ def command(
     """
     trust = Trust.load(policy, keys)
     leaf = _read_statement(Path(entry)) if Path(entry).is_file() else None
-    gathering = ReceiptCollector(validators, trust.keys, seconds=wait)
+    collector = ReceiptCollector(validators, trust.keys, seconds=wait)
     entry_id = entry if leaf is None else TransparentStatement(leaf, ()).id.hex()
     refusal: ProofError | None = None
-    for candidate in gathering.find(entry_id, leaf):
-        receipts = gathering.collect(candidate.index, candidate.size)
+    for candidate in collector.find(entry_id, leaf):
+        receipts = collector.collect(candidate.index, candidate.size)
         try:
             signers = trust.count(receipts, candidate.leaf)
             break
         except ProofError as error:
             refusal = refusal or error  # report the best supported candidate's error
     else:
-        _report_failures(gathering)
+        _report_failures(collector)
         assert refusal is not None, "find() raises if there is no candidate"
         raise RequestError(refusal.code, refusal.fact, "name more validators: --node ADDRESS", status=0)
     if output is not None:
@@ -186,7 +188,7 @@ def command(
         print_json({**value, "output": None if output is None else str(output), "trust_policy": used.to_value()})
         return
     print_lines([*lines, used.line])
-    _report_failures(gathering)
+    _report_failures(collector)
     if output is not None:
         step = format_command("verify", output, policy=policy, keys=keys)
         print_line(f"{output}: {len(receipts)} receipts. Next: {step}")
@@ -196,6 +198,6 @@ def _read_statement(path: Path) -> bytes:
     return TransparentStatement.parse(read_small(path, TRANSPARENT_BYTES_MAX)).leaf
 
 
-def _report_failures(gathering: ReceiptCollector) -> None:
-    for address, error in gathering.failures.items():
+def _report_failures(collector: ReceiptCollector) -> None:
+    for address, error in collector.failures.items():
         print_error(f"{address} gave no receipt: {error.code} {error.fact}")

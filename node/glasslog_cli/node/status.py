@@ -19,7 +19,7 @@ _STANDINGS = {"lost": "recovering lost state", "closed": "halted, or closed the 
 
 def recover(
     config: ConfigOption,
-    wait: Annotated[bool, typer.Option("--wait", help="Wait until the node takes part again.")] = False,
+    wait: Annotated[bool, typer.Option("--wait", help="Wait until the node has recovered.")] = False,
     json: JsonFlag = False,
 ) -> None:
     """Show which validators a node with lost state needs to hear from, and which have answered."""
@@ -32,7 +32,7 @@ def recover(
     if json:
         print_json({"name": status["name"], "state": status["state"], "recovery": status["recovery"]})
     elif waits:
-        print_line(f"{status['name']} has recovered, and takes part again")
+        print_line(f"{status['name']} has recovered and rejoined the network")
     else:
         print_lines(describe_recovery(status))
 
@@ -41,7 +41,7 @@ def _fetch_recovery(node: NodeClient, *, is_starting: bool = False) -> dict[str,
     status = ask_status(node, is_starting=is_starting)
     if "recovery" not in status:
         raise OperatingError(
-            "CLIENT-02", "the node runs an older release, which does not report recovery", "start the node again"
+            "CLIENT-02", "the node runs an older release, which does not report recovery", "restart the node"
         )
     return status
 
@@ -63,24 +63,24 @@ def describe_recovery(status: dict[str, Any]) -> list[str]:
     """Return lines on a recovery: its cause, each validator's answer and the next step (A10)."""
     recovery: dict[str, Any] | None = status["recovery"]
     if recovery is None:
-        return [f"{status['name']} has its state: there is nothing to recover"]
+        return [f"{status['name']} has not lost its state: there is nothing to recover"]
     peers: list[dict[str, Any]] = [peer for peer in status["peers"] if peer["role"] == "validator"]
     answered = recovery["answered"]
     lines = [
-        f"{status['name']} lost its state: {recovery['why'] or 'not known why'}",
-        f"{len(answered)} of {recovery['needed']} validators needed have answered in {recovery['seconds']:.0f} s",
+        f"{status['name']} lost its state: {recovery['why'] or 'the cause is unknown'}",
+        f"{len(answered)} of the {recovery['needed']} required validators have answered in {recovery['seconds']:.0f} s",
         *(f"  {peer['name']} ({peer['jurisdiction']}): {_describe_answer(peer, answered)}" for peer in peers),
     ]
     if not recovery["is_possible"]:
         return [*lines, str(_beyond_repair(status))]
     if recovery["goal"] is None and all(peer["connected"] for peer in peers):
-        step = "Next: wait. If one does not answer within a minute, call its institute."
+        step = "Next: wait. If a validator does not answer within a minute, call its operator."
     elif recovery["goal"] is None:
-        step = "Next: start those that are absent, or call their institutes. It waits for them as long as that takes."
+        step = "Next: start the absent validators, or call their operators. The node waits for them indefinitely."
     elif status["role"] != "validator":
-        step = "It goes on once it has fetched what is final, and its own last blocks."
+        step = "The node resumes once it has fetched the finalized log and its own last blocks."
     else:
-        step = f"It takes part again once view {recovery['goal']} has passed: seconds, if enough validators vote."
+        step = f"The node votes again after view {recovery['goal']}, which takes seconds if enough validators vote."
     return [*lines, step]
 
 
@@ -98,7 +98,7 @@ def _beyond_repair(status: dict[str, Any]) -> OperatingError:
     lost = [peer["name"] for peer in status["peers"] if peer["standing"] == "lost"]
     if status["role"] == "validator":
         lost = sorted([status["name"], *lost])
-    return OperatingError("QUORUM-03", f"{', '.join(lost)} lost their state, and the others cannot go on without them")
+    return OperatingError("QUORUM-03", f"{', '.join(lost)} lost their state, and the others cannot form a quorum")
 
 
 def command(
@@ -140,7 +140,7 @@ def describe_status(status: dict[str, Any]) -> list[str]:
         f"{status['name']} ({_describe_role(status)}) in {status['network']}: {status['state']}",
         *status["why"],
         (
-            f"height {status['height']}, {status['size']} leaves, {status['published']} published, "
+            f"height {status['height']}, log size {status['size']} ({status['published']} published), "
             f"epoch {status['epoch']}, rules version {status.get('rules', 1)}, view {status['view']}, "
             f"entries waiting: {status['spooled']}"
         ),
@@ -161,7 +161,7 @@ def _describe_disk(status: dict[str, Any]) -> list[str]:
     if free is None:
         return []
     if growth is None:
-        when = "for how long is not known: that takes a log of more than a day"
+        when = "no forecast until the log is a day old"
     elif full is None:
         when = "and the log did not grow in the last 24 hours"
     elif full - 1000 * time.time() > _FAR_MS:
@@ -178,12 +178,12 @@ def describe_peer(peer: dict[str, Any]) -> str:
     facts = [state] if peer["height"] is None else [state, f"height {peer['height']}"]
     facts += [_STANDINGS[peer["standing"]]] if peer.get("standing") in _STANDINGS else []
     if peer.get("link") is not None:
-        facts += [*([peer["software"]] if peer["software"] else []), f"link version {peer['link']}"]
+        facts += [*([peer["software"]] if peer["software"] else []), f"link v{peer['link']}"]
     if peer.get("rules") is not None:
         lowest, highest = peer["rules"]
-        facts.append(f"rules version {lowest}" if lowest == highest else f"rules versions {lowest} to {highest}")
+        facts.append(f"rules v{lowest}" if lowest == highest else f"rules v{lowest}-{highest}")
     return f"  {peer['name']} ({_describe_role(peer)}): {', '.join(facts)}"
 
 
 def _describe_role(member: dict[str, Any]) -> str:
-    return "no member" if member["role"] == "none" else f"{member['role']}, {member['jurisdiction']}"
+    return "not a member" if member["role"] == "none" else f"{member['role']}, {member['jurisdiction']}"

@@ -50,7 +50,7 @@ def archive(
         print_json({"archive": str(done.folder) if done.size else None, **sizes, **room})
         return
     print_lines(_describe_archive(done, data, below))
-    print_line(f"Next: start the node, by its service or with {format_command('node', 'run', node=config)}")
+    print_line(f"Next: start the node's service, or run {format_command('node', 'run', node=config)}")
 
 
 def _describe_archive(done: ArchiveResult, data: Path, below: int | None) -> list[str]:
@@ -59,7 +59,7 @@ def _describe_archive(done: ArchiveResult, data: Path, below: int | None) -> lis
         return [f"Nothing was moved: entries move in tiles of {TILE_WIDTH}, and {has}."]
     found = done.size // TILE_WIDTH - done.written
     lines = [
-        f"{done.folder} is the archive of the entries below {done.size}; {done.published} are published.",
+        f"{done.folder} now archives the entries below log index {done.size}, of {done.published} published.",
         f"  tiles  {done.written} written, {found} there already; all verified against the store's hashes",
     ]
     before = done.before
@@ -93,7 +93,7 @@ def restore(
     """Replace a lost store with a copy of the log. The copy is audited first, and nothing is overwritten."""
     from glasslog.policy import make_policy
     from glasslog_host.genesis import load_genesis
-    from glasslog_reader.files import load_policy
+    from glasslog_reader.trust_files import load_policy
     from glasslog_store.backup import stage_copy
 
     settings = load_config(config)
@@ -109,7 +109,7 @@ def restore(
         if error.code != "STORE-10":
             raise
         away = shlex.join(["mv", str(settings.data), f"{settings.data}.lost"])
-        step = f"keep it if the node starts with it; else move it away first: {away}"
+        step = f"keep the store if the node starts with it; otherwise move it away first: {away}"
         raise StoreError(error.code, error.fact, step) from error
     start = format_command("node", "run", node=config)
     watch = format_command("node", "recover", node=config)
@@ -117,14 +117,17 @@ def restore(
         counts = {"size": staged.size, "height": staged.height, "waiting": staged.waiting, "left_out": staged.left_out}
         print_json({"restored": str(settings.data), **counts})
         return
-    print_line(f"{settings.data}: {staged.size} leaves, up to height {staged.height}. The audit found the copy intact.")
+    print_line(
+        f"{settings.data}: restored log size {staged.size}, up to height {staged.height}. The copy passed the audit."
+    )
     if staged.waiting:
         print_line(
-            f"{staged.waiting} entries waited in it to be published. Those that became final since are entered twice."
+            f"{staged.waiting} unpublished entries were restored. Any that were finalized after the backup are logged "
+            "twice."
         )
     if staged.left_out:
-        print_line(f"{staged.left_out} entries that waited in it are left out.")
-    print_line("The node knows that this is a copy: it takes part again once other validators have answered it.")
+        print_line(f"{staged.left_out} unpublished entries in the backup were not restored.")
+    print_line("The node starts in recovery, and rejoins once other validators have answered it.")
     print_line(f"Next: {start}; then, in another terminal, {watch}")
 
 
@@ -147,7 +150,6 @@ def follow_copy(folder: Path, founders: Policy) -> Policy:
 
 
 def _audit(folder: Path, policy: Policy) -> Report:
-    from glasslog_cli.verify.audit import show_progress
     from glasslog_reader.auditing.auditor import open_auditor
     from glasslog_reader.sources import open_source
 
@@ -159,10 +161,10 @@ def _audit(folder: Path, policy: Policy) -> Report:
 def _require_intact(report: Report, copy: Path, policy: Path | None) -> None:
     if report.status:
         more = format_command("audit", log=copy, policy=policy)
-        step = f"take another copy, or start the node without one; {more} says more"
+        step = f"use another copy, or start the node without one; for details, run {more}"
         if report.outdated and policy is None:
             step = "pass the network's latest trust policy with --policy FILE: after a repair it cannot be derived"
-        raise OperatingError("STORE-11", f"{copy} is not put in place: {report.sentence.removesuffix('.')}", step)
+        raise OperatingError("STORE-11", f"{copy} was not restored: {report.sentence.removesuffix('.')}", step)
 
 
 def backup(
@@ -196,4 +198,4 @@ def backup(
                 f"Entries below log index {needed.size} are not in this backup: it reads them from {needed.folder}."
             )
         step = format_command("audit", log=target, policy=find_policy(config))
-        print_line(f"{target}: {size} leaves. Next: {step}")
+        print_line(f"{target}: log size {size}. Next: {step}")

@@ -9,10 +9,10 @@ from typing import Annotated, Any
 
 import typer
 
-from glasslog.gate.faults import format_query, read_waivers
+from glasslog.gate.check_findings import format_query, read_waivers
 from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog_cli.node.client import NodeClient, connect, locate
-from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption
+from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, OptionalConfig, TokenOption, UrlOption, Waivers
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.entry_preview import AS_IS_ENDING, describe_item, show_entry
 from glasslog_host.errors import RequestError, as_operating
@@ -21,7 +21,6 @@ from glasslog_host.text_files import in_utf8
 from glasslog_node.submission.batches import PresubmissionError, list_items, run_presubmission_check
 
 POLL_SECONDS = 30
-AS_IS_HELP = "Skip the pre-submission check for secrets and typos. The log is permanent."
 _SUFFIXES = {
     ".cbor": "application/cbor",
     ".cose": "application/cose",
@@ -51,18 +50,10 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         bool, typer.Option("--wait", help="Wait until the attestations are in a published checkpoint.")
     ] = False,
     json: JsonFlag = False,
-    as_is: Annotated[bool, typer.Option("--as-is", help=AS_IS_HELP)] = False,
-    waive: Annotated[
-        list[str] | None,
-        typer.Option(metavar="ID", help="Ignore one finding of the pre-submission check."),
-    ] = None,
-    show_public: Annotated[
-        bool,
-        typer.Option("--dry-run", "--show-public", help="Print exactly what would become public, and send nothing."),
-    ] = False,
-    author: Annotated[
-        str | None, typer.Option(envvar="GLASSLOG_AUTHOR", help="With --dry-run: your member name.")
-    ] = None,
+    as_is: AsIs = False,
+    waive: Waivers = None,
+    show_public: DryRun = False,
+    author: AuthorName = None,
 ) -> None:
     """Submit attestations (in-toto statements) to your node, from a file or a spool folder."""
     with as_operating():
@@ -73,7 +64,9 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         return
     if Path(file).is_dir():
         if key is not None:
-            raise RequestError("SUBMIT-11", "a spool's files have their own keys", status=0)
+            raise RequestError(
+                "SUBMIT-11", "--key cannot be used with a spool folder: each file has its own key", status=0
+            )
         address, token = locate(config, url, token_file)
         from glasslog_cli.publish.destination import submit_spool
 
@@ -92,11 +85,15 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     if json:
         print_json(answer)
         return
-    print_line(f"submission {submission}: {answer['count']} attestation(s) durably taken")
+    print_line(f"submission {submission}: {answer['count']} attestation(s) accepted")
     if wait:
-        runs = ", ".join(f"{run['index']} (x{run['count']})" for run in answer["runs"])
+        runs = ", ".join(_format_run(run["index"], run["count"]) for run in answer["runs"])
         print_line(f"published by the checkpoint of size {answer['checkpoint']}; log index {runs}")
         print_line(f"Next: {format_command('log', 'prove', f'{submission}/0', '-o', 'bundle', node=config or url)}")
+
+
+def _format_run(first: int, count: int) -> str:
+    return str(first) if count == 1 else f"{first} to {first + count - 1}"
 
 
 def _read(file: str) -> tuple[bytes, str]:
@@ -177,7 +174,7 @@ def _print_dry_run(items: Sequence[bytes], author: str | None, *, json: bool) ->
     for entry, summary in shown:
         print_line(entry)
         print_line(f"  {summary}")
-    print_error("nothing was sent" if shown else "nothing waits there")
+    print_error("nothing was sent" if shown else "the spool folder is empty")
 
 
 def wait_until_published(node: NodeClient, submission: str) -> dict[str, Any]:

@@ -15,9 +15,9 @@ from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.predicates.watermark import Beacon
 from glasslog.statement import decode_statement
 from glasslog.timestamps import format_timestamp
-from glasslog_cli.options import JsonFlag
+from glasslog_cli.options import DryRun, JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line
-from glasslog_cli.publish.destination import Destination, NodeAddress, ShowPublic, TokenFile, emit
+from glasslog_cli.publish.destination import Destination, NodeAddress, TokenFile, emit
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
@@ -29,7 +29,7 @@ from glasslog_lab.detection.watermark.randomness_beacon import (
     publish_hourly,
     submit_beacon,
 )
-from glasslog_reader.listing import CheckedLog, EntryFilter, list_entries
+from glasslog_reader.entry_listing import CheckedLog, EntryFilter, list_entries
 from glasslog_reader.sources import Upstream, open_source
 
 
@@ -68,7 +68,7 @@ def attest_beacon(
     ] = False,
     node: NodeAddress = None,
     token_file: TokenFile = None,
-    show_public: ShowPublic = False,
+    show_public: DryRun = False,
     as_json: JsonFlag = False,
 ) -> None:
     """Publish 32 fresh random bytes as a randomness beacon.

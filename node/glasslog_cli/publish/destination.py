@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Protocol
 import typer
 
 from glasslog_cli.option_groups import with_options
-from glasslog_cli.options import JsonFlag
+from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, Waivers
 from glasslog_cli.output import print_document, print_error, print_json, print_line, print_lines, print_text
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.contexts import PolicyUsed, resolve_node
@@ -28,7 +28,7 @@ from glasslog_lab.node_address import NodeAddress as Address
 from glasslog_lab.node_address import find_node, format_node_command
 
 if TYPE_CHECKING:
-    from glasslog.gate.faults import Waive
+    from glasslog.gate.check_findings import Waive
     from glasslog.rule_versions import Rules
     from glasslog.statement import Statement
     from glasslog_api.attest.attestation_lookup import LookupSources
@@ -39,9 +39,6 @@ PUBLISHABLE = ("hyperparameters", "environment", "seed")
 _SPOOL_PATIENCE_SECONDS = 60.0  # a spool may hold more than the node accepts at once
 EXIT_LEFT = 1
 
-ShowPublic = Annotated[
-    bool, typer.Option("--show-public", help="Print exactly what would become public, and send nothing.")
-]
 Output = Annotated[
     Path | None,
     typer.Option(
@@ -73,15 +70,6 @@ TokenFile = Annotated[
 Wait = Annotated[
     bool, typer.Option("--wait", help="With --node: wait until the attestations are in a published checkpoint.")
 ]
-AsIs = Annotated[
-    bool, typer.Option("--as-is", help="Skip the pre-submission check for secrets and typos. The log is permanent.")
-]
-Waivers = Annotated[
-    list[str] | None, typer.Option("--waive", metavar="ID", help="Ignore one finding of the pre-submission check.")
-]
-AuthorName = Annotated[
-    str | None, typer.Option("--author", envvar="GLASSLOG_AUTHOR", help="With --dry-run: your member name.")
-]
 
 
 def list_publishable(*more: str) -> str:
@@ -99,7 +87,7 @@ def publish_option(*more: str) -> Any:  # noqa: ANN401 - Typer's own type for op
 class Destination:
     """The destination of attestations. Without ``output``, ``spool`` and ``node`` they are only printed."""
 
-    show_public: ShowPublic = False
+    show_public: DryRun = False
     as_json: JsonFlag = False
     output: Output = None
     spool: SpoolFolder = None
@@ -185,7 +173,7 @@ def check_items(items: Sequence[bytes], to: Destination) -> None:
     Raises:
         OperatingError: GATE-nn.
     """
-    from glasslog.gate.check import GATE
+    from glasslog.gate.submission_check import GATE
 
     if not to.as_is:
         with as_operating():
@@ -193,7 +181,7 @@ def check_items(items: Sequence[bytes], to: Destination) -> None:
 
 
 def _read_waivers(to: Destination) -> frozenset[str]:
-    from glasslog.gate.faults import read_waivers
+    from glasslog.gate.check_findings import read_waivers
 
     with as_operating():
         return read_waivers(to.waive)

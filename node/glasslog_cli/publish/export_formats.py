@@ -12,7 +12,7 @@ import typer
 from glasslog.statement import Statement, to_json
 from glasslog_api.attest.attestation_lookup import FILE_BYTES_MAX, parse_statements, read_file
 from glasslog_cli.option_groups import with_headings
-from glasslog_cli.options import location_argument
+from glasslog_cli.options import OutputOrStdout, location_argument
 from glasslog_cli.output import print_document, print_error
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small, write_atomically
@@ -36,9 +36,7 @@ _FORMATS = "oms, dsse, slsa, croissant, cyclonedx, spdx or card"
 def export(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     form: Annotated[str, typer.Argument(metavar="FORMAT", help=f"{_FORMATS}.")],
     inputs: Annotated[list[str], location_argument("Attestation files or proof bundles; for oms, a model.")],
-    output: Annotated[
-        Path | None, typer.Option("--output", "-o", help="The output file. Default: standard output.")
-    ] = None,
+    output: OutputOrStdout = None,
     key: Annotated[list[Path] | None, typer.Option(help="An unencrypted private key to sign with (oms, dsse).")] = None,
     new_key: Annotated[
         Path | None, typer.Option(help="Create a P-256 key in this file and sign with it (oms, dsse).")

@@ -49,6 +49,19 @@ About = Annotated[
 ]
 Facts = Annotated[Path | None, typer.Option(help="Read fields from this TOML or JSON file.")]
 Template = Annotated[bool, typer.Option("--template", help="Print a commented template for --facts and exit.")]
+# The metavar and hint in help, for field types whose description in a template is too long or too technical.
+_FORMS = {
+    "text": ("TEXT", ""),
+    "a name": ("NAME", ""),
+    "a whole number": ("N", ""),
+    "a whole number as text": ("N", ""),
+    "a decimal number without exponent": ("DECIMAL", ""),
+    "a date (RFC 3339 full-date)": ("YYYY-MM-DD", ""),
+    "a time in UTC to the second (RFC 3339)": ("TIME", " (such as 2027-03-01T09:00:00Z)"),
+    "a resource: digest, uri or name": ("RESOURCE", " (a digest, URI or name)"),
+    "fields digest": ("DIGEST", ""),
+    "fields name, lei, jurisdiction, domain": ("NAME", ""),
+}
 
 
 def __getattr__(name: str) -> Callable[..., None]:
@@ -114,14 +127,15 @@ def _option(predicate: type[Predicate], member: RecordMember) -> Any:  # noqa: A
     name = "--" + member.field.replace("_", "-")
     several = isinstance(member.kind, ListKind)
     kind: ValueKind = member.kind.item if isinstance(member.kind, ListKind) else member.kind
-    what = "an attestation's file, id or log entry; a digest, URI or name"
-    what = what if (predicate, member.field) in REFERENCES else explain_kind(kind)[0]
     needed = " [required unless --about supplies it]" if can_be_inherited(predicate, member.field) else " [required]"
-    text = f"{member.doc} ({what})" + (needed if member.required else "")
+    needed = needed if member.required else ""
     if isinstance(kind, BoolKind):
-        return Annotated[bool | None, typer.Option(f"{name}/--no-{name[2:]}", help=text)]
-    metavar = "RESOURCE" if isinstance(kind, RecordKind) else "TEXT"
-    option = typer.Option(name, help=text, metavar=metavar)
+        return Annotated[bool | None, typer.Option(f"{name}/--no-{name[2:]}", help=member.doc + needed)]
+    form = explain_kind(kind)[0]
+    metavar, hint = _FORMS.get(form, ("RESOURCE" if isinstance(kind, RecordKind) else "TEXT", f" ({form})"))
+    if (predicate, member.field) in REFERENCES:
+        hint = " (an attestation's file, id or log entry; a digest, URI or name)"
+    option = typer.Option(name, help=member.doc + hint + needed, metavar=metavar)
     return Annotated[list[str] | None, option] if several else Annotated[str | None, option]
 
 

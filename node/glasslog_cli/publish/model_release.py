@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from glasslog_cli.option_groups import with_headings
-from glasslog_cli.options import JsonFlag, location_argument, location_option
+from glasslog_cli.options import AsIs, JsonFlag, TokenOption, Waivers, location_argument, location_option
 from glasslog_cli.output import print_error, print_json, print_lines, wrap
 from glasslog_host.contexts import resolve_policy
 from glasslog_host.errors import OperatingError, refuse
@@ -88,9 +88,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     main: Annotated[str | None, typer.Option(help="The weights file to use, if the folder has several models.")] = None,
     proof: Annotated[Path | None, typer.Option(help="Where to write the proof. Default: MODEL/glasslog.proof.")] = None,
     node: _NodeOption = None,
-    token_file: Annotated[
-        Path | None, typer.Option(help="The file with the node's token, if --node is an address.")
-    ] = None,
+    token_file: TokenOption = None,
     policy: Annotated[Path | None, typer.Option(help="A trust policy that the proof must satisfy.")] = None,
     log: Annotated[
         str | None, typer.Option(metavar="PATH|URL", help="Where to read the log. Default: your node.")
@@ -98,12 +96,8 @@ def command(  # noqa: PLR0913  one parameter for each option
     dry_run: Annotated[
         bool, typer.Option("--dry-run", help="Print everything that would become public, and send nothing.")
     ] = False,
-    as_is: Annotated[
-        bool, typer.Option("--as-is", help="Skip the pre-submission check for secrets and typos.")
-    ] = False,
-    waive: Annotated[
-        list[str] | None, typer.Option(metavar="ID", help="Ignore one finding of the pre-submission check.")
-    ] = None,
+    as_is: AsIs = False,
+    waive: Waivers = None,
     timeout: Annotated[
         float, typer.Option(min=1, help="Seconds to wait until the validators have published the attestations.")
     ] = 600.0,

@@ -14,15 +14,15 @@ import typer
 
 from glasslog.bundle.disclosure import check_openings, disclosure_statement
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, Bundle
-from glasslog.bundle.verifying import read_policy
+from glasslog.bundle.verifier import read_policy
 from glasslog.entry import SealedEntry, decode_leaf, read_prefix
 from glasslog.policy import POLICY_BYTES_MAX
 from glasslog.sealing import hidden_thresholds
 from glasslog.sealing.commitments import SEALED_ITEM, FieldOpening, StatementOpening, open_field
-from glasslog.sealing.envelope import ENVELOPE_BYTES_MAX, Reader, ReaderKey
+from glasslog.sealing.disclosure_encryption import ENVELOPE_BYTES_MAX, Reader, ReaderKey
 from glasslog.sealing.openings import encode_openings
 from glasslog.statement import JSON_BYTES_MAX, Statement, decode_statement, encode_statement, from_json, to_json
-from glasslog_cli.options import JsonFlag
+from glasslog_cli.options import AsIs, JsonFlag, Waivers
 from glasslog_cli.output import (
     print_document,
     print_error,
@@ -32,7 +32,7 @@ from glasslog_cli.output import (
     print_result,
     print_text,
 )
-from glasslog_cli.publish.destination import AsIs, Destination, Waivers, check_items, emit, with_destination
+from glasslog_cli.publish.destination import Destination, check_items, emit, with_destination
 from glasslog_host.contexts import describe_policy
 from glasslog_host.entry_preview import show_entry
 from glasslog_host.errors import OperatingError, as_operating

@@ -113,7 +113,7 @@ async def _watch(fleet: Fleet) -> None:
                     reported.add(node.name)
                     _report_exit(fleet, node, ended[node.name])
             await trio.sleep(REFRESH_SECONDS)
-    raise OperatingError("FLEET-01", "every node has ended", f"read {LOG_FILE} in the nodes' folders")
+    raise OperatingError("FLEET-01", "every node has exited", f"read {LOG_FILE} in the nodes' folders")
 
 
 def _report_exit(fleet: Fleet, node: TestnetNode, status: int) -> None:

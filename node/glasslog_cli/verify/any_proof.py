@@ -414,7 +414,13 @@ def _refuse_table(given: _ProofInput) -> None:
 def _refuse_unknown(given: _ProofInput) -> None:
     from glasslog.bundle.encoding import Bundle
 
-    Bundle.decode(given.data)  # raises an error that says what is wrong
+    try:
+        Bundle.decode(given.data)
+    except ProtocolError as error:
+        if error.code != "BUNDLE-01":
+            raise
+        step = "if it is a proof, download it again; `glasslog help verify` lists the supported kinds"
+        raise type(error)(error.code, f"{given.file} is not a known kind of proof ({error.fact})", step) from error
 
 
 def _parse_policy(given: _ProofInput) -> Policy:

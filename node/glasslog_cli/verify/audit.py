@@ -241,7 +241,7 @@ def _published(report: Report) -> str:
 
 def _certified(report: Report) -> str:
     if not report.certificates:
-        return "none here"
+        return "none in this copy"
     return f"{report.certificates} valid; they finalize the log up to size {report.certified}"
 
 

@@ -128,7 +128,7 @@ class Libp2pTransport(Transport):
     ) -> None:
         """Create the transport. ``seed`` is the network key's Ed25519 seed; ``members`` may include this node.
 
-        ``keep_retired`` is called with each old member key that is no longer accepted.
+        ``keep_retired`` is called in a thread, since it may block, with each old member key that is no longer accepted.
 
         Raises:
             OperatingError: NET-02, libp2p is missing or has the wrong version.
@@ -251,7 +251,7 @@ class Libp2pTransport(Transport):
         if peer is None:  # its key was retired during the handshake
             return
         if connection.peer_id == peer.peer_ids[0]:
-            self._retire(peer)
+            await self._retire(peer)
         try:
             with trio.fail_after(self._waits.hello):
                 stream, version = await connection.link_stream()
@@ -266,7 +266,7 @@ class Libp2pTransport(Transport):
         link = Link(stream, self._waits, self._send_event, hello)
         await self._run_session(peer, _Session(connection, stream, link, hello))
 
-    def _retire(self, peer: _Peer) -> None:
+    async def _retire(self, peer: _Peer) -> None:
         """Stop accepting a member's old network key, now that it has connected with its new one (Y13)."""
         from glasslog_node.network.noise import peer_id_of
 
@@ -274,7 +274,7 @@ class Libp2pTransport(Transport):
         if key is not None and self._by_id.get(former := peer_id_of(key)) is peer:
             del self._by_id[former]
             peer.peer_ids = tuple(peer_id for peer_id in peer.peer_ids if peer_id != former)
-            self._keep_retired(key)
+            await trio.to_thread.run_sync(self._keep_retired, key, abandon_on_cancel=True)
 
     async def _run_session(self, peer: _Peer, session: _Session) -> None:
         """Make a session the member's only one, unless the existing session wins, and run it until it ends."""

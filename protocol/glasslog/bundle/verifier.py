@@ -5,6 +5,7 @@ Version 2 also proves the entry's date (specs/log.md, L13; times.md, O4 and O5).
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Generator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -120,7 +121,9 @@ class Verified:
         if self.statement is None:
             return say("what.sealed" if self.kind is LeafKind.SEALED else "what.foreign", index=self.index)
         name = read_subjects(self.statement)[0].called
-        return say("what.statement", type=self.statement["predicateType"], name=name, index=self.index)
+        uri = self.statement["predicateType"]
+        own = re.fullmatch(r"urn:glasslog:predicate:([a-z-]+):v\d+", uri)
+        return say("what.statement", type=own[1] if own else uri, name=name, index=self.index)
 
 
 def name_finalizers(finalizers: Sequence[Finalizer]) -> str:

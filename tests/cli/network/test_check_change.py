@@ -74,13 +74,13 @@ def test_lab_with_old_software_is_named_and_holds_nothing_up() -> None:
     assert [*_warn_of_old_followers(change, seen_by("v0", {"lab": {}}))] == []
     here = seen_by("v0", {"lab": {"rules": [1, 1]}})
     (warning,) = _warn_of_old_followers(change, here)
-    assert "software of lab does not know version 2" in warning
+    assert "software of lab does not support rules version 2" in warning
     assert [*_find_old_rules(change, here)] == []
 
 
 @pytest.mark.parametrize(
     ("seen", "problem"),
-    [({"connected": False}, "v7 is new, and not linked"), ({"height": 3}, "v7 is new, and at height 3")],
+    [({"connected": False}, "v7 is new and not connected"), ({"height": 3}, "v7 is new and at height 3")],
 )
 def test_a_new_validator_has_to_follow_first(seen: dict[str, Any], problem: str) -> None:
     """Y3."""
@@ -94,4 +94,4 @@ def test_a_validator_with_old_software_holds_up_newer_rules() -> None:
     """Y3."""
     assert [*_find_old_rules(EMPTY, seen_by("v0", {}))] == []
     (problem,) = _find_old_rules(EMPTY, seen_by("v0", {"v2": {"rules": [1, 1]}}))
-    assert problem.startswith("the software of v2 does not know version 2")
+    assert problem.startswith("the software of v2 does not support rules version 2")

@@ -16,7 +16,7 @@ def test_each_member_is_shown_with_its_software_and_the_versions_that_it_speaks(
     lines = describe_status(status_value(status))
     assert "epoch 1, rules version 1, view 9" in lines[1]
     assert lines[-3:] == [
-        "  a (validator, DE): connected, height 7, glasslog 0.2, link version 2, rules versions 1 to 2",
-        "  b (validator, FR): connected, height 7, link version 1, rules version 1",
+        "  a (validator, DE): connected, height 7, glasslog 0.2, link v2, rules v1-2",
+        "  b (validator, FR): connected, height 7, link v1, rules v1",
         "  c (validator, JP): absent (refused)",
     ]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from dataclasses import replace
 from pathlib import Path
 
@@ -37,6 +38,32 @@ def test_link_by_the_present_key_takes_the_place_of_one_by_the_key_before() -> N
                 await next_event(present, PeerConnected, peer="a")
                 present.send(["a"], b"it is me")
                 assert (await next_event(a, MessageReceived)).data == b"it is me"
+
+    run(test)
+
+
+@pytest.mark.processes
+def test_retired_key_is_recorded_off_the_event_loop() -> None:
+    async def test() -> None:
+        town, old = Town("a", "b"), public_key_of("b before")
+        members, recorded = town.members(unknown=("b",)), list[tuple[bytes, int]]()
+        members["b"] = replace(members["b"], other_keys=(old,), former_key=old)
+
+        def record(key: bytes) -> None:
+            recorded.append((key, threading.get_ident()))
+
+        def make(name: str, port: int) -> Libp2pTransport:
+            listen = Endpoint("127.0.0.1", port)
+            return Libp2pTransport(
+                name, seed_of(name), listen, members, genesis_hash=GENESIS, waits=QUICK, keep_retired=record
+            )
+
+        a = make("a", town.ports["a"])
+        async with running(a, make("b", 0)):
+            await next_event(a, PeerConnected, peer="b")
+        [(key, thread)] = recorded
+        assert key == old
+        assert thread != threading.get_ident()
 
     run(test)
 

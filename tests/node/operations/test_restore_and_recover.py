@@ -52,7 +52,7 @@ async def test_validator_comes_back_from_another_ones_copy(testnet: testnets.Tes
         size = await publish(nodes[testnet.labs[0].name], 1)
         await reach(nodes.values(), size)
         backup_replica(nodes[helper.name].store, tmp_path / "copy")
-        assert "has its state" in say(HealthMonitor(nodes[victim.name]))
+        assert "has not lost its state" in say(HealthMonitor(nodes[victim.name]))
     with pytest.raises(OperatingError, match=rf"^STORE-10 .*mv {victim.config.data} {victim.config.data}\.lost"):
         restore(tmp_path / "copy", victim)
     shutil.rmtree(victim.config.data)
@@ -64,13 +64,13 @@ async def test_validator_comes_back_from_another_ones_copy(testnet: testnets.Tes
     async with running(testnet, [victim.name, helper.name], hub) as nodes:
         view = HealthMonitor(nodes[victim.name])
         with trio.fail_after(PATIENCE):
-            while "1 of 3 validators needed have answered" not in say(view):
+            while "1 of the 3 required validators have answered" not in say(view):
                 await trio.sleep(0.01)
         said = say(view)
         assert "restored from a backup" in said
         assert f"{helper.name} ({helper.jurisdiction}): answered" in said
         assert said.count(": absent (") == 2
-        assert "Next: start those that are absent" in said
+        assert "Next: start the absent validators" in said
         status = json.loads(json.dumps(status_value(view.status())))
         linked = status | {"peers": [peer | {"connected": True} for peer in status["peers"]]}
         assert describe_recovery(linked)[-1].startswith("Next: wait. ")
@@ -82,7 +82,7 @@ async def test_validator_comes_back_from_another_ones_copy(testnet: testnets.Tes
             nodes[victim.name].replica.peers.lost(other.name)
         async with running(testnet, [name for name in names if name not in nodes], hub):
             with trio.fail_after(PATIENCE):
-                while "has its state" not in say(view):
+                while "has not lost its state" not in say(view):
                     await trio.sleep(0.01)
             assert view.status().voting
 
@@ -96,7 +96,7 @@ async def test_copy_of_another_log_is_not_put_in_place(testnet: testnets.Testnet
             await reach(nodes.values(), size)
     victim = testnet.labs[0]
     shutil.rmtree(victim.config.data)
-    with pytest.raises(OperatingError, match=r"^STORE-11 .* is not put in place: .*[^.]\. Next: take another copy"):
+    with pytest.raises(OperatingError, match=r"^STORE-11 .* was not restored: .*[^.]\. Next: use another copy"):
         restore(other.validators[0].config.data, victim)
     assert not victim.config.data.exists()
     # A folder that was copied as it is holds that validator's own votes: none of them comes along.

@@ -58,13 +58,13 @@ async def upgrade(life: Life) -> None:
     for name in (BR, DE, FR):
         await install(name)
     await life.type(BR, f"{CHANGE} propose --rules 2 -o {file}")
-    await _check_versions(life, dict.fromkeys((DE, FR), "rules versions 1 to 2") | {JP: "rules version 1"})
-    await life.type_in_vain(BR, f"{CHANGE} check {file}", says=f"the software of {JP} does not know version 2")
+    await _check_versions(life, dict.fromkeys((DE, FR), "rules v1-2") | {JP: "rules v1"})
+    await life.type_in_vain(BR, f"{CHANGE} check {file}", says=f"the software of {JP} does not support rules version 2")
     await install(JP)
     await install(LAB)
-    await _check_versions(life, dict.fromkeys((DE, FR, JP, LAB), "rules versions 1 to 2") | {LATE_LAB: "version 1"})
-    await life.type(BR, f"{CHANGE} check {file}", says=f"The software of {LATE_LAB} does not know version 2")
-    await life.type_in_vain(BR, "node check --config config.toml", says="node move-governance-key")
+    await _check_versions(life, dict.fromkeys((DE, FR, JP, LAB), "rules v1-2") | {LATE_LAB: "rules v1"})
+    await life.type(BR, f"{CHANGE} check {file}", says=f"The software of {LATE_LAB} does not support rules version 2")
+    await life.type_in_vain(BR, "node check --config config.toml", says="node keys move-governance")
     for name in (BR, DE, FR):  # one institute leaves its key where the released software put it
         await life.type(name, f"node move-governance-key ../{name}.governance --config config.toml")
     nameless = f"submit {life.write_statement(LAB, named=False)} --config config.toml"
@@ -93,7 +93,7 @@ async def grow(life: Life) -> None:
     six = f"{CHANGE} propose --put ../{KE}.candidate --put ../{DE_2}.candidate"
     await life.type_in_vain(BR, f"{six} -o {file}", says="DE holds 2 of 6 validators and could halt the network")
     assert not (life.net / BR / file).exists()
-    await life.type(BR, f"{six} --put ../{CA}.candidate -o {file}", says="a quorum of 5, two faults tolerated")
+    await life.type(BR, f"{six} --put ../{CA}.candidate -o {file}", says="a quorum of 5, 2 faults tolerated")
     await carry_out(life, "three validators join", file)
 
 
@@ -115,7 +115,7 @@ async def rotate(life: Life) -> None:
     await life.type(FR, f"{CHANGE} propose --self {renewed} -o ../{FR}.candidate")
     await life.type(BR, f"{CHANGE} propose --put ../{FR}.candidate -o {file}", says=", ".join(keys))
     await carry_out(life, "all keys of a validator are renewed", file)
-    await life.type(FR, f"{CHANGE} status", says=f"Your governance key of epoch {life.epoch - 1} counts no more")
+    await life.type(FR, f"{CHANGE} status", says=f"Your governance key of epoch {life.epoch - 1} is no longer valid")
     old = [life.net / FR / path for path in (await life.ask(FR, f"{CHANGE} status"))["destroy"]]
     assert sorted(path.stem for path in old) == sorted(key for key in keys if key != "governance")
     for path in (*old, life.governance(FR) / "governance.key"):
@@ -189,10 +189,10 @@ async def come_back(life: Life) -> None:
 async def look_back(life: Life) -> None:
     """Somebody who has only the first day's policy and bundle verifies that, follows all changes, and audits a copy."""
     await life.type(life.auditor, "verify released.bundle --policy released.policy", says="VERIFIED")
-    await life.type(life.auditor, f"trust update released.policy {life.address(JP_2)} -o anew.policy")
-    assert (life.auditor / "anew.policy").read_bytes() == (life.auditor / "policy").read_bytes()
+    await life.type(life.auditor, f"trust update released.policy {life.address(JP_2)} -o updated.policy")
+    assert (life.auditor / "updated.policy").read_bytes() == (life.auditor / "policy").read_bytes()
     await life.type(LATE_LAB, f"backup {life.auditor}/copy --config config.toml")
-    await life.type(life.auditor, "audit copy --policy anew.policy --since released.bundle", says="INTACT")
+    await life.type(life.auditor, "audit copy --policy updated.policy --since released.bundle", says="INTACT")
 
 
 CHAPTERS: tuple[Callable[[Life], Awaitable[None]], ...] = (

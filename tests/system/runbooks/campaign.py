@@ -43,11 +43,11 @@ WITH_CLOCKS = ("away", "wrong-clock")
 SAID = {
     "away": "policy: the policy of epoch 2",
     "stolen-keys": "shred --remove /srv/glasslog/keys/network.key",
-    "two-disks": "Light clients will not follow by themselves",
-    "lost-disk": "The audit found the copy intact",
+    "two-disks": "Light clients cannot follow this transition",
+    "lost-disk": "The copy passed the audit",
     "machine-image": "TWIN-02 this node's key voted in view ",
     "twin": "TWIN-01 another process runs with this node's keys",
-    "upgrade": "no longer says that it votes by the clock rule",
+    "upgrade": "has withdrawn its declaration that it votes by the clock rule",
     "wrong-clock": "CLOCK-01 this machine's clock is ",
 }
 

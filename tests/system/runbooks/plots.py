@@ -30,7 +30,7 @@ from system.runbooks.runbook import read_script, read_steps
 from system.runbooks.stage import Cast, Stage
 
 DAYS_AWAY, ENTRIES_MEANWHILE = 30, 100_000
-TRY, MEND = "Try it", "Mend it"
+REHEARSE, RECOVER = "Rehearse", "Recover"
 
 Figures = Mapping[str, object]
 
@@ -69,14 +69,16 @@ async def lose_two_disks(stage: Stage, drill: Path) -> Figures:
     client = LightClient.open(reader / "seen", policy=reader / "policy")
     await trio.to_thread.run_sync(client.update, log)
     remains = [_keep_sight_of(machine) for machine in (first, last)]
-    await stage.follow(drill, TRY, cast)
+    await stage.follow(drill, REHEARSE, cast)
     stage.load.slow_down()
     held = [_read_checkpoint(reader / "checkpoint"), *map(_read_published, remains)]
 
     begun = time.monotonic()
-    await stage.follow(drill, MEND, cast)
+    await stage.follow(drill, RECOVER, cast)
     seconds = time.monotonic() - begun
-    assert "closes once a quorum" not in stage.transcript.read_text(), "`close --now` says that it waits for others"
+    assert "once a quorum has stopped" not in stage.transcript.read_text(), (
+        "`close --now` says that it waits for others"
+    )
 
     for node in stage.testnet.nodes:
         with Store.open(node.config.data, readonly=True) as store:
@@ -85,9 +87,9 @@ async def lose_two_disks(stage: Stage, drill: Path) -> Figures:
     assert (reader / "policy").read_bytes() != (reader / "policy.before").read_bytes()
     with pytest.raises(LightError, match=r"^LIGHT-(04|08) "):  # U5
         await trio.to_thread.run_sync(client.update, log)
-    anew = LightClient.open(reader / "anew", policy=reader / "policy", checkpoint=reader / "checkpoint")
-    await trio.to_thread.run_sync(anew.update, log)
-    return {"leaves published before the loss": max(held)[0], "seconds to mend it": round(seconds)}
+    fresh = LightClient.open(reader / "fresh", policy=reader / "policy", checkpoint=reader / "checkpoint")
+    await trio.to_thread.run_sync(fresh.update, log)
+    return {"leaves published before the loss": max(held)[0], "seconds to recover": round(seconds)}
 
 
 def _keep_sight_of(machine: Machine) -> Path:
@@ -118,7 +120,7 @@ async def steal_keys(stage: Stage, drill: Path) -> Figures:
     during, after = (_copy_node(robbed.node, stage.folder / name) for name in ("thief", "thief-again"))
     old = _read_keys(robbed.node)
     cast = _cast_theft(stage, stage.machines, robbed)
-    await stage.follow(drill, TRY, cast)
+    await stage.follow(drill, REHEARSE, cast)
     async with _running_beside(stage, during) as thieves:
 
         async def is_refused() -> bool:
@@ -126,7 +128,7 @@ async def steal_keys(stage: Stage, drill: Path) -> Figures:
 
         await until("the second process is refused as a twin", is_refused)
         begun = time.monotonic()
-        await stage.follow(drill, MEND, cast)
+        await stage.follow(drill, RECOVER, cast)
         seconds = time.monotonic() - begun
     assert "Multiselect" not in stage.transcript.read_text(), "`node check` lets a library talk"
     assert not old & _read_keys(robbed.node), "an old key lies on the node"
@@ -149,7 +151,7 @@ async def steal_keys(stage: Stage, drill: Path) -> Figures:
 
         await until("every member has turned the old keys away", is_turned_away)
     await robbed.start()
-    return {"seconds to mend it": round(seconds)}
+    return {"seconds to recover": round(seconds)}
 
 
 def _cast_theft(stage: Stage, institutes: list[Machine], robbed: Machine) -> Cast:
@@ -190,7 +192,7 @@ async def stay_away(stage: Stage, drill: Path) -> Figures:
     """All clocks began a month ago. The others' go on day by day; half way, one of them has its keys renewed."""
     away, *others = stage.machines
     witness, cast = others[0].node, {"": [away]}
-    await stage.follow(drill, TRY, cast)
+    await stage.follow(drill, REHEARSE, cast)
     left = await status_of(stage.fleet, witness)
     for day in range(1, DAYS_AWAY + 1):
         stage.load.speed_up()
@@ -211,7 +213,7 @@ async def stay_away(stage: Stage, drill: Path) -> Figures:
     assert (now["final_time_ms"] - left["final_time_ms"]) // (1000 * DAY) == DAYS_AWAY
     assert now["epoch"] == 2
 
-    start, *rest = read_steps(drill, MEND)
+    start, *rest = read_steps(drill, RECOVER)
     begun = time.monotonic()
     await stage.take(drill, start, cast)
     await stage.take(drill, rest[0], cast)
@@ -226,7 +228,7 @@ async def stay_away(stage: Stage, drill: Path) -> Figures:
 async def _renew_keys(stage: Stage, drill: Path, institutes: list[Machine]) -> None:
     """The change of that other drill, by three of four: from asking for new keys to applying it."""
     cast = _cast_theft(stage, institutes, institutes[-1])
-    for step in read_steps(drill, MEND):
+    for step in read_steps(drill, RECOVER):
         if "/srv/exchange" in step.commands:
             await stage.take(drill, step, cast)
 

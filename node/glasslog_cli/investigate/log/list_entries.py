@@ -23,6 +23,7 @@ from glasslog.detection.grading import recompute_grade
 from glasslog.policy import Evaluation
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding
+from glasslog.predicates.field_types import RECORDS, TENSORS
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.timestamps import day_of
 from glasslog_cli.log_options import LOG_HELP, PolicyOption
@@ -47,6 +48,7 @@ COUNT_COLUMNS = ("author", "what", "type", "count", "first_day", "last_day")
 _WORDS = {"dataset": "data set", "api-usage": "API usage", "evaluation-bar": "bar for an evaluation"}
 _TEXT_NAMES = {_WORDS["dataset"]: "dataset", _WORDS["evaluation-bar"]: "evaluation threshold"}
 """The names in text output, where they differ from the released ones in CSV and JSON."""
+_DIGEST_NAMES = {TENSORS: "tensors", RECORDS: "records"}
 _ROWS = 500  # CSV rows printed at once
 _FORMULA_STARTS = ("=", "+", "-", "@", "＝", "＋", "－", "＠", "'")  # noqa: RUF001 - spreadsheets take the wide ones too
 _DIGITS = 8  # hexadecimal digits of a digest in text output
@@ -414,7 +416,7 @@ def _describe_about(row: Row) -> str:
     words: list[str] = [] if row["subject"] is None else [str(row["subject"])]
     if row["digest"] is not None:
         name, _, digest = str(row["digest"]).partition(":")
-        words.append(f"{name}:{_shorten(digest)}")
+        words.append(f"{_DIGEST_NAMES.get(name, name)}:{_shorten(digest)}")
     more = int(row["subjects"] or 0) - 1
     words += [f"and {more} more"] if more > 0 else []
     graded = "" if row["grade"] in (None, "nothing") else f", {row['grade']}"

@@ -22,20 +22,25 @@ from glasslog_explorer.site import PAGE, POLICY
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.shell_commands import format_command, format_serve_command
-from glasslog_reader.files import load_policy
-from glasslog_reader.mirror.site import Site, SiteOptions
+from glasslog_reader.mirror.explorer_site import Site, SiteOptions
 from glasslog_reader.mirror.site_check import CheckedSite, check_site
 from glasslog_reader.mirror.sync import SyncResult, sync_mirror
 from glasslog_reader.sources import open_source
+from glasslog_reader.trust_files import load_policy
 
 _STATUSES = {"sound": 0, "broken": EXIT_BROKEN, "incomplete": EXIT_UNABLE, "unconfirmed": EXIT_UNCONFIRMED}
 _FAULTS_SHOWN = 20
 _NO_INDEX = f"none is needed below {SMALL:,} leaves"
 _EXPECTED_COPIES_HELP = "The list of copies that the explorer must name. Default: those that it names."
 _THREADS = 8  # for a URL, where latency dominates
-_POLICY_HELP = "The trust policy. Only checkpoints that its quorum cosigned are mirrored."
+_Folder = Annotated[Path, typer.Argument(metavar="DIR", help="The mirror's folder: new, or an existing one to update.")]
+_Policy = Annotated[
+    Path | None, typer.Option(help="The trust policy. Only checkpoints that its quorum cosigned are mirrored.")
+]
 _SITE_HELP = "Add the explorer, a web page that browses and verifies the mirror. Later runs keep it up to date."
 _COPIES_HELP = "A file of NAME ADDRESS lines: other copies that the explorer compares with. Implies --site."
+_Site = Annotated[bool, typer.Option("--site", help=_SITE_HELP)]
+_Copies = Annotated[Path | None, typer.Option(metavar="FILE", help=_COPIES_HELP)]
 
 
 def check(
@@ -125,13 +130,11 @@ def _describe_attesters(statements: Sequence[IndexAttestation]) -> Iterator[str]
 
 
 def export(
-    folder: Annotated[
-        Path, typer.Argument(metavar="DIR", help="The mirror's folder: new, or an existing mirror to update.")
-    ],
+    folder: _Folder,
     replica: Annotated[str, typer.Option("--from", metavar="REPLICA", help="A node's data folder or backup.")],
-    policy: Annotated[Path | None, typer.Option(help=_POLICY_HELP)] = None,
-    site: Annotated[bool, typer.Option("--site", help=_SITE_HELP)] = False,
-    copies: Annotated[Path | None, typer.Option(metavar="FILE", help=_COPIES_HELP)] = None,
+    policy: _Policy = None,
+    site: _Site = False,
+    copies: _Copies = None,
     json: JsonFlag = False,
 ) -> None:
     """Write a node's published log as static files, or add what is new since the last run."""
@@ -142,12 +145,10 @@ def sync(
     source: Annotated[
         str, typer.Argument(metavar="URL|PATH", help="The log: a node's or mirror's URL, or a mirror's folder.")
     ],
-    folder: Annotated[
-        Path, typer.Argument(metavar="DIR", help="The mirror's folder: new, or an existing mirror to update.")
-    ],
-    policy: Annotated[Path | None, typer.Option(help=_POLICY_HELP)] = None,
-    site: Annotated[bool, typer.Option("--site", help=_SITE_HELP)] = False,
-    copies: Annotated[Path | None, typer.Option(metavar="FILE", help=_COPIES_HELP)] = None,
+    folder: _Folder,
+    policy: _Policy = None,
+    site: _Site = False,
+    copies: _Copies = None,
     json: JsonFlag = False,
 ) -> None:
     """Update a mirror from a node or another mirror, verifying everything. Safe to repeat."""

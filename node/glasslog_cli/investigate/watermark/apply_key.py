@@ -8,14 +8,14 @@ from typing import Annotated
 
 import typer
 
-from glasslog_cli.options import JsonFlag, location_argument, location_option
+from glasslog_cli.options import ApiTokenFile, JsonFlag, location_argument, location_option
 from glasslog_cli.output import print_error, print_result
 from glasslog_host.errors import refuse
 from glasslog_host.files import write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_lab.datasets.options import ReaderNotes
 from glasslog_lab.detection.watermark.key_file import ServingKey
-from glasslog_lab.detection.watermark.plan import INPUTS
+from glasslog_lab.detection.watermark.measurement_plan import INPUTS
 
 EXIT_UNKNOWN = 3
 
@@ -105,15 +105,7 @@ def evaluate(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argumen
     name: Annotated[
         str | None, typer.Option(help="For an HTTP address: the model's name on that server. Default: its first model.")
     ] = None,
-    interface_token: Annotated[
-        Path | None,
-        typer.Option(
-            "--api-token-file",
-            "--interface-token",
-            metavar="FILE",
-            help="For an HTTP address: a file with the API token.",
-        ),
-    ] = None,
+    interface_token: ApiTokenFile = None,
     as_json: JsonFlag = False,
 ) -> None:
     """Measure the watermark's effect on output quality.
@@ -123,7 +115,7 @@ def evaluate(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argumen
     Exit status: 0 measured, 3 the watermark was not detected in the outputs, so nothing was saved.
     """
     from glasslog_lab.detection.watermark.api_client import read_token
-    from glasslog_lab.detection.watermark.quality import measure_quality, read_tasks
+    from glasslog_lab.detection.watermark.quality_evaluation import measure_quality, read_tasks
     from glasslog_lab.detection.watermark.quality_models import LoadedModel, ServedModel
 
     serving_key, notes = ServingKey.read(key), ReaderNotes()

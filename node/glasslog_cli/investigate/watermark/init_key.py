@@ -14,14 +14,14 @@ import typer
 from glasslog.detection.watermark.case_file import Announcement
 from glasslog.detection.watermark.multiple_testing import KEYS
 from glasslog.policy import Policy
-from glasslog.predicates.values import STATEMENT
+from glasslog.predicates.field_types import STATEMENT
 from glasslog.timestamps import format_timestamp
 from glasslog_cli.log_options import POLICY_HELP
 from glasslog_cli.node.client import find_policy
-from glasslog_cli.options import JsonFlag, location_option
+from glasslog_cli.options import JsonFlag, Waivers, location_option
 from glasslog_cli.output import print_error, print_result
 from glasslog_cli.publish.beacon import list_beacons, open_own_log
-from glasslog_cli.publish.destination import Destination, NodeAddress, TokenFile, Waivers, check_destination
+from glasslog_cli.publish.destination import Destination, NodeAddress, TokenFile, check_destination
 from glasslog_host.errors import refuse
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
@@ -29,12 +29,12 @@ from glasslog_host.text_files import quote
 from glasslog_lab.client import Client
 from glasslog_lab.detection.watermark.key_file import ServingKey, Use
 from glasslog_lab.detection.watermark.key_setup import KeyPurpose, KeySetup, wait_for_beacon
-from glasslog_lab.detection.watermark.plan import Plan, read_plan
+from glasslog_lab.detection.watermark.measurement_plan import Plan, read_plan
 from glasslog_lab.detection.watermark.plan_settings import find_given_model
 from glasslog_lab.detection.watermark.randomness_beacon import PERIOD_MS, BeaconSearch, find_first_beacon
 from glasslog_lab.sealing.vault import Vault
-from glasslog_reader.files import load_policy
-from glasslog_reader.listing import CheckedLog
+from glasslog_reader.entry_listing import CheckedLog
+from glasslog_reader.trust_files import load_policy
 
 _PlanOption = Annotated[
     Path,

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from glasslog_cli.options import location_argument, location_option
+from glasslog_cli.options import ApiTokenFile, location_argument, location_option
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
 from glasslog_host.errors import as_operating, refuse
@@ -26,12 +26,6 @@ if TYPE_CHECKING:
 _ID = re.compile("[0-9a-f]{64}")
 
 
-_InterfaceTokenOption = Annotated[
-    Path | None,
-    typer.Option(
-        "--api-token-file", "--interface-token", metavar="FILE", help="For an HTTP address: a file with the API token."
-    ),
-]
 _OfOption = Annotated[
     str | None,
     location_option(
@@ -82,7 +76,7 @@ def measure(  # noqa: PLR0913 - a command's options
     model: Annotated[
         str | None, typer.Option(metavar="NAME", help="For an HTTP address: the model's name on that server.")
     ] = None,
-    interface_token: _InterfaceTokenOption = None,
+    interface_token: ApiTokenFile = None,
     of: _OfOption = None,
     log: _LogOption = False,
     watermark_id: _WatermarkIdOption = None,
@@ -143,7 +137,7 @@ def _print_logging_step(table: Path, plan: Path, watermark_id: str, examiner: st
 def _read_table(path: Path) -> Table | None:
     """Return the measurement table in a file, or None if the path is not a table."""
     from glasslog.detection.watermark.score_table import TABLE_BYTES_MAX, TABLE_HEAD, Table
-    from glasslog_reader.files import about_file
+    from glasslog_reader.trust_files import about_file
 
     if not path.is_file():
         return None
@@ -177,7 +171,7 @@ def _measure(
 ) -> Table:
     from glasslog_lab.cache import Cache, find_cache_folder
     from glasslog_lab.detection.watermark.api_client import read_token
-    from glasslog_lab.detection.watermark.plan import read_plan
+    from glasslog_lab.detection.watermark.measurement_plan import read_plan
     from glasslog_lab.detection.watermark.suspect_measurement import SuspectMeasurement
 
     with show_steps() as steps:
@@ -199,7 +193,7 @@ def _measure(
 def _make_pending_finding(table: Table, data: bytes, name: str, watermark_id: str, examiner: str) -> Statement:
     """Return the pending finding that commits to a table before the secret is revealed."""
     from glasslog.detection.watermark.finding import make_pending
-    from glasslog.predicates.values import Organisation, Resource
+    from glasslog.predicates.field_types import Organisation, Resource
     from glasslog_host.installation import NAME, read_version
 
     program, by = Resource(name=f"{NAME} {read_version()}"), Organisation(name=examiner)
