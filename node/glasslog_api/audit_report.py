@@ -19,7 +19,7 @@ from glasslog_api.fork_detection import require_distinct
 from glasslog_api.model_digests import read_roots
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import cannot_write, read_small
+from glasslog_host.file_io import cannot_write, read_small
 from glasslog_reader.auditing.auditor import measure_software, open_auditor
 from glasslog_reader.reporting.report_bundle import (
     COPIES_MAX,

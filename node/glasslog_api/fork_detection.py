@@ -11,7 +11,7 @@ from pathlib import Path
 from glasslog.audit import Comparison
 from glasslog.audit.copy_comparison import collect_culprits, compare, find_earlier
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import cannot_write, write_atomically
+from glasslog_host.file_io import cannot_write, write_atomically
 from glasslog_reader.sources import open_side
 from glasslog_reader.trust_files import load_policy
 

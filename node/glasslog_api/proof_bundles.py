@@ -13,7 +13,7 @@ from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.bundle.verifier import verify_bundle
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import RequestError, refuse
-from glasslog_host.files import cannot_write, write_atomically
+from glasslog_host.file_io import cannot_write, write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_reader.sources import open_source
 from glasslog_reader.sources.entry_reader import SourceReader

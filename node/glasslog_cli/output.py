@@ -14,7 +14,7 @@ from typing import Literal, TextIO, TypeAlias, cast
 
 from glasslog.errors import MissingError, ProtocolError, UnconfirmedError
 from glasslog_host.errors import ForkedError, OperatingError
-from glasslog_host.files import describe_os_error
+from glasslog_host.file_io import describe_os_error
 from glasslog_host.installation import advise_import
 
 EXIT_BROKEN = 1  # a check failed

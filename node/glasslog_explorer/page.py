@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from glasslog.codec import is_name
 from glasslog_host.errors import refuse
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 from glasslog_host.text_files import TextError, decode_text, quote
 
 BUILT = Path(__file__).with_name("built") / "explorer.html"

@@ -33,7 +33,7 @@ from glasslog.search_index.shards import LARGE, SMALL, Range, cut_ranges, make_p
 from glasslog.statement import Statement
 from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog_host.errors import StoreError
-from glasslog_host.files import describe_os_error, sync_folder
+from glasslog_host.file_io import describe_os_error, sync_folder
 from glasslog_host.log_folder import LogFolder
 
 ReadBundle: TypeAlias = Callable[[int], Sequence[bytes]]

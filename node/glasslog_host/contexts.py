@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias, cast
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import cannot_write, hold_lock, make_private_folder, read_small, write_private
+from glasslog_host.file_io import cannot_write, hold_lock, make_private_folder, read_small, write_private
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
 from glasslog_host.text_files import TextError, parse_table, plain_lines, quote
 

@@ -23,9 +23,9 @@ from typing import TYPE_CHECKING
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.reconfiguration.messages import Approval, Stopped, approval_bytes
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import HAS_MODES, cannot_write, hold_lock, write_private
+from glasslog_host.file_io import HAS_MODES, cannot_write, hold_lock, write_private
 from glasslog_host.governance_key import Governance
-from glasslog_host.keys import Purpose, SecretKey, check_private_folder, read_private_file
+from glasslog_host.key_files import Purpose, SecretKey, check_private_folder, read_private_file
 from glasslog_host.member_candidates import find_key, read_owner, signing_key
 
 if TYPE_CHECKING:

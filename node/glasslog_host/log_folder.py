@@ -11,7 +11,7 @@ from glasslog.checkpoint import Checkpoint
 from glasslog.errors import ProtocolError
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog_host.errors import StoreError
-from glasslog_host.files import describe_os_error, hold_lock, sync_folder
+from glasslog_host.file_io import describe_os_error, hold_lock, sync_folder
 
 _LOCK = ".mirror.lock"
 _PARTIAL = ".partial"

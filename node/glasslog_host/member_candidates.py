@@ -21,7 +21,7 @@ from glasslog.membership import Membership
 from glasslog.reconfiguration.messages import Candidate, candidate_bytes
 from glasslog_host.errors import refuse
 from glasslog_host.governance_key import Governance
-from glasslog_host.keys import Purpose, SecretKey, create_key, decode_key, key_path, read_key, read_private_file
+from glasslog_host.key_files import Purpose, SecretKey, create_key, decode_key, key_path, read_key, read_private_file
 
 if TYPE_CHECKING:
     from glasslog_host.pkcs11_keys import TokenKey

@@ -31,8 +31,8 @@ from glasslog.errors import ProtocolError
 from glasslog.identity import verify_ed25519
 from glasslog.reconfiguration.bootstrap import Card, check_card, founding_bytes, list_founders
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import read_small
-from glasslog_host.genesis import GENESIS_FILE_BYTES_MAX, NetworkGenesis, parse_genesis
+from glasslog_host.file_io import read_small
+from glasslog_host.genesis_file import GENESIS_FILE_BYTES_MAX, NetworkGenesis, parse_genesis
 from glasslog_host.node_address import split_address
 from glasslog_host.text_files import plain_lines
 

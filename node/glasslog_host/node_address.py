@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, cast
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 from glasslog_host.text_files import TextError, parse_table
 
 UNIX_PREFIX = "unix:"

@@ -20,7 +20,7 @@ from nacl import bindings, pwhash
 from nacl.exceptions import CryptoError
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 from glasslog_host.text_files import plain_lines
 
 FILE_VARIABLE = "GLASSLOG_PASSPHRASE_FILE"

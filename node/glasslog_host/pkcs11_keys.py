@@ -32,7 +32,7 @@ from pkcs11.types import Token as Device
 
 from glasslog.identity import ED25519_KEY_BYTES, verify_ed25519
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.keys import create_keys_folder
+from glasslog_host.key_files import create_keys_folder
 from glasslog_host.passphrases import find_pin
 from glasslog_host.pkcs11_uri import OF_TOKEN, TokenUri
 

@@ -23,7 +23,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, TypeVar, TypeVarTuple
 
-from glasslog_host.executors import Task
+from glasslog_host.task_executors import Task
 
 _T = TypeVar("_T")
 _Arguments = TypeVarTuple("_Arguments")

@@ -7,7 +7,7 @@ from pathlib import Path
 from glasslog.consensus.reconfiguration_file import FILE_BYTES_MAX, ChangeFile
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import read_small, write_atomically
+from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.text_files import TextError, decode_text
 
 _TEXT_BYTES_MAX = 2 * FILE_BYTES_MAX

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias
 from urllib.parse import unquote
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import cannot_read, cannot_write, open_plain, write_atomically
+from glasslog_host.file_io import cannot_read, cannot_write, open_plain, write_atomically
 from glasslog_host.text_files import quote
 from glasslog_lab.file_names import escapes_folder
 

@@ -40,7 +40,7 @@ def format_node_command(*words: object, **options: object) -> str:
 
 
 def _read_token(path: Path) -> str:
-    from glasslog_host.keys import read_token
+    from glasslog_host.key_files import read_token
 
     try:
         return read_token(path)

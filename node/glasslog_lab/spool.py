@@ -36,7 +36,7 @@ from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog.statement import decode_statement, encode_statement, from_json
 from glasslog_host.entry_preview import AS_IS_ENDING
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import describe_os_error, open_plain, sync_folder, write_durably
+from glasslog_host.file_io import describe_os_error, open_plain, sync_folder, write_durably
 from glasslog_host.text_files import in_utf8
 
 ArtifactError = OperatingError  # the name in 0.1.0, which programs import from here

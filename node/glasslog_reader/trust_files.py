@@ -14,7 +14,7 @@ from glasslog.policy import POLICY_BYTES_MAX, Policy
 from glasslog.signed_note import Note
 from glasslog.tlog_proof import FIRST_LINE, PROOF_BYTES_MAX, TlogProof
 from glasslog_host.errors import OperatingError, StoreError
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 from glasslog_host.text_files import plain_lines
 
 

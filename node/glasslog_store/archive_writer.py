@@ -19,11 +19,12 @@ from glasslog.entry import Genesis, decode_leaf
 from glasslog.tiles import TILE_WIDTH, entries_path, split_entries
 from glasslog.timestamps import read_clock_declaration
 from glasslog_host.errors import StoreError
-from glasslog_host.files import cannot_write, sync_folder
+from glasslog_host.file_io import cannot_write, sync_folder
 from glasslog_host.log_folder import LogFolder
 from glasslog_store import schema
 from glasslog_store.archive_reader import Archive, match_tile
-from glasslog_store.environment import (
+from glasslog_store.ledger import CHUNK_BYTES, Ledger, find_final
+from glasslog_store.lmdb_environment import (
     ALL_NAMES,
     DATA_FILE,
     FULL_BYTES,
@@ -36,7 +37,6 @@ from glasslog_store.environment import (
     open_environment,
     store_errors,
 )
-from glasslog_store.ledger import CHUNK_BYTES, Ledger, find_final
 from glasslog_store.store import own_store
 
 _STAGING = ".archiving"

@@ -22,9 +22,11 @@ from glasslog.block import Ref
 from glasslog.consensus.wire import decode_proposal
 from glasslog.tiles import join_entries, split_entries
 from glasslog_host.errors import StoreError
-from glasslog_host.files import hold_lock, sync_folder
+from glasslog_host.file_io import hold_lock, sync_folder
 from glasslog_store import schema
-from glasslog_store.environment import (
+from glasslog_store.epoch_history import read_epochs
+from glasslog_store.ledger import CHUNK_BYTES, Ledger
+from glasslog_store.lmdb_environment import (
     DATA_FILE,
     Database,
     Environment,
@@ -34,8 +36,6 @@ from glasslog_store.environment import (
     store_errors,
     store_exists,
 )
-from glasslog_store.epochs import read_epochs
-from glasslog_store.ledger import CHUNK_BYTES, Ledger
 from glasslog_store.spool import read_counters, read_own_chain
 from glasslog_store.store import OWNER_FILE
 

@@ -40,8 +40,8 @@ from glasslog.timestamps import DateList, read_clock_declaration
 from glasslog_host.errors import StoreError
 from glasslog_store import schema
 from glasslog_store.archive_reader import Archive
-from glasslog_store.environment import Database, Environment, LedgerDatabases, ReadTxn
-from glasslog_store.epochs import find_ending, read_decision, read_epochs, read_handover
+from glasslog_store.epoch_history import find_ending, read_decision, read_epochs, read_handover
+from glasslog_store.lmdb_environment import Database, Environment, LedgerDatabases, ReadTxn
 
 CHUNK_BYTES = 4 << 20  # copied out in one read transaction: a few milliseconds
 _PLACES_MAX = 1_000  # block locations read per transaction

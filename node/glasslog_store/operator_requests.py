@@ -24,8 +24,8 @@ from glasslog.errors import ProtocolError
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog.reconfiguration.messages import Decision
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import cannot_write, read_small, sync_folder, write_private
-from glasslog_host.keys import read_private_file
+from glasslog_host.file_io import cannot_write, read_small, sync_folder, write_private
+from glasslog_host.key_files import read_private_file
 from glasslog_host.reconfiguration_file import load_change, write_change
 
 _TOKEN = re.compile(r"(\d{1,9}) ([0-9a-f]{64})")

@@ -8,7 +8,7 @@ from __future__ import annotations
 import logging
 from pathlib import Path
 
-from glasslog_host.files import sync_folder
+from glasslog_host.file_io import sync_folder
 
 log = logging.getLogger(__name__)
 

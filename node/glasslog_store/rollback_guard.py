@@ -12,7 +12,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from glasslog_host.errors import StoreError
-from glasslog_host.files import sync_folder, write_private
+from glasslog_host.file_io import sync_folder, write_private
 
 NEW_KEYS = bytes(32)
 """The placeholder genesis hash in the rollback guard of keys that have not joined a network."""

@@ -19,8 +19,8 @@ from glasslog.block import Ref
 from glasslog.entry import SIGNED_START, STATEMENT_START
 from glasslog.tiles import split_entries
 from glasslog_store import schema
-from glasslog_store.environment import Database, store_errors
 from glasslog_store.ledger import Ledger, Span
+from glasslog_store.lmdb_environment import Database, store_errors
 
 INDEX_SUFFIX = ".index"  # appended to the store's path to name the index folder
 _MAP_BYTES = 1 << 40

@@ -20,7 +20,7 @@ from glasslog.ledger import Tip
 from glasslog.tiles import join_entries, split_entries
 from glasslog_host.errors import RequestError
 from glasslog_store import schema
-from glasslog_store.environment import Databases, ReadTxn, WriteTxn
+from glasslog_store.lmdb_environment import Databases, ReadTxn, WriteTxn
 
 KEY_BYTES_MAX = 64
 

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.executors import open_cluster
 from glasslog_host.installation import advise_extra
+from glasslog_host.task_executors import open_cluster
 from glasslog_lab.datasets.measure import ExecutionOptions
 from glasslog_lab.progress import READING_BYTES
 

@@ -23,8 +23,8 @@ from glasslog.limits import HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX, VALIDATORS_MIN
 from glasslog.reconfiguration.bootstrap import Card, list_founders
 from glasslog.scitt.receipt_keys import format_keyring
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import cannot_write
-from glasslog_host.genesis import NetworkGenesis, load_genesis
+from glasslog_host.file_io import cannot_write
+from glasslog_host.genesis_file import NetworkGenesis, load_genesis
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.bootstrap import (

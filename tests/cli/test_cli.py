@@ -353,7 +353,7 @@ def test_status_of_a_node_that_is_down_says_how_to_start_it_or_that_its_disk_is_
     said = capsys.readouterr().err
     assert said.startswith("CLIENT-01 ")
     assert said.endswith(f": glasslog node run --node {config}\n")
-    monkeypatch.setattr("glasslog_store.environment.free_bytes", lambda _: 0)
+    monkeypatch.setattr("glasslog_store.lmdb_environment.free_bytes", lambda _: 0)
     assert run(["status", "--config", str(config)]) == EXIT_UNABLE
     assert capsys.readouterr().err.startswith("STORE-05 the disk of ")
 

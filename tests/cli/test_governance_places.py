@@ -23,8 +23,8 @@ from glasslog.identity import Ed25519Key
 from glasslog.reconfiguration.validation import check_approvals
 from glasslog_host import passphrases
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import hold_lock
-from glasslog_host.keys import KeyEncryption, Purpose, decode_key, is_encrypted, key_path, read_key, reencrypt_keys
+from glasslog_host.file_io import hold_lock
+from glasslog_host.key_files import KeyEncryption, Purpose, decode_key, is_encrypted, key_path, read_key, reencrypt_keys
 from glasslog_host.member_cards import read_bootstrap_files
 from glasslog_host.passphrases import KdfParams
 from glasslog_host.pkcs11_keys import Token

@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 
 from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
-from glasslog_host.keys import (
+from glasslog_host.key_files import (
     KeyEncryption,
     Purpose,
     SecretKey,

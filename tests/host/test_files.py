@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog_host import files
+from glasslog_host import file_io
 from glasslog_host.errors import OperatingError
 
 HOLDER = """
@@ -27,22 +27,22 @@ with files.hold_lock(Path(sys.argv[1]), wait=False):
 @pytest.mark.parametrize("way", ["flock", "sqlite"])
 def test_lock_is_one_processs_until_that_ends(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, way: str) -> None:
     if way == "sqlite":
-        monkeypatch.setattr(files, "_flock", None)
+        monkeypatch.setattr(file_io, "_flock", None)
     lock = tmp_path / "lock"
     command = [sys.executable, "-c", HOLDER, str(lock), way]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
         assert holder.stdout is not None
         assert holder.stdout.readline() == b"held\n"
-        with pytest.raises(BlockingIOError), files.hold_lock(lock, wait=False):
+        with pytest.raises(BlockingIOError), file_io.hold_lock(lock, wait=False):
             pass
         holder.kill()
-    with files.hold_lock(lock, wait=True):
+    with file_io.hold_lock(lock, wait=True):
         assert lock.stat().st_size == 0
 
 
 def test_lock_in_a_folder_that_is_not_there_is_no_held_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(files, "_flock", None)
-    with pytest.raises(OSError, match="unable to open") as raised, files.hold_lock(tmp_path / "none/lock", wait=True):
+    monkeypatch.setattr(file_io, "_flock", None)
+    with pytest.raises(OSError, match="unable to open") as raised, file_io.hold_lock(tmp_path / "none/lock", wait=True):
         pass
     assert not isinstance(raised.value, BlockingIOError)
 
@@ -54,8 +54,11 @@ def test_any_place_of_a_file_is_read_without_pread(tmp_path: Path, monkeypatch: 
     for name in ("pread", "preadv"):
         monkeypatch.delattr(os, name)
     into = bytearray(8)
-    assert files.read_at(descriptor, 3, 90) == bytes((90, 91, 92))
-    assert (files.read_into(descriptor, memoryview(into), 95), bytes(into)) == (5, bytes((95, 96, 97, 98, 99, 0, 0, 0)))
+    assert file_io.read_at(descriptor, 3, 90) == bytes((90, 91, 92))
+    assert (file_io.read_into(descriptor, memoryview(into), 95), bytes(into)) == (
+        5,
+        bytes((95, 96, 97, 98, 99, 0, 0, 0)),
+    )
     os.close(descriptor)
 
 
@@ -71,15 +74,15 @@ def test_a_private_file_is_its_owners_alone_and_never_written_over(
     if not has_links:
         monkeypatch.setattr(Path, "hardlink_to", refuse)
     path = tmp_path / "secret"
-    files.write_private(path, b"one")
+    file_io.write_private(path, b"one")
     assert path.stat().st_mode & 0o777 == 0o600
     for taken in (path, tmp_path / "link"):
         if taken != path:
             taken.symlink_to(tmp_path / "elsewhere")
         with pytest.raises(OperatingError, match=r"^FILE-10 "):
-            files.write_private(taken, b"two")
+            file_io.write_private(taken, b"two")
     assert path.read_bytes() == b"one"
-    files.write_private(path, b"two", replace=True)
+    file_io.write_private(path, b"two", replace=True)
     assert path.read_bytes() == b"two"
     assert sorted(one.name for one in tmp_path.iterdir()) == ["link", "secret"]
 
@@ -89,18 +92,18 @@ def test_a_pipe_is_not_waited_for_and_a_link_is_followed_only_where_it_may_be(tm
     (tmp_path / "file").write_bytes(b"x")
     (tmp_path / "link").symlink_to("file")
     with pytest.raises(OSError, match="not a file"):
-        files.open_plain(tmp_path / "pipe")
-    with files.open_plain(tmp_path / "link") as file:
-        assert (file.read(), files.is_private(file)) == (b"x", False)
+        file_io.open_plain(tmp_path / "pipe")
+    with file_io.open_plain(tmp_path / "link") as file:
+        assert (file.read(), file_io.is_private(file)) == (b"x", False)
     with pytest.raises(OSError, match="symbolic links"):
-        files.open_plain(tmp_path / "link", follow=False)
+        file_io.open_plain(tmp_path / "link", follow=False)
 
 
 def test_a_destroyed_file_is_overwritten_wherever_else_it_has_a_name(tmp_path: Path) -> None:
     (tmp_path / "secret").write_bytes(b"secret" * 1_000)
     (tmp_path / "other").hardlink_to(tmp_path / "secret")
-    assert files.destroy(tmp_path / "secret")
-    assert not files.destroy(tmp_path / "secret")
+    assert file_io.destroy(tmp_path / "secret")
+    assert not file_io.destroy(tmp_path / "secret")
     left = (tmp_path / "other").read_bytes()
     assert (len(left), b"secret" in left) == (6_000, False)
 
@@ -110,5 +113,5 @@ def test_file_that_root_writes_anew_keeps_its_owner(tmp_path: Path) -> None:
     path = tmp_path / "key"
     path.write_bytes(b"old")
     os.chown(path, 12_345, 12_346)
-    files.write_atomically(path, b"new", mode=0o600)
+    file_io.write_atomically(path, b"new", mode=0o600)
     assert (path.read_bytes(), path.stat().st_uid, path.stat().st_gid) == (b"new", 12_345, 12_346)

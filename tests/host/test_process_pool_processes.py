@@ -9,8 +9,8 @@ import time
 
 import pytest
 
-from glasslog_host.executors import in_order
 from glasslog_host.process_pool import open_process_pool
+from glasslog_host.task_executors import in_order
 
 
 def die_in_worker(parent: int) -> int:

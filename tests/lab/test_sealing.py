@@ -31,7 +31,7 @@ from glasslog.statement import Statement, decode_statement, from_json, to_json
 from glasslog_cli.publish import vault as cli
 from glasslog_host.entry_preview import show_entry
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import destroy, make_private_folder, write_private
+from glasslog_host.file_io import destroy, make_private_folder, write_private
 from glasslog_lab.sealing import envelopes, heartbeat
 from glasslog_lab.sealing.heartbeat import ClockState, Move, next_move, queue_item, tick
 from glasslog_lab.sealing.vault import Vault, name_item

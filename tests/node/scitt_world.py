@@ -20,8 +20,8 @@ from glasslog_node.api.private_routes import NodeServices
 from glasslog_node.api.request_validation import BodyLimits
 from glasslog_node.api.scitt_routes import RegistrationPolicy, scitt_read_routes, scitt_write_routes
 from glasslog_node.operations.telemetry import Metrics
-from glasslog_node.scitt.relay import RelayedService, relay_to
-from glasslog_node.scitt.service import SigningService, TransparencyService
+from glasslog_node.scitt.receipt_relay import RelayedService, relay_to
+from glasslog_node.scitt.receipt_service import SigningService, TransparencyService
 from glasslog_store.published_log import PublishedLog
 from glasslog_store.search_index import SearchIndex
 from node.api_world import TOKEN, StillNode, bound

@@ -14,12 +14,12 @@ from glasslog.light.epoch_transitions import EpochTransitionProof
 from glasslog.reconfiguration.messages import Approval, Stopped, approval_bytes
 from glasslog_host.errors import OperatingError
 from glasslog_host.governance_approval import find_governance_key
-from glasslog_host.keys import Purpose, key_path
+from glasslog_host.key_files import Purpose, key_path
 from glasslog_host.member_candidates import MEMBER_KEYS, MemberRequest, create_candidate, signing_key
-from glasslog_node import node as node_module
-from glasslog_node.node import timing_of
+from glasslog_node import startup as node_module
 from glasslog_node.operations.reconfiguration import ReconfigurationService, decide_change
 from glasslog_node.runtime import Runtime
+from glasslog_node.startup import timing_of
 from glasslog_node.submission.batches import read_json_batch
 from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.published_log import PublishedLog

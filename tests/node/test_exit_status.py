@@ -13,7 +13,7 @@ import pytest
 import structlog
 
 from glasslog.errors import DecodeError
-from glasslog_cli.node.lifecycle import log_fatal_error
+from glasslog_cli.node.run_and_check import log_fatal_error
 from glasslog_cli.output import EXIT_AGAIN, EXIT_BROKEN, EXIT_BUG, EXIT_UNABLE
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_node.operations.telemetry import configure_logging

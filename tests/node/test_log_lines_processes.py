@@ -14,7 +14,7 @@ import trio
 from glasslog.checkpoint import Checkpoint
 from glasslog.policy import Policy
 from glasslog.signed_note import Note
-from glasslog_host.keys import read_token
+from glasslog_host.key_files import read_token
 from glasslog_trials import testnet as testnets
 from glasslog_trials.bench.synthetic_log import StatementMaker
 from glasslog_trials.testnet_runner import open_client

@@ -19,7 +19,7 @@ from glasslog_cli.node import receipt
 from glasslog_host.errors import RequestError
 from glasslog_node.api.app import public_app
 from glasslog_node.api.scitt_routes import scitt_read_routes
-from glasslog_node.scitt.service import SigningService, submission_key
+from glasslog_node.scitt.receipt_service import SigningService, submission_key
 from glasslog_node.submission.batches import read_cose_batch
 from glasslog_store.ledger import Ledger
 from glasslog_store.published_log import PublishedLog

@@ -33,11 +33,11 @@ from glasslog.cose import sign1
 from glasslog.ledger import Tip
 from glasslog_host.errors import StoreError
 from glasslog_node.network.transport import Lane, MessageReceived, TransportEvent
-from glasslog_node.node import assemble
 from glasslog_node.operations.health import HealthMonitor
 from glasslog_node.operations.telemetry import Metrics
 from glasslog_node.outbox import Outbox
 from glasslog_node.runtime import Runtime, take_waiting
+from glasslog_node.startup import assemble
 from glasslog_node.submission.batches import read_cose_batch, read_json_batch
 from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.spool import AdoptTip, Stage

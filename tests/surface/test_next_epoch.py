@@ -17,7 +17,7 @@ from glasslog.ledger import LedgerState
 from glasslog.membership import read_genesis
 from glasslog.merkle import hash_leaves
 from glasslog.tiles import Edge, split_entries
-from glasslog_host.keys import Purpose, key_path, read_key
+from glasslog_host.key_files import Purpose, key_path, read_key
 from glasslog_reader.light import LightClient
 from glasslog_reader.sources import open_source
 from support.audit_ledger import Keys, World, make_keys, write_tiles_folder

@@ -18,9 +18,9 @@ from glasslog.errors import AdmissionError, DecodeError, ProtocolError
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
 from glasslog.policy import Policy
 from glasslog_host.errors import OperatingError
-from glasslog_host.genesis import NetworkGenesis, found_network, load_genesis, parse_genesis, print_genesis
-from glasslog_host.keys import Purpose, decode_token, read_key, read_private_file
-from glasslog_node.node import make_transport, validator_keys
+from glasslog_host.genesis_file import NetworkGenesis, found_network, load_genesis, parse_genesis, print_genesis
+from glasslog_host.key_files import Purpose, decode_token, read_key, read_private_file
+from glasslog_node.startup import make_transport, validator_keys
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from glasslog_trials.testnet import JURISDICTIONS, load_testnet, new_testnet

@@ -17,7 +17,7 @@ from glasslog.errors import DecodeError, ProtocolError
 from glasslog.statement import Statement, decode_statement, from_json
 from glasslog_api.arguments import OnNote, OnProgress, StrPath, ignore_note, optional_path
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 from glasslog_host.text_files import in_utf8
 
 _ID = re.compile("[0-9a-fA-F]{64}")

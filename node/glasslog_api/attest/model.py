@@ -29,7 +29,7 @@ from glasslog_api.attest.model_origin import ModelOrigin, OriginRequest, check_r
 from glasslog_api.attest.submission import Attestation, Submitter
 from glasslog_api.model_digests import report_reading
 from glasslog_host.errors import refuse
-from glasslog_host.files import write_atomically
+from glasslog_host.file_io import write_atomically
 from glasslog_host.text_files import quote
 from glasslog_lab.cache import Cache, find_cache_folder
 from glasslog_lab.file_listing import reduced_gc

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, cast
 from glasslog.predicates.field_types import HEAD, TENSORS, Commitment, Resource
 from glasslog.predicates.model import Derivation, Operation, RecordedState
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import write_atomically
+from glasslog_host.file_io import write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab.locations import Location, as_location

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from glasslog_api.arguments import OnNote
 from glasslog_api.attest.attestation_lookup import read_file
 from glasslog_host.errors import as_operating
-from glasslog_host.files import cannot_read, read_small
+from glasslog_host.file_io import cannot_read, read_small
 
 if TYPE_CHECKING:
     from glasslog.detection.overlap.overlap_inputs import CaseAttestation, OverlapCase

@@ -44,7 +44,7 @@ from glasslog_api.verify.model_files import cite_main
 from glasslog_api.verify.requirements import split_name
 from glasslog_host.contexts import Setting, resolve_node, resolve_policy, resolve_token_file
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.files import write_atomically
+from glasslog_host.file_io import write_atomically
 from glasslog_host.text_files import quote
 from glasslog_lab.client import Client
 from glasslog_lab.locations import Location, is_metadata, resolve

@@ -36,7 +36,7 @@ from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, VerifiedModel
 from glasslog_host.contexts import Setting, describe_policy, find_selected, resolve_explicit, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 from glasslog_host.text_files import quote
 from glasslog_lab.locations import Location, resolve
 from glasslog_reader.searching.query import Entry

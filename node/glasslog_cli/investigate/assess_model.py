@@ -21,8 +21,7 @@ from glasslog.sentences import format_log_indices, say
 from glasslog.timestamps import DateOf
 from glasslog_api.assess_model import AssessDetails, assess
 from glasslog_api.proof_bundles import Proof, describe_proofs
-from glasslog_cli.log_options import LogOption, PolicyOption, Publisher
-from glasslog_cli.options import JsonFlag, location_argument
+from glasslog_cli.options import JsonFlag, LogOption, PolicyOption, Publisher, location_argument
 from glasslog_cli.output import print_json, print_lines
 from glasslog_cli.verdicts import describe_claims
 from glasslog_cli.verify.audit import describe_answers, describe_judgement, show_audit_progress

@@ -24,14 +24,13 @@ from glasslog.predicates.field_types import RECORDS, Organisation
 from glasslog.predicates.schema import dump_record
 from glasslog.records import Blinding, Inclusion, encode_proof
 from glasslog_api.attest.overlap_case import list_files, read_case
-from glasslog_cli.log_options import CaseFolder, CasePolicy
-from glasslog_cli.options import JsonFlag, location_argument, location_option
+from glasslog_cli.options import CaseFolder, CasePolicy, JsonFlag, location_argument, location_option
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.dataset_options import DataOptions, Secret, with_data_options
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.files import read_small, write_atomically, write_private
+from glasslog_host.file_io import read_small, write_atomically, write_private
 from glasslog_host.shell_commands import format_command
 from glasslog_lab.datasets.measure import open_blinding
 from glasslog_lab.datasets.options import READING

@@ -10,14 +10,13 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from glasslog_api.model_digests import read_model
-from glasslog_cli.log_options import LogOption, PolicyOption
-from glasslog_cli.options import location_argument, location_option
+from glasslog_cli.options import LogOption, PolicyOption, location_argument, location_option
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
 from glasslog_cli.publish.model_weights import FollowLinks, Main
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 from glasslog_host.installation import advise_extra
 from glasslog_lab.locations import as_location
 from glasslog_lab.progress import show_reading

@@ -16,13 +16,12 @@ from glasslog.report.summary import show_claims
 from glasslog_api.assess_model import read_claims
 from glasslog_api.model_digests import read_roots
 from glasslog_cli.investigate.assess_model import describe_lineage
-from glasslog_cli.log_options import LogOption, PolicyOption, Publisher
-from glasslog_cli.options import OutputOrStdout, location_argument
+from glasslog_cli.options import LogOption, OutputOrStdout, PolicyOption, Publisher, location_argument
 from glasslog_cli.output import print_document, print_error, print_text, printable
 from glasslog_cli.verdicts import describe_claims
 from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
-from glasslog_host.files import write_atomically
+from glasslog_host.file_io import write_atomically
 from glasslog_reader.auditing.auditor import open_auditor, select_publisher
 
 

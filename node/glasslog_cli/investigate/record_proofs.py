@@ -33,7 +33,7 @@ from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line
 from glasslog_cli.publish.dataset_options import Secret
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import read_small, write_atomically
+from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8
 from glasslog_lab.datasets.canonical_json import JsonError

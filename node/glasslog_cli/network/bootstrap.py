@@ -16,8 +16,8 @@ from glasslog.reconfiguration.bootstrap import list_founders
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_lines, print_result
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.files import write_atomically
-from glasslog_host.genesis import NetworkGenesis, print_genesis
+from glasslog_host.file_io import write_atomically
+from glasslog_host.genesis_file import NetworkGenesis, print_genesis
 from glasslog_host.governance_key import describe_token_key, open_governance
 from glasslog_host.member_cards import BootstrapFiles, print_card, print_signature, read_bootstrap_files
 from glasslog_host.pkcs11_uri import is_uri

@@ -20,7 +20,7 @@ from glasslog_cli.node.client import NodeClient, connect
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_result
 from glasslog_host.errors import RequestError, as_operating, refuse
-from glasslog_host.files import is_held
+from glasslog_host.file_io import is_held
 from glasslog_host.reconfiguration_file import load_change, write_change
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config

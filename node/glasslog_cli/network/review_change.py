@@ -21,7 +21,7 @@ from glasslog.reconfiguration.validation import list_new_keys, list_next_members
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.files import write_atomically
+from glasslog_host.file_io import write_atomically
 from glasslog_host.governance_approval import approve_change, find_governance_key
 from glasslog_host.governance_key import open_governance
 from glasslog_host.member_candidates import MEMBER_KEYS

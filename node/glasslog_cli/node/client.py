@@ -111,7 +111,7 @@ def locate(
         url, token_file = node.url, node.token_file if write else None
     if token_file is None:
         return url or "", None
-    from glasslog_host.keys import read_token  # lazy: commands that only read need no libsodium
+    from glasslog_host.key_files import read_token  # lazy: commands that only read need no libsodium
 
     return url or "", read_token(token_file)
 

@@ -12,13 +12,12 @@ from glasslog.audit.listeners import AuditedBlock
 from glasslog.policy import Policy
 from glasslog.scitt.receipt_keys import TYPES, declare, format_keyring, read_attestation, read_receipt_keys
 from glasslog.statement import Statement, encode_statement
-from glasslog_cli.log_options import LOG_HELP
 from glasslog_cli.node.client import connect
-from glasslog_cli.options import ConfigOption, JsonFlag
+from glasslog_cli.options import LOG_HELP, ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_text
 from glasslog_host.errors import OperatingError, RequestError, refuse
-from glasslog_host.files import write_atomically
-from glasslog_host.keys import KeyEncryption, Purpose, check_private_folder, reencrypt_keys
+from glasslog_host.file_io import write_atomically
+from glasslog_host.key_files import KeyEncryption, Purpose, check_private_folder, reencrypt_keys
 from glasslog_host.passphrases import FILE_VARIABLE, ask_new_passphrase, read_passphrase
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
@@ -67,7 +66,7 @@ def manage_receipt_key(
 
 
 def _declare(path: Path, settings: NodeConfig, signers: list[ReceiptSigner]) -> None:
-    from glasslog_host.genesis import load_genesis
+    from glasslog_host.genesis_file import load_genesis
 
     origin = load_genesis(settings.genesis).genesis.origin
     with connect(path, None, None, write=True) as node:

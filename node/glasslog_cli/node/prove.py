@@ -20,7 +20,7 @@ from glasslog_cli.node.client import connect, find_policy
 from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption
 from glasslog_cli.output import print_json, print_line
 from glasslog_host.errors import RequestError
-from glasslog_host.files import read_small, write_atomically
+from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.shell_commands import format_command
 
 _UNSIGNED = "It shows that a quorum logged the entry, but not that the author signed it"

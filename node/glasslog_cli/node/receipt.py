@@ -23,7 +23,7 @@ from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_cli.verify.scitt_receipts import Trust, describe
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, RequestError
-from glasslog_host.files import read_small, write_atomically
+from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.shell_commands import format_command
 
 ANSWER_SECONDS = 10.0

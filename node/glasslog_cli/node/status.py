@@ -120,7 +120,7 @@ def command(
     except RequestError as error:
         if config is not None and error.code == "CLIENT-01":
             from glasslog_node.config import load_config
-            from glasslog_store.environment import check_room
+            from glasslog_store.lmdb_environment import check_room
 
             check_room(load_config(config).data)  # a full disk is a likely reason why the node is down
         raise

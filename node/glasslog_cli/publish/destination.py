@@ -22,7 +22,7 @@ from glasslog_cli.output import print_document, print_error, print_json, print_l
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.contexts import PolicyUsed, resolve_node
 from glasslog_host.errors import OperatingError, as_operating
-from glasslog_host.files import write_atomically
+from glasslog_host.file_io import write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_lab.node_address import NodeAddress as Address
 from glasslog_lab.node_address import find_node, format_node_command

@@ -15,7 +15,7 @@ from glasslog_cli.option_groups import with_headings
 from glasslog_cli.options import OutputOrStdout, location_argument
 from glasslog_cli.output import print_document, print_error
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import read_small, write_atomically
+from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.text_files import on_one_line
 
 if TYPE_CHECKING:

@@ -23,7 +23,7 @@ from glasslog.predicates.watermark import Random
 from glasslog.statement import JSON_BYTES_MAX, STATEMENT_TYPE, Statement, from_json
 from glasslog_api.attest.references import parse_resource
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 from glasslog_host.text_files import TextError, parse_table
 from glasslog_lab.locations import is_url, mask_credentials, resolve
 

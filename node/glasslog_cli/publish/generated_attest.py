@@ -30,8 +30,7 @@ from glasslog.predicates.schema import (
 )
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.attest.references import References, can_be_inherited
-from glasslog_cli.log_options import LookedUpIn, TrustedIn
-from glasslog_cli.options import location_option
+from glasslog_cli.options import LookedUpIn, TrustedIn, location_option
 from glasslog_cli.output import print_document, print_error
 from glasslog_cli.publish.destination import Destination, emit, with_destination
 from glasslog_cli.publish.facts_file import build_statement, explain_kind, format_template, read_facts, read_subjects

@@ -15,7 +15,7 @@ from glasslog_cli.options import location_option
 from glasslog_cli.output import print_error
 from glasslog_cli.publish.destination import Destination, emit, find_rules, publish_option, with_destination
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import cannot_write, write_atomically
+from glasslog_host.file_io import cannot_write, write_atomically
 from glasslog_host.text_files import on_one_line
 from glasslog_lab.formats.import_result import Imported
 

@@ -10,13 +10,12 @@ from typing import TYPE_CHECKING, Annotated, Any, cast
 
 import typer
 
-from glasslog_cli.log_options import LookedUpIn, TrustedIn
 from glasslog_cli.option_groups import with_headings
-from glasslog_cli.options import JsonFlag, location_argument, location_option
+from glasslog_cli.options import JsonFlag, LookedUpIn, TrustedIn, location_argument, location_option
 from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import read_small, write_atomically
+from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab.locations import Location, as_location, is_url

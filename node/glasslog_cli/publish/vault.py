@@ -36,7 +36,7 @@ from glasslog_cli.publish.destination import Destination, check_items, emit, wit
 from glasslog_host.contexts import describe_policy
 from glasslog_host.entry_preview import show_entry
 from glasslog_host.errors import OperatingError, as_operating
-from glasslog_host.files import make_private_folder, read_small, write_private
+from glasslog_host.file_io import make_private_folder, read_small, write_private
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8, plain_lines
 from glasslog_lab.node_address import format_node_command

@@ -15,8 +15,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from glasslog.sentences import format_log_indices, say
-from glasslog_cli.log_options import Against, EvidenceOut, PolicyOption
-from glasslog_cli.options import JsonFlag
+from glasslog_cli.options import Against, EvidenceOut, JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_UNABLE, print_error, print_json
 from glasslog_cli.verdicts import name_state, print_with_verdict
 from glasslog_host.errors import OperatingError, refuse

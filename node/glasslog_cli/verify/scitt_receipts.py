@@ -13,7 +13,7 @@ from glasslog.policy import Bft, Policy
 from glasslog.scitt.receipt import Signers, count_signers
 from glasslog.scitt.receipt_keys import KEYRING_BYTES_MAX, ReceiptKey, parse_keyring
 from glasslog.scitt.transparent_statement import CWT_CLAIMS, ISS, SUB, TransparentStatement
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 from glasslog_host.shell_commands import format_command
 from glasslog_reader.trust_files import about_file, read_policy_file
 

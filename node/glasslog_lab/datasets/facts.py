@@ -17,7 +17,7 @@ from glasslog.errors import DecodeError
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.schema import list_members, list_unknown
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 from glasslog_host.text_files import TextError, parse_table, quote
 from glasslog_lab.datasets.croissant import Croissant
 

@@ -24,7 +24,7 @@ from blake3 import blake3
 
 from glasslog.records import SECRET_BYTES, Blinding
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import HAS_MODES, read_small, write_atomically
+from glasslog_host.file_io import HAS_MODES, read_small, write_atomically
 from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab.cache import Cache, flush_writes, is_reusable
 from glasslog_lab.datasets.chunks import DigestOptions, Job, digest_job

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from glasslog.rule_versions import FIRST, Rules
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 from glasslog_host.text_files import in_utf8
 from glasslog_lab.formats import mlflow, wandb
 from glasslog_lab.formats.croissant import import_croissant

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO, NamedTuple, Protocol, TypeVar, cast
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import cannot_read, open_plain
+from glasslog_host.file_io import cannot_read, open_plain
 from glasslog_lab.file_listing import Place, find_size
 from glasslog_lab.file_names import UnicodeNames, locate
 from glasslog_lab.formats.import_result import DatasetFacts, Digests, FileFact, Imported, ModelFacts

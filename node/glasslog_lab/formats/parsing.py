@@ -21,7 +21,7 @@ from pathlib import Path, PurePosixPath
 from typing import TypeAlias
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 from glasslog_host.text_files import in_utf8
 from glasslog_lab.file_names import escapes_folder, is_name
 from glasslog_lab.locations import list_link_targets

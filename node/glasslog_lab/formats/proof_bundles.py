@@ -12,7 +12,7 @@ from glasslog.policy import POLICY_BYTES_MAX, Policy
 from glasslog.statement import Statement
 from glasslog.timestamps import day_of
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 from glasslog_host.text_files import plain_lines
 
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import read_small, write_durably
+from glasslog_host.file_io import read_small, write_durably
 from glasslog_lab.recorder.journal import read_start
 
 FORMAT = "glasslog/run-inputs/v1"

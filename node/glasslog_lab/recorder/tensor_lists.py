@@ -16,7 +16,7 @@ from glasslog.custody import Record
 from glasslog.errors import DecodeError
 from glasslog.tensors import LIST_BYTES_MAX, Tensor, content_root, decode_list, encode_list
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import read_small, write_durably
+from glasslog_host.file_io import read_small, write_durably
 from glasslog_lab.recorder.journal import read_journal
 
 LABEL = "glasslog/run-state/v1"

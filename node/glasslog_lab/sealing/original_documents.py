@@ -20,7 +20,7 @@ from typing import NoReturn
 
 from glasslog.predicates.field_types import Resource
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import PLAIN, cannot_read, cannot_write, destroy, open_plain, sync_folder
+from glasslog_host.file_io import PLAIN, cannot_read, cannot_write, destroy, open_plain, sync_folder
 from glasslog_lab.file_names import is_name
 
 ORIGINAL_BYTES_MAX = 1 << 30

@@ -31,7 +31,7 @@ from glasslog.sealing.commitments import Opening
 from glasslog.sealing.field_commitments import FieldContent, WholeContent, list_fields, seal_period, seal_statement
 from glasslog.statement import Statement, decode_statement
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import (
+from glasslog_host.file_io import (
     PLAIN,
     cannot_read,
     cannot_write,

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from glasslog.tensors import Tensor
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import cannot_read, read_at, read_into
+from glasslog_host.file_io import cannot_read, read_at, read_into
 from glasslog_host.text_files import quote
 from glasslog_lab.file_listing import READ_ONLY, FileKey, Place, walk
 from glasslog_lab.file_listing import find_size as find_size  # noqa: PLC0414  re-exported

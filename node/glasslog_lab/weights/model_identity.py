@@ -12,7 +12,7 @@ from glasslog.predicates.model import Model
 from glasslog.statement import JSON_BYTES_MAX, decode_statement, from_json
 from glasslog.tensors import LIST_BYTES_MAX, LIST_LABEL, Tensor, content_root, decode_list
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab.cache import Cache
 from glasslog_lab.file_names import split_suffix

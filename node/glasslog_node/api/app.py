@@ -20,8 +20,8 @@ from starlette.routing import BaseRoute, Router
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from glasslog_host.errors import OperatingError, RequestError
-from glasslog_host.files import describe_os_error
-from glasslog_host.genesis import load_genesis
+from glasslog_host.file_io import describe_os_error
+from glasslog_host.genesis_file import load_genesis
 from glasslog_host.node_address import UNIX_PREFIX, split_address
 from glasslog_node.api.error_responses import ErrorMiddleware
 from glasslog_node.api.http_server import Server
@@ -30,7 +30,7 @@ from glasslog_node.api.public_routes import read_routes, site_routes
 from glasslog_node.api.scitt_routes import scitt_read_routes
 from glasslog_node.config import NodeConfig
 from glasslog_node.operations.explorer_site import open_site
-from glasslog_node.scitt.relay import relay_to
+from glasslog_node.scitt.receipt_relay import relay_to
 from glasslog_store.published_log import PublishedLog
 from glasslog_store.store import Store
 

@@ -25,7 +25,7 @@ from starlette.types import ASGIApp, Message, Scope
 
 from glasslog_host.errors import RequestError
 from glasslog_node.api.error_responses import problem
-from glasslog_node.network.sockets import write_some
+from glasslog_node.network.socket_io import write_some
 
 HEAD_BYTES_MAX = 32 << 10
 HEADERS_MAX = 256  # a parsed header takes far more memory than its bytes

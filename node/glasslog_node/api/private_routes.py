@@ -29,7 +29,7 @@ from glasslog_node.api.request_validation import (
     read_waive,
     refuse_token,
 )
-from glasslog_node.network.sockets import acquire
+from glasslog_node.network.socket_io import acquire
 from glasslog_node.operations.reconfiguration import EpochProgress, ReconfigurationService
 from glasslog_node.operations.status import NodeStatus, cause_value, status_value
 from glasslog_node.operations.telemetry import METRICS_CONTENT_TYPE, Metrics

@@ -34,7 +34,7 @@ from glasslog_node.api.request_validation import (
     read_waive,
     refuse_token,
 )
-from glasslog_node.scitt.service import (
+from glasslog_node.scitt.receipt_service import (
     Registration,
     TransparencyService,
     prove_consistency,

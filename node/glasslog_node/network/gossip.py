@@ -32,8 +32,8 @@ from glasslog_node.network.frames import BATCH_BYTES_MAX, join_payloads, split_p
 if TYPE_CHECKING:
     from libp2p.abc import IHost, INetStream, ISubscriptionAPI
 
-    from glasslog_node.network.host import MemberConnection, MemberHost
-    from glasslog_node.network.link import Timeouts
+    from glasslog_node.network.libp2p_host import MemberConnection, MemberHost
+    from glasslog_node.network.member_link import Timeouts
 
 log = logging.getLogger(__name__)
 

@@ -19,7 +19,7 @@ import trio
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog_host.installation import NAME, read_version
 from glasslog_node.network import libp2p_imports
-from glasslog_node.network.link import (
+from glasslog_node.network.member_link import (
     DEFAULT_TIMEOUTS,
     LINK_WINDOW,
     RUN_BYTES,
@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from libp2p.peer.id import ID  # pyright: ignore[reportMissingTypeStubs]  # untyped subpackage
 
     from glasslog_node.network.gossip import Gossip
-    from glasslog_node.network.host import MemberConnection, MemberHost
+    from glasslog_node.network.libp2p_host import MemberConnection, MemberHost
     from glasslog_node.network.transport import Endpoint, PeerAddress
 
 log = logging.getLogger(__name__)
@@ -163,7 +163,7 @@ class Libp2pTransport(Transport):
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """See ``Transport.run``."""
         from glasslog_node.network.gossip import Gossip, patch_library
-        from glasslog_node.network.host import MemberHost
+        from glasslog_node.network.libp2p_host import MemberHost
 
         patch_library()
         logging.getLogger("libp2p").setLevel(

@@ -26,7 +26,7 @@ from libp2p.stream_muxer.muxer_multistream import MuxerMultistream
 from libp2p.stream_muxer.yamux.yamux import PROTOCOL_ID as YAMUX_PROTOCOL
 from libp2p.stream_muxer.yamux.yamux import Yamux
 
-from glasslog_node.network.sockets import read_into, write_all, write_some
+from glasslog_node.network.socket_io import read_into, write_all, write_some
 
 if TYPE_CHECKING:
     from libp2p.abc import IRawConnection, ISecureConn

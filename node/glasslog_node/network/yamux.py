@@ -16,7 +16,7 @@ from typing import Final, Protocol
 
 import trio
 
-from glasslog_node.network.sockets import acquire
+from glasslog_node.network.socket_io import acquire
 
 HEADER = struct.Struct("!BBHII")
 DATA, WINDOW_UPDATE, PING, GO_AWAY = range(4)

@@ -23,10 +23,10 @@ from glasslog.reconfiguration.messages import NO_NETWORK, Candidate, candidate_b
 from glasslog.reconfiguration.validation import check_governed, list_new_keys
 from glasslog_explorer.page import COPIES_MAX, normalize_address
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import destroy, make_private_folder, write_atomically, write_private
-from glasslog_host.genesis import NetworkGenesis, found_network, print_genesis
+from glasslog_host.file_io import destroy, make_private_folder, write_atomically, write_private
+from glasslog_host.genesis_file import NetworkGenesis, found_network, print_genesis
 from glasslog_host.governance_key import Governance
-from glasslog_host.keys import (
+from glasslog_host.key_files import (
     Purpose,
     SecretKey,
     check_private_folder,
@@ -258,7 +258,7 @@ def create_node(
         OperatingError: FOUND-05 or -06 a founder has not signed, FOUND-04 or -07 the cards do not match the genesis,
             FOUND-11 the rollback guard is missing, FILE-10 a configuration exists, KEY-nn the keys are wrong.
     """
-    from glasslog_node.node import check_keys  # slow to import: it loads the node's runtime
+    from glasslog_node.startup import check_keys  # slow to import: it loads the node's runtime
 
     check_signatures(genesis, signatures)
     check_cards(genesis, cards)

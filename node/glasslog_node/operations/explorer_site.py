@@ -28,7 +28,7 @@ from glasslog_explorer.page import Copy, read_copies
 from glasslog_explorer.search_index import IndexState
 from glasslog_explorer.site import SiteFiles, attest_site, choose_epoch, make_site_files
 from glasslog_host.errors import OperatingError, RequestError
-from glasslog_host.files import cannot_read, describe_os_error
+from glasslog_host.file_io import cannot_read, describe_os_error
 from glasslog_node.config import NodeConfig
 from glasslog_node.submission.batches import batch_of
 from glasslog_node.submission.service import Author

@@ -25,8 +25,8 @@ from glasslog_host.shell_commands import format_command
 from glasslog_node.network.transport import PeerState
 from glasslog_node.operations.status import Accusation, Cause, NodeStatus, PeerStatus, RecoveryStatus, State
 from glasslog_node.runtime import Runtime, now
-from glasslog_store.environment import FULL_BYTES, LOW_BYTES, free_bytes, used_bytes
 from glasslog_store.ledger import Ledger
+from glasslog_store.lmdb_environment import FULL_BYTES, LOW_BYTES, free_bytes, used_bytes
 
 DAY_MS = 86_400_000
 STALLED_SECONDS = 3.0  # pending work without a finalized height for this long is reported

@@ -22,20 +22,20 @@ from glasslog.limits import CLOCK_SKEW_MS_MAX
 from glasslog.tiles import TILE_WIDTH
 from glasslog_explorer.page import read_copies
 from glasslog_host.errors import OperatingError, StoreError, refuse
-from glasslog_host.genesis import NetworkGenesis, load_genesis
-from glasslog_host.keys import Purpose, key_path, read_token
+from glasslog_host.genesis_file import NetworkGenesis, load_genesis
+from glasslog_host.key_files import Purpose, key_path, read_token
 from glasslog_host.node_address import UNIX_PREFIX, split_address
 from glasslog_host.shell_commands import format_command
 from glasslog_node.api.app import open_listener
 from glasslog_node.config import NodeConfig
 from glasslog_node.network import libp2p_imports
-from glasslog_node.network.link import DEFAULT_TIMEOUTS, Timeouts
+from glasslog_node.network.member_link import DEFAULT_TIMEOUTS, Timeouts
 from glasslog_node.network.transport import Endpoint
-from glasslog_node.node import check_keys, find_member, list_peer_keys, read_seed
 from glasslog_node.operations.reconfiguration import read_epochs
 from glasslog_node.scitt.receipt_keys import read_signers
+from glasslog_node.startup import check_keys, find_member, list_peer_keys, read_seed
 from glasslog_store.archive_reader import Archive
-from glasslog_store.environment import LOW_BYTES, check_room, free_bytes
+from glasslog_store.lmdb_environment import LOW_BYTES, check_room, free_bytes
 from glasslog_store.store import Store
 
 _ARCHIVE_SECONDS = 10.0  # time spent verifying tiles; the rest are only checked to exist
@@ -243,7 +243,7 @@ async def _greet(
 ) -> CheckResult:
     """Complete a handshake with a peer and disconnect, which shows that each side accepts the other's key."""
     libp2p_imports.install()
-    from glasslog_node.network.host import MemberHost
+    from glasslog_node.network.libp2p_host import MemberHost
     from glasslog_node.network.noise import RefusedError, peer_id_of
 
     logging.getLogger("libp2p").setLevel(logging.CRITICAL)  # it would log the rejection a second time

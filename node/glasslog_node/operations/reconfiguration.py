@@ -17,9 +17,9 @@ from glasslog.reconfiguration.messages import RULES_MIN
 from glasslog.reconfiguration.validation import check_approvals
 from glasslog.rule_versions import Rules
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.genesis import load_genesis
+from glasslog_host.genesis_file import load_genesis
 from glasslog_node.config import NodeConfig
-from glasslog_store.environment import store_exists
+from glasslog_store.lmdb_environment import store_exists
 from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.store import Store
 

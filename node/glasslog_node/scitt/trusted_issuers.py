@@ -27,7 +27,7 @@ from glasslog.codec import Value
 from glasslog.cose import parse_signed_statement, signature_structure
 from glasslog.scitt.transparent_statement import CWT_CLAIMS, ISS
 from glasslog_host.errors import OperatingError, RequestError
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 
 MlDsaKey: TypeAlias = MLDSA44PublicKey | MLDSA65PublicKey | MLDSA87PublicKey
 IssuerKey: TypeAlias = EllipticCurvePublicKey | Ed25519PublicKey | RSAPublicKey | MlDsaKey

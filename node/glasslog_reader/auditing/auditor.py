@@ -20,8 +20,8 @@ from glasslog.claims.weights_attribution import choose_publisher, list_claimants
 from glasslog.errors import ProtocolError
 from glasslog.policy import Policy
 from glasslog_host.errors import OperatingError
-from glasslog_host.executors import Executor, count_processors, open_cluster
 from glasslog_host.process_pool import can_fork, open_process_pool
+from glasslog_host.task_executors import Executor, count_processors, open_cluster
 from glasslog_reader.auditing.claim_store import SqliteClaimStore
 from glasslog_reader.auditing.parallel import PARALLEL_LEAVES_MIN, PackingReader, ParallelRanges
 from glasslog_reader.auditing.resume_state import AuditState, open_database

@@ -20,7 +20,7 @@ from glasslog.audit.listeners import AuditedBlock, ClosedHeight
 from glasslog.claims.attestation_index import ClaimsReader
 from glasslog.claims.claim_store import Batch
 from glasslog_host.errors import OperatingError
-from glasslog_host.executors import Executor, Task
+from glasslog_host.task_executors import Executor, Task
 from glasslog_reader.sources import open_source
 
 RANGE_LEAVES = 1 << 16  # leaves per range, or one whole height if that is longer

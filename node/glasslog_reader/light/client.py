@@ -24,8 +24,8 @@ from glasslog.light.errors import Claim, ForkError, LightError, RollbackError
 from glasslog.light.trusted_state import TRUSTED_BYTES_MAX, TrustedLog, decode_trusted, encode_trusted
 from glasslog.policy import POLICY_BYTES_MAX
 from glasslog_host.errors import OperatingError, StoreError
-from glasslog_host.files import describe_os_error, hold_lock, write_atomically
-from glasslog_host.genesis import load_genesis
+from glasslog_host.file_io import describe_os_error, hold_lock, write_atomically
+from glasslog_host.genesis_file import load_genesis
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import plain_lines
 from glasslog_reader.sources import Upstream, open_source

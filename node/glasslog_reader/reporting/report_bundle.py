@@ -31,7 +31,7 @@ from glasslog.report.document import ReportDocument, SigningKey, Software
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.tiles import TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import cannot_read
+from glasslog_host.file_io import cannot_read
 from glasslog_reader.auditing.auditor import open_auditor, select_publisher
 from glasslog_reader.sources.static_tiles import TlogSource
 

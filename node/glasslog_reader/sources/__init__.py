@@ -13,7 +13,7 @@ from typing import Protocol
 from glasslog.audit import Side, Source
 from glasslog.timestamps import DateList
 from glasslog_host.errors import refuse
-from glasslog_host.files import cannot_read
+from glasslog_host.file_io import cannot_read
 
 
 class Upstream(Source, Protocol):

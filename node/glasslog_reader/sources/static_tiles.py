@@ -17,7 +17,7 @@ from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.tiles import TILE_BYTES, TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
 from glasslog.timestamps import DATE_LIST_BYTES_MAX, DATES, DateList, note_path
 from glasslog_host.errors import refuse
-from glasslog_host.files import cannot_read
+from glasslog_host.file_io import cannot_read
 
 BUNDLE_BYTES_MAX = TILE_WIDTH * (2 + 65_535)
 _COMPRESSIONS = {b"\x1f\x8b\x08": "gzip", b"\x28\xb5\x2f\xfd": "zstd"}

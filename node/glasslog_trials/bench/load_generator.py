@@ -13,7 +13,7 @@ from typing import Any
 import trio
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.keys import read_token
+from glasslog_host.key_files import read_token
 from glasslog_trials.bench.load_client import LoadClient
 from glasslog_trials.bench.resource_usage import Gauges, Usage
 from glasslog_trials.bench.synthetic_log import StatementMaker

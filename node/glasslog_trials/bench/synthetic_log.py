@@ -24,7 +24,7 @@ from glasslog.limits import (
 from glasslog.policy import make_policy
 from glasslog.statement import STATEMENT_TYPE, encode_statement
 from glasslog_host.errors import OperatingError
-from glasslog_host.genesis import NetworkGenesis, found_network
+from glasslog_host.genesis_file import NetworkGenesis, found_network
 from glasslog_store import Store, create_guard, default_guard_path
 
 NETWORK = "bench.example"

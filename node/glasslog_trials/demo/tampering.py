@@ -24,10 +24,10 @@ from glasslog.policy import Policy
 from glasslog.signed_note import Note
 from glasslog.statement import STATEMENT_TYPE, encode_statement
 from glasslog_host.errors import OperatingError
-from glasslog_host.keys import Purpose, read_key
+from glasslog_host.key_files import Purpose, read_key
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Lane, PeerConnected
-from glasslog_node.node import make_transport, validator_keys
+from glasslog_node.startup import make_transport, validator_keys
 from glasslog_store.store import Store
 from glasslog_trials.demo.cli_driver import PATIENCE_SECONDS, CommandResult, glasslog, run
 from glasslog_trials.demo.scenario import DemoResult

@@ -20,7 +20,7 @@ import typer
 
 from glasslog.statement import to_json
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import cannot_write
+from glasslog_host.file_io import cannot_write
 from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset
 from glasslog_lab.recorder.attestations import replay_statement
 from glasslog_lab.recorder.journal import Journal, read_journal

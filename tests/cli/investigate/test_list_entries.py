@@ -24,7 +24,7 @@ from glasslog.statement import decode_statement, from_json
 from glasslog_cli.app import build_app
 from glasslog_cli.investigate.log.list_entries import ENTRY_COLUMNS, to_row, write_csv
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import hold_lock
+from glasslog_host.file_io import hold_lock
 from glasslog_reader.entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
 from glasslog_reader.sources import open_source
 from glasslog_store import SearchIndex, Store, create_guard, default_guard_path

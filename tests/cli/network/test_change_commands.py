@@ -18,7 +18,7 @@ from glasslog_cli.network.check_change import _find_open_ends, _list_old_keys, _
 from glasslog_cli.network.review_change import format_fingerprint
 from glasslog_host.errors import OperatingError
 from glasslog_host.governance_approval import approve_change
-from glasslog_host.keys import Purpose, SecretKey, encode_key, key_path
+from glasslog_host.key_files import Purpose, SecretKey, encode_key, key_path
 from glasslog_host.member_candidates import find_key
 from glasslog_host.reconfiguration_file import load_change, write_change
 from glasslog_store import Store

@@ -18,13 +18,13 @@ import trio
 
 from glasslog_node.network.frames import FRAME_BYTES_MAX
 from glasslog_node.network.libp2p import Libp2pTransport
-from glasslog_node.network.link import RUN_BYTES, Hello, exchange_hello, exchange_verdicts
+from glasslog_node.network.member_link import RUN_BYTES, Hello, exchange_hello, exchange_verdicts
 from glasslog_node.network.transport import Endpoint, MessageReceived, PeerConnected
 from glasslog_node.network.yamux import DATA, SYN, WINDOW_UPDATE, StreamEnded
 from node.network_rig import GENESIS, QUICK, Child, Town, next_event, run, running, seed_of, until
 
 if TYPE_CHECKING:
-    from glasslog_node.network.host import MemberConnection, MemberHost
+    from glasslog_node.network.libp2p_host import MemberConnection, MemberHost
 
 pytestmark = pytest.mark.processes
 
@@ -60,7 +60,7 @@ class Scene:
 
 @asynccontextmanager
 async def scene() -> AsyncIterator[Scene]:
-    from glasslog_node.network.host import MemberHost
+    from glasslog_node.network.libp2p_host import MemberHost
 
     town = Town("honest", "mallory", "victim")
     honest = town.transport("honest", unknown=("mallory",))
@@ -293,7 +293,7 @@ def test_odd_streams_end_alone() -> None:
 
 def test_strangers_key_is_refused_in_the_handshake() -> None:
     async def test() -> None:
-        from glasslog_node.network.host import MemberHost
+        from glasslog_node.network.libp2p_host import MemberHost
         from glasslog_node.network.noise import RefusedError, peer_id_of
 
         async with scene() as here:
@@ -356,7 +356,7 @@ def test_stranger_who_announces_a_huge_handshake_message_is_refused_at_once() ->
 
 
 def test_member_cannot_use_up_descriptors_with_many_connections() -> None:
-    from glasslog_node.network.host import ACCEPTED_PER_KEY_MAX
+    from glasslog_node.network.libp2p_host import ACCEPTED_PER_KEY_MAX
     from glasslog_node.network.noise import RefusedError
 
     async def test() -> None:
@@ -384,7 +384,7 @@ def test_member_cannot_use_up_descriptors_with_many_connections() -> None:
 
 
 def test_peer_address_that_is_no_host_name_is_unreachable() -> None:
-    from glasslog_node.network.host import MemberHost
+    from glasslog_node.network.libp2p_host import MemberHost
     from glasslog_node.network.noise import RefusedError
 
     async def test() -> None:

@@ -10,10 +10,10 @@ import pytest
 from glasslog.consensus.durable_state import Epoch
 from glasslog.identity import Ed25519Key
 from glasslog.membership import Membership
-from glasslog_host.keys import Purpose, create_key
+from glasslog_host.key_files import Purpose, create_key
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import PeerConnected
-from glasslog_node.node import make_transport
+from glasslog_node.startup import make_transport
 from glasslog_trials.testnet import new_testnet
 from node.network_rig import next_event, run, running, until
 

@@ -10,11 +10,11 @@ import pytest
 
 from glasslog.consensus.durable_state import Epoch
 from glasslog.membership import Membership
-from glasslog_host.keys import Purpose, create_key, key_path
+from glasslog_host.key_files import Purpose, create_key, key_path
 from glasslog_host.member_candidates import signing_key
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Endpoint, MessageReceived, PeerConnected, PeerLost
-from glasslog_node.node import find_member, list_peer_keys
+from glasslog_node.startup import find_member, list_peer_keys
 from glasslog_trials.testnet import new_testnet
 from node.network_rig import GENESIS, QUICK, Town, next_event, public_key_of, run, running, seed_of
 

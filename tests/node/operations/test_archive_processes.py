@@ -15,7 +15,7 @@ import pytest
 import trio
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.keys import read_token
+from glasslog_host.key_files import read_token
 from glasslog_host.log_folder import LogFolder
 from glasslog_store import Store
 from glasslog_store.archive_writer import archive_store

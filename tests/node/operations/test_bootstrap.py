@@ -20,9 +20,9 @@ from glasslog.entry import Role
 from glasslog.errors import AdmissionError, DecodeError
 from glasslog.reconfiguration.bootstrap import Card, list_founders
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import write_private
-from glasslog_host.genesis import NetworkGenesis, load_genesis, print_genesis
-from glasslog_host.keys import KeyEncryption, Purpose, create_key, key_path
+from glasslog_host.file_io import write_private
+from glasslog_host.genesis_file import NetworkGenesis, load_genesis, print_genesis
+from glasslog_host.key_files import KeyEncryption, Purpose, create_key, key_path
 from glasslog_host.member_cards import (
     Signature,
     check_signatures,

@@ -15,7 +15,7 @@ import pytest
 
 from glasslog_cli.__main__ import run
 from glasslog_host.http_client import NO_TLS
-from glasslog_host.keys import Purpose, key_path, read_token
+from glasslog_host.key_files import Purpose, key_path, read_token
 from glasslog_host.reconfiguration_file import load_change
 from glasslog_reader.light import LightClient
 from glasslog_trials import testnet as testnets

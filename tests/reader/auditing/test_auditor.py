@@ -33,8 +33,8 @@ from glasslog.predicates.field_types import HEAD, STATEMENT, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import decode_statement
 from glasslog_host.errors import OperatingError, StoreError
-from glasslog_host.executors import InlineExecutor, open_cluster
 from glasslog_host.process_pool import open_process_pool
+from glasslog_host.task_executors import InlineExecutor, open_cluster
 from glasslog_reader.auditing.auditor import AuditOptions, open_auditor
 from glasslog_reader.auditing.claim_store import SqliteClaimStore
 from glasslog_reader.auditing.parallel import ParallelRanges
@@ -283,7 +283,7 @@ def test_audit_whose_cluster_ends_walks_on_by_itself(replica: Path, what: str) -
     [("tcp://127.0.0.1:9", "no Dask scheduler answers"), ("foo", "is not a scheduler address"), ("tcp://x:y", "is no")],
 )
 def test_absent_cluster_is_said(address: str, fact: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("glasslog_host.executors.CONNECT_SECONDS", 0.5)
+    monkeypatch.setattr("glasslog_host.task_executors.CONNECT_SECONDS", 0.5)
     with pytest.raises(OperatingError, match=f"CLUSTER-02 .*{fact}"), open_cluster(address):
         pass
 

@@ -9,7 +9,7 @@ import pytest
 from glasslog.audit import Verdict, audit
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.light.epoch_transitions import follow_policy
-from glasslog_cli.node.storage import follow_copy
+from glasslog_cli.node.backup_and_archive import follow_copy
 from glasslog_reader.mirror.sync import sync_mirror
 from glasslog_reader.sources import open_source
 from glasslog_reader.sources.entry_reader import SourceReader

@@ -26,7 +26,7 @@ from glasslog.consensus.messages import (
 from glasslog.consensus.wire import encode_message
 from glasslog.entry import number_entry
 from glasslog.identity import Ed25519Key
-from glasslog_host.keys import Purpose, read_key
+from glasslog_host.key_files import Purpose, read_key
 from glasslog_host.node_address import split_address
 from glasslog_node.network.frames import FRAME_BYTES_MAX
 from glasslog_node.network.libp2p import Libp2pTransport
@@ -149,8 +149,14 @@ class Mallory:
 
     async def send_frames(self, victim: Node, data: bytes) -> None:
         """Join with a connection of its own, send these bytes on the link, and wait until the victim ends it."""
-        from glasslog_node.network.host import MemberConnection, MemberHost
-        from glasslog_node.network.link import DEFAULT_TIMEOUTS, RUN_BYTES, Hello, exchange_hello, exchange_verdicts
+        from glasslog_node.network.libp2p_host import MemberConnection, MemberHost
+        from glasslog_node.network.member_link import (
+            DEFAULT_TIMEOUTS,
+            RUN_BYTES,
+            Hello,
+            exchange_hello,
+            exchange_verdicts,
+        )
         from glasslog_node.network.noise import peer_id_of
         from glasslog_node.network.yamux import StreamEnded
 

@@ -20,7 +20,7 @@ import trio
 from glasslog.merkle import hash_leaves, root
 from glasslog.statement import STATEMENT_TYPE, encode_statement
 from glasslog.timestamps import read_clock_declarer
-from glasslog_host.keys import read_token
+from glasslog_host.key_files import read_token
 from glasslog_store.store import Store
 from glasslog_trials.testnet import Testnet, TestnetNode, new_testnet
 from glasslog_trials.testnet_runner import LOG_FILE, Fleet, open_client, open_fleet

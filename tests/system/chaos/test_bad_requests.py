@@ -14,7 +14,7 @@ import trio
 from glasslog.cose import sign1
 from glasslog.statement import STATEMENT_TYPE
 from glasslog_cli.output import EXIT_AGAIN
-from glasslog_host.keys import read_token
+from glasslog_host.key_files import read_token
 from glasslog_trials.testnet_runner import Fleet, open_client
 from system.chaos.rig import (
     PATIENCE,

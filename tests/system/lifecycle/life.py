@@ -17,7 +17,7 @@ from typing import Any, NamedTuple, TypeVar
 import trio
 
 from glasslog.statement import STATEMENT_TYPE
-from glasslog_host.keys import Purpose, key_path
+from glasslog_host.key_files import Purpose, key_path
 from glasslog_node.config import load_config
 from system.chaos.rig import PATIENCE, Load, Node, stop, until
 from system.chaos.world import MixedFleet

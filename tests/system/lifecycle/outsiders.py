@@ -17,9 +17,9 @@ from glasslog.cose import signature_structure
 from glasslog.entry import number_entry
 from glasslog.identity import Ed25519Key
 from glasslog.scitt.transparent_statement import CWT_CLAIMS, ISS, SUB
-from glasslog_host.genesis import load_genesis
-from glasslog_host.keys import Purpose, read_key
-from glasslog_node.node import make_transport
+from glasslog_host.genesis_file import load_genesis
+from glasslog_host.key_files import Purpose, read_key
+from glasslog_node.startup import make_transport
 from glasslog_store.store import Store
 from glasslog_trials.testnet_runner import open_client
 from system.chaos.rig import PATIENCE, peer_faults, statement_of, until

@@ -19,7 +19,7 @@ from glasslog.light.errors import LightError
 from glasslog.merkle import hash_leaves, root
 from glasslog_node.config import load_config
 from glasslog_reader.light import LightClient
-from glasslog_store.environment import DATA_FILE
+from glasslog_store.lmdb_environment import DATA_FILE
 from glasslog_store.store import Store
 from glasslog_trials.testnet import _free_ports
 from system.chaos.rig import Node, stop, until, wait_for_growth

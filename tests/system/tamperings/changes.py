@@ -23,7 +23,7 @@ from glasslog.tiles import join_entries, split_entries
 from glasslog_host.errors import OperatingError
 from glasslog_reader.sources import open_source
 from glasslog_store import Store, create_guard, default_guard_path
-from glasslog_store.environment import LedgerDatabases, open_environment
+from glasslog_store.lmdb_environment import LedgerDatabases, open_environment
 from support.audit_ledger import LAB, ORIGIN, OTHER_LAB, World, flip
 from system.tamperings.published import ServedFiles, files_of
 

@@ -15,16 +15,15 @@ from glasslog.report import ReportDocument, make_statement
 from glasslog.sentences import say
 from glasslog.statement import to_json
 from glasslog_api.audit_report import OriginalReport, create_report, find_logged_root, make_order, reproduce_report
-from glasslog_cli.log_options import Against, PolicyOption, Publisher
 from glasslog_cli.option_groups import with_headings
-from glasslog_cli.options import JsonFlag, location_option
+from glasslog_cli.options import Against, JsonFlag, PolicyOption, Publisher, location_option
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_cli.verdicts import describe_claims
 from glasslog_cli.verify.any_proof import print_outcome, verify_report
 from glasslog_cli.verify.audit import describe_answers
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import write_atomically
+from glasslog_host.file_io import write_atomically
 from glasslog_host.installation import advise_extra
 from glasslog_reader.reporting.shared_wording import name_verdict
 from glasslog_reader.reporting.signature import ExaminerKeys, open_examiner_keys

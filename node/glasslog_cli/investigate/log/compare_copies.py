@@ -16,8 +16,7 @@ from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.copy_comparison import collect_culprits
 from glasslog.audit.fork_proof import TWO_ROOTS, Culprit
 from glasslog_api.fork_detection import EVIDENCE_LIMIT, run_comparison, write_evidence
-from glasslog_cli.log_options import EvidenceOut
-from glasslog_cli.options import JsonFlag
+from glasslog_cli.options import EvidenceOut, JsonFlag
 from glasslog_cli.output import print_json
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.contexts import describe_policy

@@ -26,8 +26,7 @@ from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import RECORDS, TENSORS
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.timestamps import day_of
-from glasslog_cli.log_options import LOG_HELP, PolicyOption
-from glasslog_cli.options import JsonFlag
+from glasslog_cli.options import LOG_HELP, JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_error, print_json, print_line
 from glasslog_host.contexts import PolicyUsed, Setting, describe_policy
 from glasslog_host.errors import OperatingError, refuse

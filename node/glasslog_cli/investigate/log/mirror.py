@@ -12,8 +12,7 @@ import typer
 from glasslog.codes import find_next_step
 from glasslog.search_index.range_lists import IndexAttestation
 from glasslog.search_index.shards import SMALL
-from glasslog_cli.log_options import PolicyOption
-from glasslog_cli.options import JsonFlag
+from glasslog_cli.options import JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, EXIT_UNCONFIRMED, print_json, print_lines
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_cli.verify.audit import show_progress

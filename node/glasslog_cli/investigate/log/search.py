@@ -20,8 +20,7 @@ from glasslog_api.audit_log import run_audit
 from glasslog_api.model_digests import Digests, resolve_digests
 from glasslog_api.proof_bundles import Proof, describe_proofs, require_policy, write_proofs
 from glasslog_cli.investigate.log.list_entries import name_type
-from glasslog_cli.log_options import LogOption, PolicyOption
-from glasslog_cli.options import JsonFlag, location_argument
+from glasslog_cli.options import JsonFlag, LogOption, PolicyOption, location_argument
 from glasslog_cli.output import print_json, print_lines
 from glasslog_cli.verdicts import describe_claims, name_state
 from glasslog_cli.verify.audit import show_audit_progress

@@ -16,7 +16,7 @@ from glasslog_api.policy_update import compare_epochs, follow_epochs
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_document, print_json, print_line
 from glasslog_host.errors import refuse
-from glasslog_host.files import write_atomically
+from glasslog_host.file_io import write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_reader.trust_files import read_policy_file
 

@@ -19,7 +19,7 @@ from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_json, print_line
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import ForkedError, refuse
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 from glasslog_host.shell_commands import format_command
 from glasslog_reader.mirror.side_files import locate_witnessed, read_witnessed
 from glasslog_reader.sources import Upstream, open_source
@@ -54,7 +54,7 @@ def feed(
     """
     import trio
 
-    from glasslog_host.genesis import load_genesis
+    from glasslog_host.genesis_file import load_genesis
     from glasslog_host.log_folder import LogFolder
     from glasslog_node.config import load_config, load_witnessing
     from glasslog_node.operations.telemetry import configure_logging

@@ -11,7 +11,7 @@ import typer
 from glasslog_cli.options import ApiTokenFile, JsonFlag, location_argument, location_option
 from glasslog_cli.output import print_error, print_result
 from glasslog_host.errors import refuse
-from glasslog_host.files import write_atomically
+from glasslog_host.file_io import write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_lab.datasets.options import ReaderNotes
 from glasslog_lab.detection.watermark.key_file import ServingKey

@@ -16,9 +16,8 @@ from glasslog.detection.watermark.multiple_testing import KEYS
 from glasslog.policy import Policy
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.timestamps import format_timestamp
-from glasslog_cli.log_options import POLICY_HELP
 from glasslog_cli.node.client import find_policy
-from glasslog_cli.options import JsonFlag, Waivers, location_option
+from glasslog_cli.options import POLICY_HELP, JsonFlag, Waivers, location_option
 from glasslog_cli.output import print_error, print_result
 from glasslog_cli.publish.beacon import list_beacons, open_own_log
 from glasslog_cli.publish.destination import Destination, NodeAddress, TokenFile, check_destination

@@ -37,15 +37,14 @@ from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, selec
 from glasslog.sentences import say
 from glasslog.timestamps import format_timestamp
 from glasslog_api.model_digests import Digests
-from glasslog_cli.log_options import LOG_HELP, POLICY_HELP, LogOption
 from glasslog_cli.option_groups import with_headings
-from glasslog_cli.options import JsonFlag
+from glasslog_cli.options import LOG_HELP, POLICY_HELP, JsonFlag, LogOption
 from glasslog_cli.output import print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, emit_test_result, with_destination
 from glasslog_cli.verify.audit import run_audit
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.files import read_small, write_private
+from glasslog_host.file_io import read_small, write_private
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab.detection.watermark.key_file import ServingKey

@@ -16,7 +16,7 @@ from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, emit_test_result, with_destination
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.files import read_small, write_atomically
+from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 

@@ -14,7 +14,7 @@ from glasslog_cli.options import ApiTokenFile, location_argument, location_optio
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.files import read_small, write_atomically
+from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_lab.locations import is_url, mask_credentials
 from glasslog_lab.progress import show_steps

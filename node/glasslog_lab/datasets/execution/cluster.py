@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Any, NamedTuple, NoReturn, TypeVar, TypeVarTuple
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.executors import Executor, Task, open_cluster
-from glasslog_host.files import cannot_read, open_plain
+from glasslog_host.file_io import cannot_read, open_plain
+from glasslog_host.task_executors import Executor, Task, open_cluster
 from glasslog_host.text_files import quote
 from glasslog_lab.datasets.chunks import Chunk, Job, RecordDigests, join_digests
 from glasslog_lab.datasets.execution.scheduler import (

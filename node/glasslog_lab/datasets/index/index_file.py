@@ -28,7 +28,7 @@ from glasslog.codec import ArrayReader
 from glasslog.errors import DecodeError
 from glasslog.records import Blinding
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import cannot_read, write_atomically
+from glasslog_host.file_io import cannot_read, write_atomically
 from glasslog_lab.datasets.index import keys
 from glasslog_lab.datasets.index.keys import IndexSection, KeysReader, KeysWriter, RecordRoots
 from glasslog_lab.datasets.record_schema import RecordShape, RecordShapes

@@ -42,7 +42,7 @@ from glasslog.records import (
 )
 from glasslog.records.proof import KEY_BITS, KEY_BYTES
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.executors import Executor, InlineExecutor, Task, in_order
+from glasslog_host.task_executors import Executor, InlineExecutor, Task, in_order
 from glasslog_lab.datasets.index import sorting
 from glasslog_lab.datasets.index.sorting import ENTRY_BYTES, Runs, cut, merge_entries, sort_keys
 from glasslog_lab.datasets.software import has_native_extension

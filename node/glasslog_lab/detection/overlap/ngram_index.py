@@ -22,7 +22,7 @@ from glasslog.predicates.field_types import RECORDS
 from glasslog.records import Blinding, Exclusion, Inclusion
 from glasslog.records.unicode import PINNED_READING
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import cannot_read, cannot_write
+from glasslog_host.file_io import cannot_read, cannot_write
 from glasslog_lab.datasets.facts import Facts
 from glasslog_lab.datasets.index.keys import IndexSection, KeysReader, KeysWriter, hash_bucket_keys
 

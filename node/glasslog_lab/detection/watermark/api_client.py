@@ -24,7 +24,7 @@ import httpx
 import tenacity
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import cannot_read, cannot_write, read_small
+from glasslog_host.file_io import cannot_read, cannot_write, read_small
 from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX
 from glasslog_lab.detection.watermark.model_outputs import Output, Problem, count_problems, read_output, read_outputs

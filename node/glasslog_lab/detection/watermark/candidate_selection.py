@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from glasslog_host.errors import refuse
-from glasslog_host.files import write_atomically
+from glasslog_host.file_io import write_atomically
 from glasslog_lab.datasets.canonical_json import Json, write
 from glasslog_lab.datasets.options import ReaderNotes
 from glasslog_lab.detection.watermark.input_files import read_values

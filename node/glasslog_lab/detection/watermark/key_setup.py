@@ -28,7 +28,7 @@ from glasslog.predicates.field_types import SEALED, STATEMENT, TENSORS, Commitme
 from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan, WatermarkSecret
 from glasslog.statement import from_json, to_json
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import make_private_folder, write_private
+from glasslog_host.file_io import make_private_folder, write_private
 from glasslog_lab.client import Client, Receipt
 from glasslog_lab.detection.watermark.key_file import ServingKey, Use
 from glasslog_lab.detection.watermark.measurement_plan import Plan, attest_plan, list_differences

@@ -19,7 +19,7 @@ from weakref import WeakSet
 import numpy as np
 
 from glasslog_host.errors import lacks_package, refuse
-from glasslog_host.files import write_atomically
+from glasslog_host.file_io import write_atomically
 from glasslog_host.installation import advise_packages
 from glasslog_host.text_files import quote
 from glasslog_lab.cache import Cache

@@ -21,7 +21,7 @@ from glasslog.predicates.schema import dump_record
 from glasslog.predicates.watermark import NamedSuspects, WatermarkPlan
 from glasslog.statement import Statement
 from glasslog_host.errors import refuse
-from glasslog_host.files import cannot_read, read_small
+from glasslog_host.file_io import cannot_read, read_small
 from glasslog_host.installation import NAME, read_version
 from glasslog_host.text_files import TextError, decode_text, quote
 from glasslog_lab.detection.watermark.key_file import Use

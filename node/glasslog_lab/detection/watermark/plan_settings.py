@@ -15,7 +15,7 @@ from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.statement import JSON_BYTES_MAX, from_json
 from glasslog_host.errors import refuse
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 from glasslog_host.text_files import TextError, in_utf8, parse_table, quote
 from glasslog_lab.locations import is_url, resolve
 

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from glasslog_host import executors
+from glasslog_host import task_executors
 from glasslog_lab.datasets.execution import cluster, scheduler
 from glasslog_lab.datasets.measure import ExecutionOptions
 from glasslog_trials.local_cluster import open_local_cluster
@@ -40,8 +40,8 @@ def test_two_workers_of_which_one_is_killed_make_the_same_index(folder: Path, mo
             if 2 * done > total:
                 local.workers[1].kill()
 
-        monkeypatch.setattr(executors, "POLL_SECONDS", 0.05)
-        monkeypatch.setattr(executors, "NO_WORKERS_SECONDS", 0)
+        monkeypatch.setattr(task_executors, "POLL_SECONDS", 0.05)
+        monkeypatch.setattr(task_executors, "NO_WORKERS_SECONDS", 0)
         refusal = measure_all(folder, ExecutionOptions(scheduler=local.address, on_steps=lose_the_last))
         assert str(refusal).startswith("CLUSTER-02 the cluster is gone, or has no worker left")
         said = list[str]()
@@ -57,8 +57,8 @@ class Worker(Executor):
         monkeypatch.setattr(cluster, "open_cluster", self._open)
 
     @contextmanager
-    def _open(self, _address: str) -> Generator[executors.ClusterExecutor]:
-        yield executors.ClusterExecutor(self, lambda: 2)
+    def _open(self, _address: str) -> Generator[task_executors.ClusterExecutor]:
+        yield task_executors.ClusterExecutor(self, lambda: 2)
 
     def submit(self, fn: Callable[..., Any], /, *args: Any, **_: Any) -> Future[Any]:
         future, sent = Future[Any](), self._change(pickle.dumps(args))
@@ -118,8 +118,8 @@ def test_task_whose_answer_never_comes_is_given_out_again(folder: Path, monkeypa
     worker, lost = Worker(monkeypatch), [Future[Any]()]
     submit = worker.submit
     monkeypatch.setattr(worker, "submit", lambda *task: lost.pop() if lost else submit(*task))
-    monkeypatch.setattr(executors, "POLL_SECONDS", 0.01)
-    monkeypatch.setattr(executors, "RESUBMIT_SECONDS", 0)
+    monkeypatch.setattr(task_executors, "POLL_SECONDS", 0.01)
+    monkeypatch.setattr(task_executors, "RESUBMIT_SECONDS", 0)
     path = folder / "a05.jsonl"
     assert measure_all(path, ExecutionOptions(scheduler="there"), secret=None) == measure_all(
         path, ExecutionOptions(), secret=None

@@ -16,8 +16,8 @@ from unittest.mock import Mock
 import psutil  # type: ignore[import-untyped]  # publishes no types
 import pytest
 
-from glasslog_host import executors, process_pool
-from glasslog_host.executors import ThreadExecutor
+from glasslog_host import process_pool, task_executors
+from glasslog_host.task_executors import ThreadExecutor
 from glasslog_lab import progress
 from glasslog_lab.datasets.execution import scheduler
 from glasslog_lab.datasets.execution import scheduler as tasks
@@ -115,9 +115,9 @@ def test_processors_are_those_of_affinity_and_quota(
     (tmp_path / "cpu").mkdir()
     for name, text in files.items():
         (tmp_path / name).write_text(text + "\n")
-    monkeypatch.setattr(executors, "CONTROL_GROUP", tmp_path)
+    monkeypatch.setattr(task_executors, "CONTROL_GROUP", tmp_path)
     monkeypatch.setattr(os, "sched_getaffinity", lambda _process: set(range(8)))
-    assert executors.count_processors() == count
+    assert task_executors.count_processors() == count
 
 
 def test_killed_worker_is_reported_and_changes_no_index(folder: Path) -> None:

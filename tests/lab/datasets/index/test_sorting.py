@@ -14,7 +14,7 @@ import pytest
 
 from glasslog import merkle
 from glasslog.records import Inclusion, fold, hash_entry
-from glasslog_host.executors import InlineExecutor
+from glasslog_host.task_executors import InlineExecutor
 from glasslog_lab.datasets.index import keys as tree_hashing
 from glasslog_lab.datasets.index import sorting
 from glasslog_lab.datasets.index.keys import IndexSection, KeysReader, KeysWriter

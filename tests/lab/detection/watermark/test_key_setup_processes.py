@@ -27,7 +27,7 @@ from glasslog.predicates.watermark import Beacon, WatermarkCommitment, Watermark
 from glasslog.statement import decode_statement
 from glasslog_cli.publish.beacon import list_beacons, open_own_log
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import write_private
+from glasslog_host.file_io import write_private
 from glasslog_lab.client import Client
 from glasslog_lab.detection.watermark import key_setup
 from glasslog_lab.detection.watermark.key_file import ServingKey

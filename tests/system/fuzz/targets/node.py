@@ -14,8 +14,8 @@ from glasslog.errors import DecodeError, ProtocolError
 from glasslog.ledger import Tip
 from glasslog.tiles import Edge, join_entries, split_entries
 from glasslog_host.errors import OperatingError
-from glasslog_host.genesis import NetworkGenesis, load_genesis, print_genesis
-from glasslog_host.keys import Purpose, SecretKey, decode_key, decode_token, encode_key
+from glasslog_host.genesis_file import NetworkGenesis, load_genesis, print_genesis
+from glasslog_host.key_files import Purpose, SecretKey, decode_key, decode_token, encode_key
 from glasslog_host.node_address import is_loopback
 from glasslog_host.text_files import plain_lines
 from glasslog_node.config import load_config

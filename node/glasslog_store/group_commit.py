@@ -17,7 +17,7 @@ import lmdb
 
 from glasslog_host.errors import RequestError, StoreError
 from glasslog_store import schema
-from glasslog_store.environment import Environment, WriteTxn, free_bytes
+from glasslog_store.lmdb_environment import Environment, WriteTxn, free_bytes
 from glasslog_store.rollback_guard import GuardFile
 
 T = TypeVar("T")

@@ -25,7 +25,7 @@ from glasslog.limits import LEAF_BYTES_MAX, MEMBERS_MAX
 from glasslog.membership import Membership, read_genesis
 from glasslog.merkle import hash_leaf, root
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import read_small
+from glasslog_host.file_io import read_small
 from glasslog_host.text_files import plain_lines
 
 _MAGIC = "glasslog-genesis/v1"

@@ -66,7 +66,7 @@ def prepare_downgrade(config: ConfigOption, json: JsonFlag = False) -> None:
 
     The running node withdraws its declaration that it votes by the clock rule, which older releases do not follow.
     """
-    from glasslog_host.genesis import load_genesis
+    from glasslog_host.genesis_file import load_genesis
     from glasslog_node.submission.rules_declaration import withdrawal_of_rules
 
     settings = load_config(config)
@@ -147,7 +147,7 @@ def run(config: ConfigOption, with_parent: WithParent = False) -> None:
     """
 
     async def work(settings: NodeConfig) -> None:
-        from glasslog_node.node import run_node
+        from glasslog_node.startup import run_node
 
         await run_node(settings)
 

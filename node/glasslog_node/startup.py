@@ -19,8 +19,8 @@ from glasslog.consensus.durable_state import Epoch
 from glasslog.entry import Member, Role
 from glasslog.identity import Ed25519Key, MlDsa44Key
 from glasslog_host.errors import OperatingError, StoreError
-from glasslog_host.genesis import NetworkGenesis, load_genesis
-from glasslog_host.keys import Purpose, read_key, read_token
+from glasslog_host.genesis_file import NetworkGenesis, load_genesis
+from glasslog_host.key_files import Purpose, read_key, read_token
 from glasslog_host.member_candidates import find_key, list_folders
 from glasslog_host.node_address import split_address
 from glasslog_node.api.app import node_app, open_listener, remove_unix, serve
@@ -37,11 +37,11 @@ from glasslog_node.operations.reconfiguration import ReconfigurationService, rea
 from glasslog_node.operations.telemetry import Metrics, freeze_startup_objects, reuse_buffers
 from glasslog_node.runtime import DetectedRollback, Runtime, ValidatorKeys
 from glasslog_node.scitt.receipt_keys import read_signers
-from glasslog_node.scitt.service import SigningService, TransparencyService
+from glasslog_node.scitt.receipt_service import SigningService, TransparencyService
 from glasslog_node.scitt.trusted_issuers import Issuers
 from glasslog_node.submission.rules_declaration import declare_rules
 from glasslog_node.submission.service import Author, AuthorLimits, Signer, SubmissionService
-from glasslog_store.environment import check_room
+from glasslog_store.lmdb_environment import check_room
 from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.published_log import PublishedLog
 from glasslog_store.retired_keys import RetiredKeys

@@ -92,7 +92,7 @@ def restore(
 ) -> None:
     """Replace a lost store with a copy of the log. The copy is audited first, and nothing is overwritten."""
     from glasslog.policy import make_policy
-    from glasslog_host.genesis import load_genesis
+    from glasslog_host.genesis_file import load_genesis
     from glasslog_reader.trust_files import load_policy
     from glasslog_store.backup import stage_copy
 

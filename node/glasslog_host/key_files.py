@@ -27,7 +27,7 @@ from pathlib import Path
 from shlex import quote
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import HAS_MODES, NONBLOCK, PLAIN, cannot_read, cannot_write, write_atomically, write_private
+from glasslog_host.file_io import HAS_MODES, NONBLOCK, PLAIN, cannot_read, cannot_write, write_atomically, write_private
 from glasslog_host.passphrases import KdfParams, decrypt, encrypt, find_passphrases
 from glasslog_host.text_files import plain_lines
 

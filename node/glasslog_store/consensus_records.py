@@ -42,8 +42,8 @@ from glasslog.ledger import Tip
 from glasslog.membership import read_genesis
 from glasslog.tiles import Edge, Tile, join_entries, split_entries
 from glasslog.timestamps import day_of
-from glasslog_store import epochs, schema, spool
-from glasslog_store.environment import Database, Databases, Environment, ReadTxn, WriteTxn
+from glasslog_store import epoch_history, schema, spool
+from glasslog_store.lmdb_environment import Database, Databases, Environment, ReadTxn, WriteTxn
 from glasslog_store.spool import AdoptTip, CloseBlock, SpoolRecord
 
 _WROTE_BODY = b"\1"
@@ -272,7 +272,7 @@ def load(environment: Environment) -> DurableState:
     with environment.read() as txn:
         genesis = tuple(split_entries(schema.read_span(bytes(txn.get(schema.u64(0), b"", db=db.spans))).bundle))
         founded, membership = read_genesis(genesis)
-        known = epochs.read_epochs(txn, db)
+        known = epoch_history.read_epochs(txn, db)
         last_final = _read_last_final(txn, db, known[-1]) or finalized_at_genesis(membership, founded.time)
         finalize = _meta(txn, db, schema.META_FINALIZE)
         edge = _meta(txn, db, schema.META_EDGE)
@@ -293,7 +293,7 @@ def load(environment: Environment) -> DurableState:
             lost=_meta(txn, db, schema.META_LOST) is not None,
             closed=0 if closed is None else schema.read_u64(closed),
             epochs=known,
-            handover=epochs.read_handover(txn, db, len(known) - 1),
+            handover=epoch_history.read_handover(txn, db, len(known) - 1),
             closing=None if statement is None else decode_closing(statement),
         )
 

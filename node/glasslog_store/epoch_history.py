@@ -14,7 +14,7 @@ from glasslog.membership import Membership, read_genesis, read_members
 from glasslog.reconfiguration.messages import Decision, decode_decision
 from glasslog.tiles import split_entries
 from glasslog_store import schema
-from glasslog_store.environment import LedgerDatabases, ReadTxn
+from glasslog_store.lmdb_environment import LedgerDatabases, ReadTxn
 
 
 def read_epochs(txn: ReadTxn, db: LedgerDatabases) -> tuple[Epoch, ...]:
