@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from glasslog.detection.overlap.ngrams import ENOUGH, ONE_IN
 from glasslog.gate.check_findings import Waive
 from glasslog.predicates.dataset import Dataset
 from glasslog.records import Blinding
@@ -34,7 +35,7 @@ from glasslog_lab.cache import Cache, find_cache_folder
 from glasslog_lab.datasets.attestation import build_statement, check_facts, needs_manifest
 from glasslog_lab.datasets.croissant import open_croissant
 from glasslog_lab.datasets.facts import Facts, read_croissant_facts, read_facts, read_size
-from glasslog_lab.datasets.index.index_file import find_work_folder, keep_manifest
+from glasslog_lab.datasets.index.index_file import find_work_folder, keep_manifest, list_ngram_indexes
 from glasslog_lab.datasets.measure import (
     DatasetMeasurement,
     ExecutionOptions,
@@ -44,12 +45,12 @@ from glasslog_lab.datasets.measure import (
 )
 from glasslog_lab.datasets.options import ReadOptions
 from glasslog_lab.datasets.software import describe_native_extension
-from glasslog_lab.detection.overlap.ngram_index import ENOUGH, ONE_IN, IndexMaker, IndexSummary, list_indexes
 from glasslog_lab.file_listing import reduced_gc
 from glasslog_lab.locations import Location, as_location, is_url
 
 if TYPE_CHECKING:
     from glasslog.detection.overlap.overlap_inputs import OverlapCase
+    from glasslog_lab.detection.overlap.ngram_index import IndexMaker, IndexSummary
 
 _MANY_RECORDS = 100_000
 
@@ -217,7 +218,9 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
     )
     created = [file for file in (secret, index) if file is not None and not file.exists()]
     blinding = None if secret is None else open_blinding(secret, create=True)
-    apart = [Path(file) for file in (f"{index}.files", secret, *exclude) if file is not None] + [*list_indexes(index)]
+    apart = [
+        Path(file) for file in (f"{index}.files", secret, *exclude, *list_ngram_indexes(index)) if file is not None
+    ]
     with _removing_on_failure(created, index):
         maker = None if ngrams is None else ngrams.prepare(location, index, blinding, options or ReadOptions())
         measured = measure_dataset(
@@ -257,6 +260,7 @@ class _OverlapPlan:
     def prepare(self, location: Location, index: Path, blinding: Blinding | None, options: ReadOptions) -> IndexMaker:
         """Return the index writer. Each sampling epoch has its own file beside the records index."""
         from glasslog_lab.detection.overlap.challenge_sampling import find_owner
+        from glasslog_lab.detection.overlap.ngram_index import IndexMaker
 
         case, path = self.case, location.path or Path(location.name)
         place = Path(f"{index}.overlap" + ("" if case is None else f"-{self.epoch.hex()[:8]}"))

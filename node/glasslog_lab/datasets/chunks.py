@@ -28,6 +28,8 @@ _SECRET = b"glasslog/partial-index/v1\0"
 Source: TypeAlias = int | str | None  # a column index, or a constant that all rows have
 Members: TypeAlias = Mapping[str, Source]  # in canonical order
 
+FILE_OPENING_BYTES = 4 << 10  # opening a file costs as much as digesting this many bytes
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DigestOptions:

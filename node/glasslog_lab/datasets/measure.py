@@ -1,9 +1,8 @@
 """Measure a dataset in one pass: digest its files and records, write its index, and return its roots.
 
-Skip reading a dataset that has not changed since its index was written (D27), under the cache's rules (K9).
-
-The cache record holds no secret and no digest of a file or record. It holds a digest of everything the index depends
-on, a digest of the index, and the file totals.
+A dataset that has not changed since its index was written is not read again (D27), under the cache's rules (K9). The
+cache record holds no secret and no digest of a file or record. It holds a digest of everything the index depends on, a
+digest of the index, and the file totals.
 """
 
 from __future__ import annotations
@@ -27,7 +26,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import HAS_MODES, read_small, write_atomically
 from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab.cache import Cache, flush_writes, is_reusable
-from glasslog_lab.datasets.chunks import DigestOptions, Job, digest_job
+from glasslog_lab.datasets.chunks import FILE_OPENING_BYTES, DigestOptions, Job, digest_job
 from glasslog_lab.datasets.croissant import Croissant, DeclaredFile, DigestCheck, open_croissant
 from glasslog_lab.datasets.index.index_file import (
     DatasetFile,
@@ -59,7 +58,6 @@ if TYPE_CHECKING:
 
 
 KEPT_BYTES_MIN = 4 << 20  # a smaller dataset is read faster than the software can be identified
-_FILE_BYTES = 4 << 10  # the cost of opening a file
 _CHUNK_BYTES = 1 << 20
 _BY_VALUE = 2  # the `marshal` version that writes equal values identically, regardless of object identity
 _SECRET_FILE_BYTES_MAX = 4_096
@@ -135,7 +133,7 @@ class IndexCache:
     def _is_worth_keeping(self) -> bool:
         """Whether every file's ``stat`` key can be trusted, and the dataset is large enough to be worth caching."""
         keys = [key for key in self._keys if key and is_reusable(key, self._started_ns, self._trusted)]
-        work = sum([size for _, _, size, _, _ in keys]) + _FILE_BYTES * len(keys)
+        work = sum([size for _, _, size, _, _ in keys]) + FILE_OPENING_BYTES * len(keys)
         return len(keys) == len(self._keys) and work >= KEPT_BYTES_MIN
 
 

@@ -1,8 +1,7 @@
-"""Verify, encode and decode inclusion, exclusion and position proofs for a dataset record (D6, D7, D13, D14).
+"""Hash the Merkle tree over a dataset's records, and verify and encode its proofs (D5, D6, D7, D13, D14).
 
-Every field of a proof is bound to the root, so changing any byte makes it fail.
-
-Hash the Merkle tree over a dataset's distinct records: a compressed binary trie on their keys (D5).
+A proof shows a record's inclusion, exclusion or position. Every field is bound to the root, so changing any byte makes
+it fail. The tree is a compressed binary trie on the keys of the distinct records.
 
 A leaf is SHA-256(0x00 || key || count), with an 8-byte count. A node is SHA-256(0x01 || depth || left || right), where
 the byte ``depth`` is the first bit in which the keys below it differ; keys with a 0 there go left, so the leaves are

@@ -1,1 +1,1 @@
-"""Digest a dataset in parallel, locally or on a cluster, with resumable progress and a cache."""
+"""Digest a dataset in parallel, locally or on a cluster, with resumable progress."""

@@ -12,14 +12,14 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import islice, takewhile
+from itertools import islice
 from pathlib import Path
 from typing import NamedTuple, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.task_executors import Executor, InlineExecutor, Task, ThreadExecutor, count_processors, in_order
 from glasslog_host.text_files import quote
-from glasslog_lab.datasets.chunks import Chunk, Job, ParsedChunk, RecordDigests, key_records
+from glasslog_lab.datasets.chunks import FILE_OPENING_BYTES, Chunk, Job, ParsedChunk, RecordDigests, key_records
 from glasslog_lab.datasets.options import ReaderNotes, ReadPlan, RecordFormat
 from glasslog_lab.datasets.readers.dispatch import read_chunks
 from glasslog_lab.datasets.readers.source_files import (
@@ -30,7 +30,7 @@ from glasslog_lab.datasets.readers.source_files import (
     read_source,
     split_compression,
 )
-from glasslog_lab.datasets.readers.whole_files import FilesChunk, describe_small_files, read_small_files
+from glasslog_lab.datasets.readers.whole_files import FilesChunk, describe_small_files, read_small_record
 from glasslog_lab.datasets.record import Record
 from glasslog_lab.datasets.record_schema import ShapeCollector
 from glasslog_lab.datasets.software import has_native_extension
@@ -52,7 +52,6 @@ OnRecords: TypeAlias = Callable[[Sequence[Record]], None]
 # Work is measured in bytes of plain text.
 WORTH_BYTES = 4 << 20  # less than this is done before workers could start
 BATCH_BYTES = 2 << 20
-_FILE_BYTES = 4 << 10  # the cost of opening a file
 _PACKED_TIMES = 4
 WHOLE_BYTES_MAX = 2 << 30  # of a file that one worker reads whole: a kill loses all work on it
 _FED = 4  # roughly the number of workers that one decompressor can keep busy
@@ -140,11 +139,14 @@ def read_listed(job: Job, files: PlainReadPlan) -> TaskResult:
 
 def _read_small(job: Job, files: ReadPlan, found: TaskResult) -> bool:
     """Digest the next small whole-file records as one chunk; return whether there were any."""
-    rest = (files[at] for at in range(len(found.ends), len(files)))
-    whole = takewhile(lambda file: file[1] == "files" and file[0].name not in job.wants_md5, rest)
-    if not (contents := read_small_files(source for source, _ in whole)):
+    names, contents = list[str](), list[bytes]()
+    for (name, place), form in islice(files, len(found.ends), None):
+        if form != "files" or name in job.wants_md5 or (data := read_small_record(place)) is None:
+            break
+        names.append(name)
+        contents.append(data)
+    if not contents:
         return False
-    names = [source.name for source, _ in files[len(found.ends) : len(found.ends) + len(contents)]]
     digests, first = describe_small_files(names, contents, job.options, found.notes), found.records + 1
     found.add(FilesChunk(names[0], contents, job.options.texts).keys(job.keying))
     found.ends += [(first + at, len(data), digests[at], None) for at, data in enumerate(contents)]
@@ -229,7 +231,7 @@ def make_batches(planned: ReadPlan, sizes: Sequence[int], batch_bytes: int, whol
     batches, first, batch_work = list[Batch](), 0, 0
     for at, ((source, form), size) in enumerate(zip(planned, sizes, strict=True)):
         is_packed = form not in {None, "files"} and not is_plain_text(source, form)
-        work = _FILE_BYTES + (size * _PACKED_TIMES if is_packed else size)
+        work = FILE_OPENING_BYTES + (size * _PACKED_TIMES if is_packed else size)
         if batch_work and batch_work + work > batch_bytes:
             batches.append(Batch(planned[first:at], whole=True, work=batch_work))
             first, batch_work = at, 0

@@ -17,6 +17,7 @@ import os
 from collections.abc import Iterable, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
+from glob import escape
 from hashlib import file_digest, sha256
 from io import BytesIO
 from itertools import pairwise
@@ -78,6 +79,11 @@ def find_work_folder(index: Path) -> Path:
 def list_leftovers(index: Path) -> list[Path]:
     """Return all files that an interrupted run may have left next to an index."""
     return [find_work_folder(index) / name for name in KEPT_NAMES]
+
+
+def list_ngram_indexes(index: Path) -> list[Path]:
+    """Return the n-gram indexes next to a record index."""
+    return sorted(index.parent.glob(f"{escape(index.name)}.overlap*"))
 
 
 def write_index(

@@ -191,17 +191,18 @@ class _Planner:
 
     def plan(self, sources: Sequence[SourceFile]) -> ReadPlan:
         """Return the files that belong to the dataset, each with its format."""
-        parts = classify_files([source.name for source in sources])
-        kept, documents = list[SourceFile](), set[str]()
-        for source, part in zip(sources, parts, strict=True):
-            if part is FileRole.LEFT:
-                self._notes.add("left there by a tool; not part of the dataset", source.name)
-                continue
-            if part is FileRole.PARTIAL:
-                self._refuse_partial(source.name)
-            kept.append(source)
-            if part is FileRole.DOCUMENT and not self._is_sole:
-                documents.add(source.name)
+        names, plain = [source.name for source in sources], FileRole.DATA
+        roles = {name: role for name, role in zip(names, classify_files(names), strict=True) if role is not plain}
+        leftovers, documents = set[str](), set[str]()
+        for name, role in roles.items():
+            if role is FileRole.LEFT:
+                self._notes.add("left there by a tool; not part of the dataset", name)
+                leftovers.add(name)
+            elif role is FileRole.PARTIAL:
+                self._refuse_partial(name)
+            elif not self._is_sole:
+                documents.add(name)
+        kept = [source for source in sources if source.name not in leftovers]
         if self._options.format == "files":
             return [(source, "files") for source in kept]
         if any(".arrow" in name.lower() and find_suffix(name) == ".arrow" for name, _ in kept):
@@ -304,11 +305,11 @@ class _Planner:
         """Add formats detected by content, unless they apply to only some of the files of a whole-file dataset."""
         if self._options.reading < 3:
             return
-        unknown = [
-            file for file in data if forms[file.name] is None and (self._is_sole or not is_beside_rows(file.name))
-        ]
-        detected = self._detect_all(unknown)
-        stays_whole = 0 < len(detected) < len(unknown) and _WHOLE.issuperset(forms.values())
+        unknown = [file for file in data if forms[file.name] is None]
+        if not (detected := self._detect_all(unknown, skip_auxiliary=not self._is_sole)):
+            return
+        has_others = any(name not in detected and not is_beside_rows(name) for name, _ in unknown)
+        stays_whole = has_others and _WHOLE.issuperset(forms.values())
         for name, form in detected.items():
             if stays_whole:
                 self._notes.add(f"taken whole like the files beside it; --format {form} reads the records in it", name)
@@ -316,12 +317,14 @@ class _Planner:
                 forms[name] = form
                 self._notes.add(f"read as {form}, by its content; --reading 2 makes the root of release 0.2.0", name)
 
-    def _detect_all(self, sources: Sequence[SourceFile]) -> Forms:
+    def _detect_all(self, sources: Sequence[SourceFile], *, skip_auxiliary: bool = False) -> Forms:
         """Detect formats by content. After one file without records, other files with its suffix are skipped."""
         found, plain = Forms(), set[str]()
         for source in sources if self._options.reading > 2 else ():
             suffixes = source.name.rpartition("/")[2].partition(".")[2]
             if suffixes in plain or (kind := _NUMBERS.sub("", ".".join(suffixes.split(".")[-2:]))) in plain:
+                continue
+            if skip_auxiliary and is_beside_rows(source.name):
                 continue
             if (form := self._detect(source)) is None:
                 plain.add(kind)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from hashlib import sha256
@@ -18,11 +18,11 @@ from glasslog_lab.datasets.readers.magic_bytes import (
     identify_format,
     is_text,
 )
-from glasslog_lab.datasets.readers.source_files import SourceFile, split_compression
+from glasslog_lab.datasets.readers.source_files import split_compression
 from glasslog_lab.datasets.record import TEXT_BYTES_MAX, Record, read_bytes, read_sample
 from glasslog_lab.datasets.record_schema import SHAPES_MAX, ShapeCollector
 from glasslog_lab.datasets.software import has_native_extension
-from glasslog_lab.file_listing import read_small_file
+from glasslog_lab.file_listing import Place, read_small_file
 from glasslog_lab.placeholder_files import recognise_pointer
 
 CONTENT_BYTES_MAX = TEXT_BYTES_MAX  # per file: up to this size no content causes an error
@@ -87,15 +87,10 @@ def _key(
     return insert_digests(RecordDigests(native.exact, native.normal, shapes), places, left)
 
 
-def read_small_files(sources: Iterable[SourceFile]) -> list[bytes]:
-    """Return the contents of the leading files, up to the first that is large or may have to be refused."""
-    contents = list[bytes]()
-    for _, place in sources:
-        read = read_small_file(place, at_place=False)  # the same checks as `read_source`
-        if read is None or recognise_pointer(data := read[1]) is not None:
-            break
-        contents.append(data)
-    return contents
+def read_small_record(place: Place) -> bytes | None:
+    """Return a file's content; None if the file is large or may have to be refused."""
+    read = read_small_file(place, at_place=False)  # the same checks as `read_source`
+    return None if read is None or recognise_pointer(read[1]) is not None else read[1]
 
 
 def describe_small_files(

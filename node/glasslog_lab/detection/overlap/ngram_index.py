@@ -12,11 +12,11 @@ import os
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from glob import escape
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO, Self
 
 from glasslog import codec
+from glasslog.detection.overlap.ngrams import ENOUGH
 from glasslog.errors import DecodeError
 from glasslog.predicates.field_types import RECORDS
 from glasslog.records import Blinding, Exclusion, Inclusion
@@ -32,18 +32,11 @@ if TYPE_CHECKING:
 MAGIC = b"glasslog-overlap-index/v1\n"
 _DOMAIN = "glasslog/overlap-index/v1"
 _SECRET = b"glasslog/overlap-secret/v1\0"
-ONE_IN = 1_000
-ENOUGH = 1_000  # n-grams; fewer give too coarse an estimate
 
 
 def blind_index(blinding: Blinding | None, epoch: bytes) -> Blinding | None:
     """Derive an index's blinding secret from the dataset's, so that responses reveal nothing about records."""
     return None if blinding is None else Blinding(hmac.digest(blinding.secret, _SECRET + epoch, "sha256"))
-
-
-def list_indexes(records: Path) -> list[Path]:
-    """List the n-gram indexes next to a record index."""
-    return sorted(records.parent.glob(f"{escape(records.name)}.overlap*"))
 
 
 @dataclass(frozen=True, slots=True)

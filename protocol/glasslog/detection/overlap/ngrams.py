@@ -17,6 +17,8 @@ from unicodedata import category, name, normalize
 from glasslog.records.unicode import PINNED_READING, mask_newer
 
 WORDS = 8  # per n-gram
+ONE_IN = 1_000  # by default, an index keeps one n-gram in this many
+ENOUGH = 1_000  # n-grams in an index; fewer give too coarse an estimate
 NUMBERS = 1 << 64
 FACTOR = 0x9E3779B97F4A7C15
 # SplitMix64's finalizer, as pairs of a right shift and a multiplier.

@@ -186,8 +186,8 @@ def test_second_run_loads_no_reader(data: Path) -> None:
 import sys
 from glasslog_cli.__main__ import run
 from glasslog_lab import cache
-from glasslog_lab.datasets.execution import cache as index_cache
-cache.SETTLED_NS = index_cache.KEPT_BYTES_MIN = 0
+from glasslog_lab.datasets import measure
+cache.SETTLED_NS = measure.KEPT_BYTES_MIN = 0
 assert run(["attest", "dataset", "data", "--source", "synthetic"]) == 0
 print("glasslog_lab.datasets.readers.dispatch" in sys.modules)
 """

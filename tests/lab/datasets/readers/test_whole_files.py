@@ -114,7 +114,7 @@ def test_small_files_are_taken_as_each_would_be(tmp_path: Path, monkeypatch: pyt
 
     together = measure()
     assert str(together).startswith("DATA-22") == (last == POINTER)
-    monkeypatch.setattr(scheduler, "read_small_files", lambda *_: [])
+    monkeypatch.setattr(scheduler, "read_small_record", lambda _: None)
     assert measure() == together
 
 
