@@ -12,8 +12,8 @@ from typing import Any
 import typer
 from typer.core import TyperGroup
 
+from glasslog_cli.base_command import read_plainly
 from glasslog_cli.command_table import Entry, build_tree
-from glasslog_cli.fast_parsing import read_plainly
 
 _SETTINGS = {"help_option_names": ["-h", "--help"]}
 

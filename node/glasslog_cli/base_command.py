@@ -1,24 +1,37 @@
 """Give every command the same spelling of ``--node``, ``--log``, ``--policy`` and ``--dry-run``, and their defaults.
 
 An option's first long name is the current one. Further long names are released spellings, which help does not show.
+
+Parse simple option and argument values without importing pydantic.
+
+Typer converts every value with pydantic, whose import takes longer than many commands do. Strings, paths, plain numbers
+and choices do not need it. Any doubtful value goes to Typer, so all error messages are Typer's. This relies on two
+attributes of Typer's parameters; if a Typer release lacks them, Typer converts everything.
 """
 
 from __future__ import annotations
 
+import os
+import re
+from collections.abc import Callable
+from enum import Enum
 from functools import partial
-from typing import Any
+from pathlib import Path
+from typing import Any, Literal, cast, get_args, get_origin
 
 from typer.core import TyperCommand, TyperOption
+from typer.models import ParameterInfo
 
 from glasslog.errors import ProtocolError
 from glasslog_cli.command_table import Entry
 from glasslog_cli.context_defaults import Default, find_decisions
-from glasslog_cli.fast_parsing import read_plainly
 from glasslog_cli.output import print_error
 from glasslog_host import contexts
 from glasslog_host.contexts import ADDRESS_PREFIXES, ENVIRONMENT, Setting
 from glasslog_host.errors import OperatingError
 
+_NUMBERS = {int: re.compile(r"0|[1-9][0-9]{0,14}"), float: re.compile(r"(0|[1-9][0-9]{0,14})(\.[0-9]{1,15})?")}
+_TYPER_ONLY_SETTINGS = ("parser", "clamp", "exists", "writable", "resolve_path", "allow_dash", "path_type")
 _RENAMED = {"--in": "--log", "--config": "--node", "--show-public": "--dry-run"}
 _RENAMED_FROM = {"log mirror export": "--log", "log witness feed": "--log", "log receipt": "--node"}
 """The current name of ``--from``, in the commands where it is not a date."""
@@ -35,6 +48,76 @@ _ARGUMENTS_AS_OPTIONS = {
 }
 """The options that replace a command's leading arguments, in order."""
 _NODE_HELP = "The node: its configuration file, http://HOST:PORT or unix:PATH."
+
+
+class _NotPlainError(Exception):
+    """A value that Typer has to convert."""
+
+
+def read_plainly(parameters: list[Any]) -> list[Any]:
+    """Make Typer's parameters parse simple values themselves, and return them."""
+    for parameter in parameters:
+        if "get_runtime_param" not in vars(parameter):
+            _give_reader(parameter)
+    return parameters
+
+
+def _give_reader(parameter: Any) -> None:  # noqa: ANN401 - as above
+    described, by_typer = getattr(parameter, "type_descriptor", None), getattr(parameter, "get_runtime_param", None)
+    if described is None or by_typer is None:
+        return
+    info: ParameterInfo = described.parameter_info
+    if (
+        info.file_okay
+        and info.dir_okay
+        and info.case_sensitive
+        and not any(getattr(info, name) for name in _TYPER_ONLY_SETTINGS)
+    ):
+        reader = _Reader(described.annotation, info, by_typer)
+        parameter.get_runtime_param = lambda: reader
+
+
+class _Reader:
+    def __init__(self, kind: object, info: ParameterInfo, by_typer: Callable[[], Any]) -> None:
+        self._kind, self._info, self._by_typer = kind, info, by_typer
+
+    def coerce(self, value: object, param: Any, ctx: object) -> object:  # noqa: ANN401 - as Typer calls it
+        if value is None:
+            return () if param.multiple or param.nargs == -1 else None
+        try:
+            return _read(self._kind, value, self._info)
+        except _NotPlainError:
+            return self._by_typer().coerce(value, param=param, ctx=ctx)
+
+
+def _read(kind: object, value: object, info: ParameterInfo) -> object:
+    """Convert a typed value or a default exactly as Typer would."""
+    if get_origin(kind) is list and isinstance(value, list | tuple):
+        return [_read(get_args(kind)[0], item, info) for item in cast("list[object]", value)]
+    if kind is int or kind is float:
+        return _read_number(int if kind is int else float, value, info)
+    if kind is Path and isinstance(value, str | Path) and str(value).isprintable():
+        path = Path(value)
+        if os.access(path, os.R_OK) or not os.access(path, os.F_OK):
+            return path
+    if kind is str and type(value) is str and value.isprintable():
+        return value
+    if get_origin(kind) is Literal and type(value) is str and value in get_args(kind):
+        return value
+    if isinstance(kind, type) and issubclass(kind, Enum):
+        for choice in kind:
+            if value is choice or value == str(choice.value):
+                return choice
+    raise _NotPlainError
+
+
+def _read_number(kind: type[int | float], value: object, info: ParameterInfo) -> float:
+    if type(value) not in (str, int, kind) or not _NUMBERS[kind].fullmatch(str(value)):
+        raise _NotPlainError
+    number = kind(str(value))
+    if (info.min is not None and number < info.min) or (info.max is not None and number > info.max):
+        raise _NotPlainError
+    return number
 
 
 class Command(TyperCommand):

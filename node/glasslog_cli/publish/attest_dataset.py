@@ -10,8 +10,7 @@ import typer
 
 from glasslog.detection.overlap.ngrams import ONE_IN
 from glasslog_api.attest import dataset
-from glasslog_cli.option_groups import with_headings
-from glasslog_cli.options import CaseBeside, LookedUpIn, TrustedIn, location_argument
+from glasslog_cli.options import CaseBeside, LookedUpIn, TrustedIn, location_argument, with_headings
 from glasslog_cli.output import print_error
 from glasslog_cli.publish.dataset_options import DataOptions, Secret, with_data_options
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination

@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from glasslog_cli.option_groups import with_headings, with_options
+from glasslog_cli.options import with_headings, with_options
 from glasslog_host.errors import refuse
 from glasslog_lab.datasets.options import FORMATS, READING, CsvOptions, ReadOptions, RecordFormat
 from glasslog_lab.datasets.readers.source_files import EXPANSION_MAX

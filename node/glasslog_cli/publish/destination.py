@@ -16,8 +16,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Protocol
 
 import typer
 
-from glasslog_cli.option_groups import with_options
-from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, Waivers
+from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, Waivers, with_options
 from glasslog_cli.output import print_document, print_error, print_json, print_line, print_lines, print_text
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.contexts import PolicyUsed, resolve_node
@@ -189,7 +188,7 @@ def _read_waivers(to: Destination) -> frozenset[str]:
 
 def _warn_of_contradictions(statements: Sequence[Statement], to: Destination, *, apart: bool) -> None:
     """Print warnings about contradictions. Segments sent by ``attest run --follow`` are too frequent to check."""
-    from glasslog_api.attest.contradiction_warnings import list_warnings
+    from glasslog_api.attest.submission import list_warnings
 
     if not apart or any(":training-segment:" not in str(statement["predicateType"]) for statement in statements):
         for line in list_warnings(statements, to.node):

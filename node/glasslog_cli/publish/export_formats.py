@@ -11,8 +11,7 @@ import typer
 
 from glasslog.statement import Statement, to_json
 from glasslog_api.attest.attestation_lookup import FILE_BYTES_MAX, parse_statements, read_file
-from glasslog_cli.option_groups import with_headings
-from glasslog_cli.options import OutputOrStdout, location_argument
+from glasslog_cli.options import OutputOrStdout, location_argument, with_headings
 from glasslog_cli.output import print_document, print_error
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small, write_atomically

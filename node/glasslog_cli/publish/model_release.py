@@ -13,8 +13,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog_cli.option_groups import with_headings
-from glasslog_cli.options import AsIs, JsonFlag, TokenOption, Waivers, location_argument, location_option
+from glasslog_cli.options import AsIs, JsonFlag, TokenOption, Waivers, location_argument, location_option, with_headings
 from glasslog_cli.output import print_error, print_json, print_lines, wrap
 from glasslog_host.contexts import resolve_policy
 from glasslog_host.errors import OperatingError, refuse

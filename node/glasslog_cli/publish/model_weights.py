@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any, cast
 
 import typer
 
-from glasslog_cli.option_groups import with_headings
-from glasslog_cli.options import JsonFlag, LookedUpIn, TrustedIn, location_argument, location_option
+from glasslog_cli.options import JsonFlag, LookedUpIn, TrustedIn, location_argument, location_option, with_headings
 from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
 from glasslog_host.errors import OperatingError, refuse

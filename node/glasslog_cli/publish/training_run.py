@@ -16,8 +16,7 @@ from glasslog.predicates.training import TrainingRun
 from glasslog.statement import Statement
 from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_api.attest.references import References
-from glasslog_cli.option_groups import with_headings
-from glasslog_cli.options import JsonFlag, LookedUpIn, TrustedIn, location_option
+from glasslog_cli.options import JsonFlag, LookedUpIn, TrustedIn, location_option, with_headings
 from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
 from glasslog_cli.publish.destination import Destination, emit, publish_option, with_destination
 from glasslog_host.errors import OperatingError

@@ -17,8 +17,7 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple, NoReturn, ParamSpec, Ty
 import typer
 
 from glasslog.errors import ProtocolError
-from glasslog_cli.option_groups import with_headings, with_options
-from glasslog_cli.options import POLICY_HELP, JsonFlag, location_argument, location_option
+from glasslog_cli.options import POLICY_HELP, JsonFlag, location_argument, location_option, with_headings, with_options
 from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, print_error, print_json, print_line
 from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_policy
 from glasslog_host.errors import OperatingError, as_operating, refuse

@@ -15,8 +15,7 @@ from glasslog.report import ReportDocument, make_statement
 from glasslog.sentences import say
 from glasslog.statement import to_json
 from glasslog_api.audit_report import OriginalReport, create_report, find_logged_root, make_order, reproduce_report
-from glasslog_cli.option_groups import with_headings
-from glasslog_cli.options import Against, JsonFlag, PolicyOption, Publisher, location_option
+from glasslog_cli.options import Against, JsonFlag, PolicyOption, Publisher, location_option, with_headings
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_cli.verdicts import describe_claims
 from glasslog_cli.verify.any_proof import print_outcome, verify_report

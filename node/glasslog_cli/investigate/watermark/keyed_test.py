@@ -37,8 +37,7 @@ from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, selec
 from glasslog.sentences import say
 from glasslog.timestamps import format_timestamp
 from glasslog_api.model_digests import Digests
-from glasslog_cli.option_groups import with_headings
-from glasslog_cli.options import LOG_HELP, POLICY_HELP, JsonFlag, LogOption
+from glasslog_cli.options import LOG_HELP, POLICY_HELP, JsonFlag, LogOption, with_headings
 from glasslog_cli.output import print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, emit_test_result, with_destination
 from glasslog_cli.verify.audit import run_audit

@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from glasslog_cli.option_groups import with_options
-from glasslog_cli.options import JsonFlag, location_option
+from glasslog_cli.options import JsonFlag, location_option, with_options
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, emit_test_result, with_destination
 from glasslog_host.contexts import describe_policy
