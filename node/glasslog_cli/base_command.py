@@ -1,12 +1,11 @@
-"""Give every command the same spelling of ``--node``, ``--log``, ``--policy`` and ``--dry-run``, and their defaults.
+"""Parse every command's options: the shared spellings, their defaults, and simple values.
 
-An option's first long name is the current one. Further long names are released spellings, which help does not show.
-
-Parse simple option and argument values without importing pydantic.
+All commands spell ``--node``, ``--log``, ``--policy`` and ``--dry-run`` alike. An option's first long name is the
+current one. Further long names are released spellings, which help does not show.
 
 Typer converts every value with pydantic, whose import takes longer than many commands do. Strings, paths, plain numbers
-and choices do not need it. Any doubtful value goes to Typer, so all error messages are Typer's. This relies on two
-attributes of Typer's parameters; if a Typer release lacks them, Typer converts everything.
+and choices are therefore parsed here. Any doubtful value goes to Typer, so all error messages are Typer's. This relies
+on two attributes of Typer's parameters; if a Typer release lacks them, Typer converts everything.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Option declarations that several commands share.
-
-Decorators that add a dataclass of options to a command, and that group its options under headings in the help.
-"""
+"""Declare the options that several commands share, add groups of them to a command, and give them help headings."""
 
 from __future__ import annotations
 

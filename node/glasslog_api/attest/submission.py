@@ -1,6 +1,6 @@
-"""The result of ``attest_model`` and ``attest_dataset``, and its submission to a node or a spool.
+"""Submit the result of ``attest_model`` or ``attest_dataset`` to a node or a spool.
 
-Warn about attestations that would contradict one another or the log. Warnings never block a submission.
+Attestations that would contradict one another or the log cause warnings, which never block a submission.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""Check attestations before submission, caching results by structure (specs/statements.md, V11).
+"""Check attestations before submission for schema violations, misspelt names, malformed digests and secrets.
 
-Check a statement for schema violations, misspelt field names and malformed digests (V12).
+Results are cached by structure (specs/statements.md, V11 and V12).
 """
 
 from __future__ import annotations
