@@ -15,13 +15,13 @@ function read(path: string): string {
   return readFileSync(join(HERE, path), "utf8");
 }
 
-interface Bundled {
+interface BuildOutput {
   code: string;
   /** The source files that were bundled. */
   inputs: string[];
 }
 
-async function bundle(entry: string, options: BuildOptions): Promise<Bundled> {
+async function bundle(entry: string, options: BuildOptions): Promise<BuildOutput> {
   const { outputFiles, metafile } = await build({
     ...{ absWorkingDir: HERE, entryPoints: [entry], bundle: true, target: "es2022", legalComments: "none" },
     ...{ charset: "utf8", ...options, write: false, metafile: true },
@@ -30,24 +30,24 @@ async function bundle(entry: string, options: BuildOptions): Promise<Bundled> {
 }
 
 /** Return the licence of each library that was bundled. */
-function describeLicences(...bundles: Bundled[]): string {
+function describeLicences(...bundles: BuildOutput[]): string {
   const folders = bundles.flatMap(({ inputs }) =>
     inputs.flatMap((path) => path.match(/^node_modules\/(@[^/]+\/)?[^/]+/)?.[0] ?? []),
   );
-  const told = [...new Set(folders)].sort().map((folder) => {
+  const licences = [...new Set(folders)].sort().map((folder) => {
     const { name, version } = JSON.parse(read(`${folder}/package.json`));
     return `${name} ${version}\n\n${read(`${folder}/LICENSE`).trim()}`;
   });
-  return ["glasslog, under the Apache License 2.0, with these libraries:", ...told].join("\n\n");
+  return ["glasslog, under the Apache License 2.0, with these libraries:", ...licences].join("\n\n");
 }
 
-/** Return the names of the sentences that the page can say, as its sources spell them. */
-function listSaid(): string[] {
+/** Return the sentence keys that the page's sources use. */
+function listSentenceNames(): string[] {
   const sources = globSync("*/*.ts", { cwd: HERE }).map(read).join("\n");
-  const spelt = [...sources.replace(/\$\{[^}]*\}/g, "*").matchAll(/["`]([a-z]+\.[\w.*-]+)["`]/g)];
-  const patterns = spelt.map(([, name = ""]) => name.replaceAll(".", "\\.").replaceAll("*", ".*"));
-  const said = new RegExp(`^(${patterns.join("|")})$`);
-  return Object.keys(readCatalogue("en")).filter((name) => said.test(name));
+  const literals = [...sources.replace(/\$\{[^}]*\}/g, "*").matchAll(/["`]([a-z]+\.[\w.*-]+)["`]/g)];
+  const patterns = literals.map(([, name = ""]) => name.replaceAll(".", "\\.").replaceAll("*", ".*"));
+  const pattern = new RegExp(`^(${patterns.join("|")})$`);
+  return Object.keys(readCatalogue("en")).filter((name) => pattern.test(name));
 }
 
 function readCatalogue(tag: string): Catalogue {
@@ -58,7 +58,7 @@ function readCatalogue(tag: string): Catalogue {
 function packSentences(): Packed {
   const pack = (value: unknown) =>
     Buffer.from(deflateSync(strToU8(JSON.stringify(value)), { level: 9 })).toString("base64");
-  const names = listSaid();
+  const names = listSentenceNames();
   const tags = globSync("*.json", { cwd: join(HERE, SENTENCES) }).map((file) => file.replace(".json", ""));
   const languages = tags.sort().map((tag) => {
     const catalogue = readCatalogue(tag);
@@ -98,8 +98,8 @@ async function makeVerifier(): Promise<string> {
   return `/*\n${describeLicences(library)}\n*/\n${library.code}`;
 }
 
-const made = { "built/explorer.html": await makePage(), "built/verifier.mjs": await makeVerifier() };
-for (const [path, text] of Object.entries(made)) {
+const outputs = { "built/explorer.html": await makePage(), "built/verifier.mjs": await makeVerifier() };
+for (const [path, text] of Object.entries(outputs)) {
   if (!process.argv.includes("--check")) writeFileSync(join(HERE, path), text);
   else if (read(path) !== text) {
     console.error(`${path} is not what its sources make. Next: deploy/run explorer`);

@@ -1,27 +1,27 @@
 /** Render sentences from the message catalogue that reports and commands also use (specs/report.md, G11). */
 
-/** What fills a place in a sentence. A string is somebody's text, and stays as it is in every language. */
-export type Filling =
+/** The value of a placeholder. A string is untrusted text, and is never translated. */
+export type SentenceValue =
   | string
   | number
   | bigint
-  | Said
+  | Sentence
   /** Joined by commas, or with `and` as the language joins them. */
-  | { list: readonly Filling[]; and?: boolean }
+  | { list: readonly SentenceValue[]; and?: boolean }
   /** Sentences that follow one another. */
-  | { sentences: readonly Said[] }
-  /** Milliseconds since 1970, told as a day in UTC, or with `clock` to the second. */
+  | { sentences: readonly Sentence[] }
+  /** Milliseconds since 1970, rendered as a UTC date, or with `clock` to the second. */
   | { time: number; clock?: boolean }
   /** A jurisdiction's code. */
   | { place: string };
 
 /** A sentence name with its values, not yet rendered in any language. */
-export interface Said {
+export interface Sentence {
   name: string;
-  values: Readonly<Record<string, Filling>>;
+  values: Readonly<Record<string, SentenceValue>>;
 }
 
-export function say(name: string, values: Said["values"] = {}): Said {
+export function say(name: string, values: Sentence["values"] = {}): Sentence {
   return { name, values };
 }
 
@@ -47,27 +47,27 @@ export class Language {
     this.#english = english;
   }
 
-  text(filling: Filling): string {
-    return this.pieces(filling)
+  text(input: SentenceValue): string {
+    return this.pieces(input)
       .map((piece) => piece.text)
       .join("");
   }
 
-  pieces(filling: Filling): Piece[] {
-    if (typeof filling === "string") return [{ text: filling, isForeign: true }];
-    if (typeof filling !== "object") return ours(new Intl.NumberFormat(this.tag).format(filling));
-    if ("time" in filling) return ours(this.#time(filling.time, filling.clock));
-    if ("place" in filling) return ours(this.#place(filling.place));
-    if ("list" in filling) return this.#list(filling.list, filling.and);
-    if ("sentences" in filling) {
-      return filling.sentences.flatMap((one, place) => [...ours(place ? " " : ""), ...this.pieces(one)]);
+  pieces(input: SentenceValue): Piece[] {
+    if (typeof input === "string") return [{ text: input, isForeign: true }];
+    if (typeof input !== "object") return trustedText(new Intl.NumberFormat(this.tag).format(input));
+    if ("time" in input) return trustedText(this.#time(input.time, input.clock));
+    if ("place" in input) return trustedText(this.#place(input.place));
+    if ("list" in input) return this.#list(input.list, input.and);
+    if ("sentences" in input) {
+      return input.sentences.flatMap((sentence, place) => [...trustedText(place ? " " : ""), ...this.pieces(sentence)]);
     }
-    return this.#form(filling)
+    return this.#template(input)
       .split(/\{(\w+)\}/)
-      .flatMap((part, place) => (place % 2 ? this.pieces(filling.values[part] ?? "") : ours(part)));
+      .flatMap((part, place) => (place % 2 ? this.pieces(input.values[part] ?? "") : trustedText(part)));
   }
 
-  #form({ name, values }: Said): string {
+  #template({ name, values }: Sentence): string {
     const sentence = this.#catalogue[name] ?? this.#english[name];
     if (sentence === undefined) throw new Error(`the catalogue has no sentence ${name}`);
     if (typeof sentence === "string") return sentence;
@@ -75,13 +75,15 @@ export class Language {
     return sentence[rules.select(Number(values[sentence.by ?? ""]))] ?? sentence.other ?? "";
   }
 
-  #list(items: readonly Filling[], and = false): Piece[] {
+  #list(items: readonly SentenceValue[], and = false): Piece[] {
     const places = items.map((_, place) => String(place));
     const comma = COMMAS[this.tag.slice(0, 2)] ?? ", ";
-    if (!and) return items.flatMap((one, place) => [...ours(place ? comma : ""), ...this.pieces(one)]);
+    if (!and) return items.flatMap((item, place) => [...trustedText(place ? comma : ""), ...this.pieces(item)]);
     return new Intl.ListFormat(this.tag)
       .formatToParts(places)
-      .flatMap(({ type, value }) => (type === "literal" ? ours(value) : this.pieces(items[Number(value)] ?? "")));
+      .flatMap(({ type, value }) =>
+        type === "literal" ? trustedText(value) : this.pieces(items[Number(value)] ?? ""),
+      );
   }
 
   #time(time: number, clock = false): string {
@@ -95,6 +97,6 @@ export class Language {
   }
 }
 
-function ours(text: string): Piece[] {
+function trustedText(text: string): Piece[] {
   return text ? [{ text, isForeign: false }] : [];
 }

@@ -40,4 +40,4 @@ def outline(branch: Any) -> list[Any]:
 
 
 def list_said(told: Sequence[Any]) -> list[str]:
-    return [one["said"] for one in told]
+    return [one["sentence"] for one in told]

@@ -128,4 +128,4 @@ def test_both_give_the_same_answers_for_every_publisher(logs: dict[str, Log], na
                 weights,
                 publisher,
             )
-        assert sorted(gap["said"] for gap in page["missing"]) == sorted(fact for fact, _ in lineage.missing)
+        assert sorted(gap["sentence"] for gap in page["missing"]) == sorted(fact for fact, _ in lineage.missing)

@@ -114,13 +114,13 @@ class Case:
 
 def read_links(found: Any) -> dict[int, list[str]]:
     return {
-        link["indices"][0]: [text for name, text in [link["said"], *link["more"]] if name != "fingerprint.lead"]
+        link["indices"][0]: [text for name, text in [link["sentence"], *link["more"]] if name != "fingerprint.lead"]
         for link in found["links"]
     }
 
 
 def name_verdicts(found: Any) -> list[str]:
-    return [link["said"][0].rpartition(".")[2] for link in found["links"]]
+    return [link["sentence"][0].rpartition(".")[2] for link in found["links"]]
 
 
 def name_notes(found: Any) -> list[str]:
@@ -240,8 +240,8 @@ def test_the_page_says_what_model_match_says(cases: dict[str, tuple[Case, list[s
         roots = {one.index: one.root.hex() for one in case.list_logged()}
         for link in found["links"]:
             assert link["digest"] == roots[link["indices"][0]]
-            assert (link["said"][0] == "fingerprint.linked") == ("fingerprint.lead" in dict(link["more"]))
-    assert " indicate a common origin with " in answers["what was learnt alone"]["links"][0]["said"][1]
+            assert (link["sentence"][0] == "fingerprint.linked") == ("fingerprint.lead" in dict(link["more"]))
+    assert " indicate a common origin with " in answers["what was learnt alone"]["links"][0]["sentence"][1]
     assert answers["a seed in common"]["links"][0]["indices"] == [0, 1]
 
 

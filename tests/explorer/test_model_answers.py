@@ -136,7 +136,7 @@ def test_lineage_is_that_of_assess(told: dict[str, Both], name: str) -> None:
             edges += [("", by.target.hex(), say(f"lineage.relation.{by.key}"), by.index) for by in lineage.named]
             assert sorted(list_edges(page["up"])) == sorted(edges)
             missing = [(fact, [] if index < 0 else [index]) for fact, index in lineage.missing]
-            assert [(each["said"], each["indices"]) for each in page["missing"]] == missing
+            assert [(each["sentence"], each["indices"]) for each in page["missing"]] == missing
             assert {*lineage.indices} - {entry.claim.index for entry in lineage.withdrawn} <= {*page["indices"]}
 
 
@@ -162,7 +162,7 @@ def test_only_uncorrected_errors_are_warnings(told: dict[str, Both]) -> None:
 def test_findings_are_told_with_the_grades_of_assess(told: dict[str, Both]) -> None:
     both = told["findings"]
     claims, page = both.judgement.claims, both.pages["student"]
-    moments = {one["index"]: one["said"] for one in page["timeline"]}
+    moments = {one["index"]: one["sentence"] for one in page["timeline"]}
     examinations = list_examinations(claims, trace(claims, root("student")))
     assert len(examinations) == 6
     for one in examinations:
@@ -192,7 +192,7 @@ def test_timeline_has_each_kind_of_moment_in_the_order_of_the_log(told: dict[str
         "Training run", "Training steps", "Model", "Evaluation result", "Evaluation result", "Release",
         "Training replay", "Finding",
     ]  # fmt: skip
-    assert timeline[7]["said"] == (
+    assert timeline[7]["sentence"] == (
         f"{LAB} recorded the training run “tune-run” up to step 10, in 2 segments."
         " The log has every segment up to that step. It says that the run is finished."
     )

@@ -263,7 +263,7 @@ def test_notice_stands_on_top_where_it_is_believed_and_reaches_an_entry(told: di
     doubted = told["doubted"]
 
     def list_notices(name: str) -> list[list[int]]:
-        return [one["indices"] for one in doubted("model", root(name))["warnings"] if "been compromised" in one["said"]]
+        return [one["indices"] for one in doubted("model", root(name))["warnings"] if "been compromised" in one["sentence"]]
 
     assert list_notices("base") == [], "its entries are the lab's first six"
     (own,) = list_notices("tuned")
@@ -280,11 +280,11 @@ def test_lab_is_told_with_who_says_what_of_it(told: dict[str, Told]) -> None:
     assert list_said(lab["about"]) == [f"{LAB} says that it is Lab One (United States). Its roles: data provider."]
     assert [one["indices"][0] for one in lab["notices"]] == doubted.at("late", "own")
     assert [one["indices"][0] for one in other["notices"]] == doubted.at("second", "first")
-    assert other["notices"][0]["said"].startswith(
+    assert other["notices"][0]["sentence"].startswith(
         f"{EXAMINER} says that a key of {OTHER_LAB} may have been compromised"
     )
     assert (lab["evidence"], other["about"]) == ([], [])
-    assert other["evidence"][0]["said"].startswith(
+    assert other["evidence"][0]["sentence"].startswith(
         f"{EXAMINER} states that {OTHER_LAB} signed two conflicting versions"
     )
 
@@ -318,7 +318,7 @@ def test_what_was_not_read_is_not_said_to_be_missing(told: dict[str, Told]) -> N
 def test_long_run_is_one_moment_and_a_missing_part_is_told(told: dict[str, Told]) -> None:
     def tell_steps(name: str) -> str:
         return str(
-            [one for one in told["flooded"]("model", root(name))["timeline"] if "steps" in one["kind"]][-1]["said"]
+            [one for one in told["flooded"]("model", root(name))["timeline"] if "steps" in one["kind"]][-1]["sentence"]
         )
 
     assert tell_steps("long") == (
@@ -335,12 +335,12 @@ def test_every_kind_of_entry_has_its_sentence(
     kinds, said = told["kinds"], each_kind[1]
     for index in said:
         entry = kinds("entry", index)
-        assert (entry["isUnreadable"], entry["said"] is None) == (False, False)
+        assert (entry["isUnreadable"], entry["sentence"] is None) == (False, False)
         assert entry["things"][0]["kind"] in ("model", "dataset")
     unreadable, foreign = kinds("entry", max(said) + 1), kinds("entry", max(said) + 2)
-    assert (unreadable["kind"], unreadable["said"], unreadable["isUnreadable"]) == ("Member identity", None, True)
+    assert (unreadable["kind"], unreadable["sentence"], unreadable["isUnreadable"]) == ("Member identity", None, True)
     assert (
-        foreign["said"] == f"{LAB} made an attestation of a type that glasslog does not read: urn:glasslog:test:step:v1"
+        foreign["sentence"] == f"{LAB} made an attestation of a type that glasslog does not read: urn:glasslog:test:step:v1"
     )
     assert told["files"]("entry", *told["files"].at("seal"))["kind"] == "Sealed entry"
 
@@ -352,4 +352,4 @@ def test_entries_are_told_as_a_report_tells_them(told: dict[str, Told]) -> None:
     ]
     assert len({type(one.predicate) for one in compared}) == 8
     for one in compared:
-        assert told["files"]("entry", one.index)["said"].startswith(describe_claim(one.predicate))
+        assert told["files"]("entry", one.index)["sentence"].startswith(describe_claim(one.predicate))

@@ -114,7 +114,7 @@ def test_policy_that_is_trusted_stays_and_the_check_says_that_it_is_old(tmp_path
     status, said = glasslog("mirror", "sync", tmp_path / "source", site, "--policy", site / "policy")
     assert (status, "is your own" in said) == (0, True)
     assert (site / "policy").read_bytes() == world.policies[1].format()
-    assert check(glasslog, site) == (2, ["SITE-04 policy is for epoch 1, but the log is in epoch 2"])
+    assert check(site) == (2, ["SITE-04 policy is for epoch 1, but the log is in epoch 2"])
 
 
 def test_users_own_files_are_left_alone(tmp_path: Path) -> None:
@@ -131,7 +131,7 @@ def test_users_own_files_are_left_alone(tmp_path: Path) -> None:
     (site / "index.html").unlink()
     status, said = glasslog("mirror", "sync", source, site, "--site", "--json")
     assert (status, json.loads(said)["site"]["own_policy"], (site / "policy").read_bytes()) == (0, True, own)
-    assert check(glasslog, site) == (0, [])
+    assert check(site) == (0, [])
 
 
 def test_site_is_written_after_the_checkpoint_and_completed_by_the_next_run(
@@ -210,7 +210,7 @@ def test_check_names_the_file(
         (site / path).unlink()
     else:
         (site / path).write_bytes(alter((site / path).read_bytes()))
-    found, (fault,) = check(glasslog, site)
+    found, (fault,) = check(site)
     assert (found, fault[: len(says)]) == (status, says)
 
 
@@ -220,10 +220,10 @@ def test_check_tells_other_copies_and_takes_another_page_that_a_quorum_stated(si
     state(world, range(2), page_of(world))
     state(world, range(3), other)
     (mirror(world, tmp_path) / "index.html").write_bytes(other)
-    assert check(glasslog, site) == (0, [])
+    assert check(site) == (0, [])
     (tmp_path / "copies").write_text(LISTED.splitlines()[0])
     fault = "SITE-06 index.html lists different copies of the log than your list does"
-    assert check(glasslog, site, "--copies", tmp_path / "copies") == (3, [fault])
+    assert check(site, "--copies", tmp_path / "copies") == (3, [fault])
 
 
 def test_validator_that_stated_a_false_index_is_named(site: Path, tmp_path: Path) -> None:

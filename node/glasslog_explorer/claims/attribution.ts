@@ -3,16 +3,16 @@
  * This mirrors the Python implementation; tests/explorer/attribution_vectors.json keeps the two in step.
  */
 
-import { type Part, partOf, readWork, type Work } from "./artifact.ts";
+import { type Artifact, type ArtifactClaim, artifactOf, readArtifactClaim } from "./artifact.ts";
 import {
   ALGORITHMS,
   type Claim,
   digestOf,
   distinct,
-  gather,
-  has,
-  inOrder,
-  only,
+  filterKinds,
+  flatMapAsync,
+  hasDigest,
+  inLogOrder,
   readPin,
   STATEMENT,
   subjectOf,
@@ -22,7 +22,7 @@ import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
 import type { Pin } from "./types.ts";
 
-type WorkKind = "model" | "dataset";
+type ArtifactKind = "model" | "dataset";
 
 /** One author's claim: its attestations of a digest that count, in log order. */
 export interface Claimant {
@@ -32,61 +32,69 @@ export interface Claimant {
   firstIndex: number;
 }
 
-type Attestation = Work | Claim<"release:v1">;
+type Attestation = ArtifactClaim | Claim<"release:v1">;
 
 /** How a reference was resolved, in the order in which the ways are tried. Only `id` and `own` are citations. */
 export type Basis = "id" | "own" | "pin" | "digest" | "ambiguous" | "none";
 
-export interface Resolved {
+export interface ResolvedReference {
   basis: Basis;
   /** The digest, with no author's attestations. */
-  bare: Part;
+  bare: Artifact;
   /** The attestations of each author who could be meant, in log order. */
-  candidates: Part[];
+  candidates: Artifact[];
   pin?: Pin | undefined;
 }
 
-/** Return every attestation that enters a digest, withdrawn or not. Those of `author` are not hidden by a flood. */
-async function listEntered(claims: Claims, kind: WorkKind, digest: Uint8Array, author?: string) {
+/** Return every attestation that defines a digest, withdrawn or not. Others' cannot crowd out those of `author`. */
+async function listAttestations(claims: Claims, kind: ArtifactKind, digest: Uint8Array, author?: string) {
   const kinds = kind === "model" ? (["model:v1", "release:v1"] as const) : (["dataset:v1"] as const);
   const read = (wanted?: string) =>
-    gather(kinds, (type): Promise<Attestation[]> => claims.of(type, ALGORITHMS[kind], digest, wanted));
-  return inOrder(await read(author ?? inOrder(await read())[0]?.author));
+    flatMapAsync(kinds, (type): Promise<Attestation[]> => claims.of(type, ALGORITHMS[kind], digest, wanted));
+  return inLogOrder(await read(author ?? inLogOrder(await read())[0]?.author));
 }
 
-/** Return each author's claim on a digest, in the order in which they entered it. */
-export async function listClaimants(claims: Claims, kind: WorkKind, digest: Uint8Array, author?: string) {
-  const logged = await listEntered(claims, kind, digest, author);
+/** Return each author's claim on a digest, in the order of their first attestations. */
+export async function listClaimants(claims: Claims, kind: ArtifactKind, digest: Uint8Array, author?: string) {
+  const logged = await listAttestations(claims, kind, digest, author);
   const counted = await claims.effective(logged);
-  const releasers = only(counted, "release:v1").map((release) => release.author);
-  const entered = await gather(logged, async (claim) =>
+  const releasers = filterKinds(counted, "release:v1").map((release) => release.author);
+  const attestations = await flatMapAsync(logged, async (claim) =>
     !releasers.includes(claim.author) && (await isFirstState(claims, claim, digest)) ? [] : [claim],
   );
-  return distinct(entered, (claim) => claim.author).flatMap(({ author, index }): Claimant[] => {
-    const [first, ...rest] = entered.filter((claim) => claim.author === author && counted.includes(claim));
+  return distinct(attestations, (claim) => claim.author).flatMap(({ author, index }): Claimant[] => {
+    const [first, ...rest] = attestations.filter((claim) => claim.author === author && counted.includes(claim));
     return first ? [{ author, attested: [first, ...rest], firstIndex: index }] : [];
   });
 }
 
 /** Return whether an attestation only links a run of its author to the run's parent, and publishes no model (Q15). */
 async function isFirstState(claims: Claims, claim: Attestation, root: Uint8Array): Promise<boolean> {
-  if (claim.kind !== "model:v1" || !claim.said.derivation || claim.said.recorded.some(({ step }) => step)) return false;
+  if (claim.kind !== "model:v1" || !claim.predicate.derivation || claim.predicate.recorded.some(({ step }) => step))
+    return false;
   return (await claims.mentioning("training-run:v1", root, claim.author)).some(
-    ({ author, said }) =>
-      author === claim.author && has(said.initialWeights, TENSORS, root) && !has(said.parent, TENSORS, root),
+    ({ author, predicate }) =>
+      author === claim.author &&
+      hasDigest(predicate.initialWeights, TENSORS, root) &&
+      !hasDigest(predicate.parent, TENSORS, root),
   );
 }
 
 /** Return one author's attestations of a digest: those of `publisher`, else of the first claimant, else of whoever has any. */
-export async function findPart(claims: Claims, kind: WorkKind, digest: Uint8Array, publisher?: string): Promise<Part> {
+export async function findArtifact(
+  claims: Claims,
+  kind: ArtifactKind,
+  digest: Uint8Array,
+  publisher?: string,
+): Promise<Artifact> {
   const [attested, segments] = await Promise.all([
-    listEntered(claims, kind, digest, publisher),
+    listAttestations(claims, kind, digest, publisher),
     kind === "model" ? claims.of("training-segment:v1", TENSORS, digest, publisher) : [],
   ]);
-  const entered = inOrder<Claim>([...attested, ...segments]);
-  const author = publisher ?? ((await listClaimants(claims, kind, digest))[0] ?? entered[0])?.author;
-  const own = entered.filter((claim) => claim.author === author);
-  const logged = only(own, "model:v1", "dataset:v1");
+  const attestations = inLogOrder<Claim>([...attested, ...segments]);
+  const author = publisher ?? ((await listClaimants(claims, kind, digest))[0] ?? attestations[0])?.author;
+  const own = attestations.filter((claim) => claim.author === author);
+  const logged = filterKinds(own, "model:v1", "dataset:v1");
   const stated = await claims.effective(logged);
   return {
     kind,
@@ -97,15 +105,15 @@ export async function findPart(claims: Claims, kind: WorkKind, digest: Uint8Arra
   };
 }
 
-/** Like `findPart`, for a reader's query, which may also be an attestation ID that selects its author. */
-export async function findAsked(claims: Claims, kind: WorkKind, digest: Uint8Array, publisher?: string) {
-  const part = await findPart(claims, kind, digest, publisher);
+/** Like `findArtifact`, for a reader's query, which may also be an attestation ID that selects its author. */
+export async function findRequested(claims: Claims, kind: ArtifactKind, digest: Uint8Array, publisher?: string) {
+  const part = await findArtifact(claims, kind, digest, publisher);
   if (part.entry) return part;
   const [entry] = (await claims.find({ by: "digest", digest, as: ["id"] }, { most: 1 })).entries;
-  const work = entry && readWork(entry);
+  const work = entry && readArtifactClaim(entry);
   if (work?.kind !== `${kind}:v1`) return part;
-  const named = partOf(work);
-  return named.isRootless ? named : findPart(claims, kind, named.digest, publisher ?? work.author);
+  const named = artifactOf(work);
+  return named.isRootless ? named : findArtifact(claims, kind, named.digest, publisher ?? work.author);
 }
 
 /**
@@ -115,18 +123,18 @@ export async function findAsked(claims: Claims, kind: WorkKind, digest: Uint8Arr
 export async function resolve(
   whole: Claims,
   by: Claim,
-  kind: WorkKind,
+  kind: ArtifactKind,
   what: Resource,
   horizon = Infinity,
-): Promise<Resolved | null> {
+): Promise<ResolvedReference | null> {
   const claims = whole.within();
   const pin = kind === "model" ? readPin(what, by) : undefined;
   const cited = await findCited(claims, by, kind, what, horizon);
   const digest = cited?.digest ?? digestOf(what, ALGORITHMS[kind]);
   if (digest === null) return null;
   const logged = await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, by.author);
-  const bare: Part = { kind, digest, stated: [], called: what.name || what.uri };
-  const found = (basis: Basis, works: readonly Work[], withdrawn?: Work[]): Resolved => {
+  const bare: Artifact = { kind, digest, stated: [], called: what.name || what.uri };
+  const found = (basis: Basis, works: readonly ArtifactClaim[], withdrawn?: ArtifactClaim[]): ResolvedReference => {
     const candidates = distinct(works, (work) => work.author).map((work) => {
       const before = work.author === by.author ? horizon : by.index;
       const stated = basis === "id" ? (cited?.counted ?? []) : works;
@@ -152,12 +160,15 @@ export async function resolve(
 }
 
 /** Return the attestations whose id a reference carries, or their corrections if they were withdrawn as errors. */
-async function findCited(claims: Claims, by: Claim, kind: WorkKind, what: Resource, horizon: number) {
-  const named = only(await claims.entriesOf(digestOf(what, STATEMENT)), `${kind}:v1`);
+async function findCited(claims: Claims, by: Claim, kind: ArtifactKind, what: Resource, horizon: number) {
+  const named = filterKinds(await claims.entriesOf(digestOf(what, STATEMENT)), `${kind}:v1`);
   const entries = named.filter(({ author, index }) => index < (author === by.author ? horizon : by.index));
   const digest = digestOf(what, ALGORITHMS[kind]) ?? (entries[0] && subjectOf(entries[0], ALGORITHMS[kind]));
-  if (!digest || !entries[0]?.subjects.some((subject) => has(subject, ALGORITHMS[kind], digest))) return null;
-  const logged = inOrder([...entries, ...(await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, entries[0].author))]);
+  if (!digest || !entries[0]?.subjects.some((subject) => hasDigest(subject, ALGORITHMS[kind], digest))) return null;
+  const logged = inLogOrder([
+    ...entries,
+    ...(await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, entries[0].author)),
+  ]);
   for (const isOwn of [true, false]) {
     const seen = entries.filter(({ author }) => (author === by.author) === isOwn);
     const theirs = logged.filter((work) => seen.some(({ author }) => author === work.author));
@@ -171,18 +182,19 @@ async function findCited(claims: Claims, by: Claim, kind: WorkKind, what: Resour
 
 /** Return the first pin of a content root in any model or run of an author (Q13). */
 async function findPin(claims: Claims, author: string, root: Uint8Array, horizon: number): Promise<Pin | undefined> {
-  const naming = await gather(["model:v1", "training-run:v1"] as const, (type) =>
+  const naming = await flatMapAsync(["model:v1", "training-run:v1"] as const, (type) =>
     claims.apart().mentioning(type, root, author),
   );
-  const pins = await gather(inOrder(naming.filter((claim) => claim.author === author)), async (claim) => {
-    const bases = claim.kind === "model:v1" ? claim.said.baseModel : claim.said.parent ? [claim.said.parent] : [];
-    const found = bases.flatMap((base) => (has(base, TENSORS, root) && readPin(base, claim)) || []);
+  const pins = await flatMapAsync(inLogOrder(naming.filter((claim) => claim.author === author)), async (claim) => {
+    const bases =
+      claim.kind === "model:v1" ? claim.predicate.baseModel : claim.predicate.parent ? [claim.predicate.parent] : [];
+    const found = bases.flatMap((base) => (hasDigest(base, TENSORS, root) && readPin(base, claim)) || []);
     return found.length && (await claims.effective([claim], horizon)).length ? found : [];
   });
   return pins[0];
 }
 
-/** Return the one author's part that a reference means, or the bare digest. */
-export function meant({ bare, candidates }: Resolved): Part {
+/** Return the artifact that a reference resolves to, or the bare digest if no single author is meant. */
+export function selectResolved({ bare, candidates }: ResolvedReference): Artifact {
   return (candidates.length === 1 && candidates[0]) || bare;
 }

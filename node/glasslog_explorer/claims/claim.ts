@@ -4,20 +4,20 @@ import { equal, toHex } from "../verifier/bytes.ts";
 import type { Entry, Subject } from "../verifier/types.ts";
 import type { Digests, Predicates, Resource } from "./declarations.ts";
 import { type Kind, kindOf, readPredicate } from "./predicate-parser.ts";
-import type { Pin, Thing } from "./types.ts";
+import type { ArtifactRef, Pin } from "./types.ts";
 
 export const TENSORS = "glasslogTensorsV1";
 export const RECORDS = "glasslogRecordsV1";
 export const HEAD = "glasslogHeadV1";
 export const STATEMENT = "glasslogStatementV1";
 
-/** The digest that each kind of thing is known by (specs/statements.md, V5). */
-export const ALGORITHMS = { model: TENSORS, run: HEAD, dataset: RECORDS } satisfies Record<Thing["kind"], string>;
+/** The digest algorithm that identifies each kind of artifact (specs/statements.md, V5). */
+export const ALGORITHMS = { model: TENSORS, run: HEAD, dataset: RECORDS } satisfies Record<ArtifactRef["kind"], string>;
 
 export type Claim<K extends Kind = Kind> = {
-  [One in K]: {
-    kind: One;
-    said: Predicates[One];
+  [Each in K]: {
+    kind: Each;
+    predicate: Predicates[Each];
     index: number;
     author: string;
     id: Uint8Array;
@@ -27,7 +27,7 @@ export type Claim<K extends Kind = Kind> = {
 }[K];
 
 /** Anything that identifies content by digests: a subject, a resource, a commitment or a file. */
-export type Digested = { digest?: Digests } | undefined;
+export type HasDigests = { digest?: Digests } | undefined;
 
 const PINNED = /^pkg:huggingface\/((?:[\w.-]{1,96}\/)?[\w.-]{1,96})@([0-9a-f]{40})$/;
 const READ = new WeakMap<Entry, Claim | null>();
@@ -37,18 +37,18 @@ export function readClaim(entry: Entry): Claim | null {
   if (!READ.has(entry)) {
     const { statement, index } = entry;
     const kind = statement && kindOf(statement);
-    const said = kind && readPredicate(kind, statement.predicate);
-    const claim = said && { kind, said, index, author: entry.author.name, id: statement.id, entry };
+    const predicate = kind && readPredicate(kind, statement.predicate);
+    const claim = predicate && { kind, predicate, index, author: entry.author.name, id: statement.id, entry };
     READ.set(entry, claim && ({ ...claim, subjects: statement?.subjects } as Claim));
   }
   return READ.get(entry) ?? null;
 }
 
-export function only<K extends Kind>(claims: readonly Claim[], ...kinds: K[]): Claim<K>[] {
-  return claims.filter((one) => kinds.includes(one.kind as K)) as Claim<K>[];
+export function filterKinds<K extends Kind>(claims: readonly Claim[], ...kinds: K[]): Claim<K>[] {
+  return claims.filter((claim) => kinds.includes(claim.kind as K)) as Claim<K>[];
 }
 
-export function digestOf(what: Digested, algorithm: string): Uint8Array | null {
+export function digestOf(what: HasDigests, algorithm: string): Uint8Array | null {
   const digest = what?.digest?.[algorithm];
   return digest instanceof Uint8Array ? digest : null;
 }
@@ -61,34 +61,34 @@ export function readPin(what: Resource, { author, index }: Claim): Pin | undefin
   return isPinned ? { repository, commit, author, index } : undefined;
 }
 
-/** Return the first of a statement's subjects' digests of one algorithm. */
+/** Return the first subject digest of this algorithm. */
 export function subjectOf(claim: { subjects: Subject[] }, algorithm: string): Uint8Array | null {
-  return claim.subjects.map((one) => digestOf(one, algorithm)).find((one) => one !== null) ?? null;
+  return claim.subjects.map((subject) => digestOf(subject, algorithm)).find((found) => found !== null) ?? null;
 }
 
-/** Return whether something has this digest under this algorithm, or under any where that is null. */
-export function has(what: Digested, algorithm: string | null, digest: Uint8Array): boolean {
+/** Return whether an object has this digest under this algorithm, or under any algorithm if that is null. */
+export function hasDigest(what: HasDigests, algorithm: string | null, digest: Uint8Array): boolean {
   const digests = algorithm === null ? Object.values(what?.digest ?? {}) : [what?.digest?.[algorithm]];
-  return digests.some((one) => one instanceof Uint8Array && equal(one, digest));
+  return digests.some((candidate) => candidate instanceof Uint8Array && equal(candidate, digest));
 }
 
-/** Return the first item of each key, in their order. */
+/** Deduplicate items by key, keeping the first of each. */
 export function distinct<T>(items: readonly T[], key: (item: T) => unknown): T[] {
   const seen = new Set<unknown>();
   return items.filter((item) => !seen.has(key(item)) && seen.add(key(item)));
 }
 
-/** Return each entry once, in the order of the log. */
-export function inOrder<T extends { index: number }>(items: readonly T[]): T[] {
-  return distinct(items, (one) => one.index).sort((one, other) => one.index - other.index);
+/** Deduplicate entries, and sort them in log order. */
+export function inLogOrder<T extends { index: number }>(items: readonly T[]): T[] {
+  return distinct(items, (item) => item.index).sort((item, other) => item.index - other.index);
 }
 
 /** Stable-sort the items so that those that satisfy the predicate come first. */
-export function firstThose<T>(items: readonly T[], isFirst: (item: T) => boolean): T[] {
+export function prioritize<T>(items: readonly T[], isFirst: (item: T) => boolean): T[] {
   return [...items.filter(isFirst), ...items.filter((item) => !isFirst(item))];
 }
 
 /** Query all items concurrently, and return the concatenated results. */
-export async function gather<T, R>(items: readonly T[], ask: (item: T) => Promise<readonly R[]>): Promise<R[]> {
+export async function flatMapAsync<T, R>(items: readonly T[], ask: (item: T) => Promise<readonly R[]>): Promise<R[]> {
   return (await Promise.all(items.map(ask))).flat();
 }

@@ -3,114 +3,122 @@
 import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
-import { type Part, toThing } from "./artifact.ts";
-import { type Claimant, listClaimants, meant, resolve } from "./attribution.ts";
+import { type Artifact, toArtifactRef } from "./artifact.ts";
+import { type Claimant, listClaimants, resolve, selectResolved } from "./attribution.ts";
 import {
   ALGORITHMS,
   type Claim,
   digestOf,
-  gather,
-  has,
-  inOrder,
-  only,
+  filterKinds,
+  flatMapAsync,
+  hasDigest,
+  inLogOrder,
   readClaim,
   STATEMENT,
   subjectOf,
   TENSORS,
 } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
-import { describeEntry, listNamed } from "./entry.ts";
-import { callResource, cut, describeOrigin, sinceAndWhy } from "./formatting.ts";
-import { findMakers } from "./runs.ts";
-import type { AuthorClaim, Competing, Thing, Told } from "./types.ts";
+import { describeEntry, listNamedResources } from "./entry.ts";
+import { describeOrigin, resourceName, truncate, withdrawalValues } from "./formatting.ts";
+import { findProducingRuns } from "./runs.ts";
+import type { ArtifactRef, AuthorClaim, CitedSentence, CompetingClaims } from "./types.ts";
 
-/** Claims that are shown side by side, and the attestations and bases of one claim that are read. */
+/** The limit on claims shown side by side, and on the attestations and base models read per claim. */
 const CLAIMS_MAX = 12;
 const LISTED = 8;
 
-/** Return the claims on a part in log order, and why they are contested. `author`'s is never left out. */
+/** Return the claims on an artifact in log order, and why they are contested. `author`'s is always included. */
 export async function describeClaims(
   claims: Claims,
-  part: Pick<Part, "kind" | "digest" | "isRootless">,
+  part: Pick<Artifact, "kind" | "digest" | "isRootless">,
   author?: string,
-): Promise<Competing> {
+): Promise<CompetingClaims> {
   const { kind, digest } = part;
   const all = kind === "run" || part.isRootless ? [] : await listClaimants(claims, kind, digest, author);
   const shown = claims.bound(all, CLAIMS_MAX, (claimant) => claimant.author === author);
-  const told = await Promise.all(shown.map((claimant) => describeClaim(claims, { kind, digest }, claimant)));
-  const licences = told.flatMap((claim) => (claim.licences.length ? [JSON.stringify(claim.licences.toSorted())] : []));
-  const counts = { licence: new Set(licences).size, run: told.filter((claim) => claim.hasRun).length };
+  const authorClaims = await Promise.all(shown.map((claimant) => describeClaim(claims, { kind, digest }, claimant)));
+  const licences = authorClaims.flatMap((claim) =>
+    claim.licences.length ? [JSON.stringify(claim.licences.toSorted())] : [],
+  );
+  const counts = { licence: new Set(licences).size, run: authorClaims.filter((claim) => claim.hasRun).length };
   const reasons = kind === "model" ? (["licence", "run"] as const).filter((reason) => counts[reason] > 1) : [];
-  return { kind, claims: told, contested: reasons.map((reason) => say(`model.claims.contested.${reason}`)) };
+  return { kind, claims: authorClaims, contested: reasons.map((reason) => say(`model.claims.contested.${reason}`)) };
 }
 
 async function describeClaim(
   claims: Claims,
-  of: Pick<Part, "kind" | "digest">,
+  of: Pick<Artifact, "kind" | "digest">,
   claimant: Claimant,
 ): Promise<AuthorClaim> {
   const { author, attested } = claimant;
-  const part: Part = { ...of, stated: only(attested, "model:v1", "dataset:v1"), entry: attested[0] };
+  const part: Artifact = { ...of, stated: filterKinds(attested, "model:v1", "dataset:v1"), entry: attested[0] };
   const [makers, withdrawals] = await Promise.all([
-    of.kind === "model" ? findMakers(claims, part) : [],
-    gather(claims.bound(attested, LISTED), (claim) => claims.withdrawing(claim)),
+    of.kind === "model" ? findProducingRuns(claims, part) : [],
+    flatMapAsync(claims.bound(attested, LISTED), (claim) => claims.withdrawing(claim)),
   ]);
   const runs = makers.map(({ run }) => run).filter((run) => run.author === author);
-  const bases = only(attested, "model:v1").flatMap(({ index, said }) =>
-    said.baseModel.map((base) => {
+  const bases = filterKinds(attested, "model:v1").flatMap(({ index, predicate }) =>
+    predicate.baseModel.map((base) => {
       const isByName = !digestOf(base, TENSORS) && !digestOf(base, STATEMENT);
-      return { said: describeOrigin(said.baseModelRelation ?? "base", callResource(base), isByName), indices: [index] };
+      return {
+        sentence: describeOrigin(predicate.baseModelRelation ?? "base", resourceName(base), isByName),
+        indices: [index],
+      };
     }),
   );
   return {
-    thing: { ...toThing(part), index: claimant.firstIndex },
-    licences: [...new Set(attested.flatMap(({ said }) => said.license ?? []))],
+    thing: { ...toArtifactRef(part), index: claimant.firstIndex },
+    licences: [...new Set(attested.flatMap(({ predicate }) => predicate.license ?? []))],
     hasRun: runs.length > 0,
     origins: [
-      ...runs.map((run) => ({ said: say("model.origin.run", { name: cut(run.said.name) }), indices: [run.index] })),
+      ...runs.map((run) => ({
+        sentence: say("model.origin.run", { name: truncate(run.predicate.name) }),
+        indices: [run.index],
+      })),
       ...claims.bound(bases, LISTED),
     ],
-    withdrawals: inOrder(withdrawals).map(({ index, said }) => ({
-      said: say("model.claims.withdrawn", sinceAndWhy(said)),
+    withdrawals: inLogOrder(withdrawals).map(({ index, predicate }) => ({
+      sentence: say("model.claims.withdrawn", withdrawalValues(predicate)),
       indices: [index],
     })),
   };
 }
 
-/** Return the claims on what an entry enters or releases; null if no other author has entered it. */
-export async function describeCompeting(finder: Finder, entry: Entry): Promise<Competing | null> {
+/** Return the claims on the artifact that an entry attests or releases; null if no other author attested it. */
+export async function describeCompeting(finder: Finder, entry: Entry): Promise<CompetingClaims | null> {
   const claim = readClaim(entry);
-  const [entered] = only(claim ? [claim] : [], "model:v1", "release:v1", "dataset:v1");
+  const [entered] = filterKinds(claim ? [claim] : [], "model:v1", "release:v1", "dataset:v1");
   const kind = entered?.kind === "dataset:v1" ? "dataset" : "model";
   const digest = entered && subjectOf(entered, ALGORITHMS[kind]);
   if (!digest) return null;
   const claims = new Claims(finder);
   // Most digests have one author. These look-ups then load no entry but the author's own attestations.
   const types = kind === "model" ? (["model:v1", "release:v1"] as const) : (["dataset:v1"] as const);
-  const found = await gather(
+  const found = await flatMapAsync(
     types,
     (type): Promise<Claim[]> => claims.read(type, { by: "digest", digest, as: ["subject"] }),
   );
   if (found.every(({ author }) => author === entered.author)) return null;
-  const told = await describeClaims(claims, { kind, digest }, entered.author);
-  return told.claims.some(({ thing }) => thing.author !== entered.author) ? told : null;
+  const competing = await describeClaims(claims, { kind, digest }, entered.author);
+  return competing.claims.some(({ thing }) => thing.author !== entered.author) ? competing : null;
 }
 
-/** Return what an entry is about, in its author's words, each linked to the claim that the entry resolves to. */
-export async function listAbout(finder: Finder, entry: Entry): Promise<Thing[]> {
+/** Return an entry's subjects under its author's names, each linked to the claim that it resolves to. */
+export async function listAbout(finder: Finder, entry: Entry): Promise<ArtifactRef[]> {
   const [claims, claim] = [new Claims(finder), readClaim(entry)];
-  const references = claim ? [...listNamed(claim), ...claim.subjects] : [];
-  const things = describeEntry(entry).things.map(async (thing) => {
-    if (!claim || thing.kind === "run" || thing.author !== null) return thing;
-    const what = references.find((one) => has(one, ALGORITHMS[thing.kind], thing.digest));
-    const resolved = what && (await resolve(claims, claim, thing.kind, what));
-    return resolved ? { ...toThing(meant(resolved)), name: thing.name } : thing;
+  const references = claim ? [...listNamedResources(claim), ...claim.subjects] : [];
+  const artifacts = describeEntry(entry).things.map(async (artifact) => {
+    if (!claim || artifact.kind === "run" || artifact.author !== null) return artifact;
+    const what = references.find((subject) => hasDigest(subject, ALGORITHMS[artifact.kind], artifact.digest));
+    const resolved = what && (await resolve(claims, claim, artifact.kind, what));
+    return resolved ? { ...toArtifactRef(selectResolved(resolved)), name: artifact.name } : artifact;
   });
-  return Promise.all(things);
+  return Promise.all(artifacts);
 }
 
-/** Return the log indices that claims rest on. */
-export function listTold({ claims }: Competing): Pick<Told, "indices">[] {
+/** Return the log indices of the entries that support these claims. */
+export function listClaimIndices({ claims }: CompetingClaims): Pick<CitedSentence, "indices">[] {
   return claims.flatMap(({ thing, origins, withdrawals }) => [
     { indices: thing.index === null ? [] : [thing.index] },
     ...origins,

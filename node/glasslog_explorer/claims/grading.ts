@@ -2,16 +2,16 @@
  * Recompute a finding's p-value bound, overlap bounds and grade from its own numbers (specs/findings.md, Z2 and Z5).
  */
 
-import { type Filling, type Said, say } from "../sentences.ts";
+import { type Sentence, type SentenceValue, say } from "../sentences.ts";
 import type { GradedFinding, Share, Tries } from "./declarations.ts";
 
 export type Grade = GradedFinding["grade"];
 
 /** The recomputed grade, never above the attested grade. `faults` list where the attestation claims too much. */
-export interface Borne {
+export interface SupportedGrade {
   grade: Grade;
   log10Bound: number | null;
-  faults: Said[];
+  faults: Sentence[];
 }
 
 export const WORTH: Record<Grade, number> = { nothing: 0, lead: 1, evidence: 2 };
@@ -28,74 +28,80 @@ const TESTS: Record<GradedFinding["test"], { atBest: Grade; rules: string[] }> =
   draws: { atBest: "lead", rules: [] },
 };
 
-export function workOut(said: GradedFinding): Borne {
-  const faults: Said[] = [];
-  let log10Bound = said.log10Bound === undefined ? null : Number(said.log10Bound);
-  if (said.test === "coins" && log10Bound !== null) {
-    const least = bound(reach(said.statistic ?? "0"), countTries(said.tries));
-    if (reach(said.log10Bound ?? "0") < least) {
+export function regrade(predicate: GradedFinding): SupportedGrade {
+  const faults: Sentence[] = [];
+  let log10Bound = predicate.log10Bound === undefined ? null : Number(predicate.log10Bound);
+  if (predicate.test === "coins" && log10Bound !== null) {
+    const least = log10PValueBound(upperRoundingBound(predicate.statistic ?? "0"), countTries(predicate.tries));
+    if (upperRoundingBound(predicate.log10Bound ?? "0") < least) {
       faults.push(say("finding.fault.bound", { stated: describeOdds(log10Bound), odds: describeOdds(least) }));
       log10Bound = least;
     }
   }
-  const fits = said.share === undefined || bears(said.share);
+  const fits = predicate.share === undefined || supportsInterval(predicate.share);
   if (!fits) faults.push(say("finding.fault.share"));
-  const grade = workOutGrade(said, log10Bound, fits);
-  if (WORTH[grade] >= WORTH[said.grade]) return { grade: said.grade, log10Bound, faults };
-  const grades = { stated: say(`finding.grade.${said.grade}`), borne: say(`finding.grade.${grade}`) };
+  const grade = computeGrade(predicate, log10Bound, fits);
+  if (WORTH[grade] >= WORTH[predicate.grade]) return { grade: predicate.grade, log10Bound, faults };
+  const grades = { stated: say(`finding.grade.${predicate.grade}`), borne: say(`finding.grade.${grade}`) };
   return { grade, log10Bound, faults: [say("finding.fault.grade", grades), ...faults] };
 }
 
 /** Return the multiple-testing factor: the product of all counts, each at least 1. */
 export function countTries(tries: readonly Tries[]): bigint {
-  return tries.reduce((product, one) => product * (BigInt(one.count) || 1n), 1n);
+  return tries.reduce((product, factor) => product * (BigInt(factor.count) || 1n), 1n);
 }
 
 /** Return the N of "at most 1 in N", rounded down to two significant digits. */
-export function describeOdds(log10Bound: number): Filling {
+export function describeOdds(log10Bound: number): SentenceValue {
   const times = log10Bound <= RAREST ? 1e9 : Math.floor(10 ** -log10Bound + 1e-9);
   const step = 10 ** Math.max(0, String(times).length - 2);
   return describeNumber(BigInt(times - (times % step)));
 }
 
 /** Format an integer for people, in whole millions from one million up. */
-export function describeNumber(number: bigint): Filling {
+export function describeNumber(number: bigint): SentenceValue {
   return number < 1_000_000n ? number : say("finding.millions", { count: number / 1_000_000n });
 }
 
 /** Compute the grade. A number that the test needs but the attestation lacks supports no grade. */
-function workOutGrade(said: GradedFinding, log10Bound: number | null, fits: boolean): Grade {
-  const { test, statistic, threshold, rules } = said;
+function computeGrade(predicate: GradedFinding, log10Bound: number | null, fits: boolean): Grade {
+  const { test, statistic, threshold, rules } = predicate;
   const hasNumbers =
-    test === "overlap" ? fits && Number(said.share?.low) > 0 : test === "imprint" || log10Bound !== null;
-  const isFarEnough = statistic === undefined || threshold === undefined || reach(statistic) >= Number(threshold);
+    test === "overlap" ? fits && Number(predicate.share?.low) > 0 : test === "imprint" || log10Bound !== null;
+  const isFarEnough =
+    statistic === undefined || threshold === undefined || upperRoundingBound(statistic) >= Number(threshold);
   const chance = log10Bound ?? Number.NEGATIVE_INFINITY;
-  if (said.outcome !== "linked" || !hasNumbers || !isFarEnough || chance > LEAD_BOUND) return "nothing";
-  const named = new Set(rules.map((one) => one.rule));
-  const isWhole = named.size > 0 && TESTS[test].rules.every((one) => named.has(one));
-  const isKept = isWhole && (test !== "coins" || said.tries.length > 0) && rules.every((one) => one.state === "held");
+  if (predicate.outcome !== "linked" || !hasNumbers || !isFarEnough || chance > LEAD_BOUND) return "nothing";
+  const named = new Set(rules.map((rule) => rule.rule));
+  const isWhole = named.size > 0 && TESTS[test].rules.every((code) => named.has(code));
+  const isKept =
+    isWhole && (test !== "coins" || predicate.tries.length > 0) && rules.every((rule) => rule.state === "held");
   return isKept && chance <= EVIDENCE_BOUND ? TESTS[test].atBest : "lead";
 }
 
 /** Return the decimal logarithm of tries * exp(-z^2 / 2), and never more than 0. */
-function bound(z: number, tries: bigint): number {
+function log10PValueBound(z: number, tries: bigint): number {
   const digits = String(tries);
   const log10Tries = Math.log10(Number(digits.slice(0, 300))) + Math.max(0, digits.length - 300);
   return z <= 0 ? 0 : Math.min(0, log10Tries - ((z * z) / 2) * Math.LOG10E);
 }
 
-/** Return whether a share lies between its bounds, and whether its counts bear these (score test, on one side). */
-function bears(share: Share): boolean {
+/** Return whether a share is within its bounds, and whether its counts support them (one-sided score test). */
+function supportsInterval(share: Share): boolean {
   const [low, estimate, high] = [Number(share.low), Number(share.estimate), Number(share.high)];
   const confidence = Number(share.confidence);
   if (!(low >= 0 && low <= estimate && estimate <= high && high <= 1 && confidence > 0 && confidence < 1)) return false;
   if (share.asked === undefined || share.found === undefined) return true;
   if (share.asked <= 0 || share.asked < share.found) return false;
   const asked = Number(share.asked);
-  const [part, least, most] = [Number(share.found) / asked, low - roundOff(share.low), reach(share.high)];
+  const [part, least, limit] = [
+    Number(share.found) / asked,
+    low - roundingError(share.low),
+    upperRoundingBound(share.high),
+  ];
   const chance = (limit: number) => erfc(Math.abs(part - limit) / Math.sqrt((2 * limit * (1 - limit)) / asked)) / 2;
-  const limits = [least, most].filter((limit) => limit > 0 && limit < 1);
-  return least <= part && part <= most && limits.every((limit) => chance(limit) <= 1 - confidence);
+  const limits = [least, limit].filter((limit) => limit > 0 && limit < 1);
+  return least <= part && part <= limit && limits.every((limit) => chance(limit) <= 1 - confidence);
 }
 
 /** The complementary error function for x >= 0: a series near 0, otherwise a continued fraction. */
@@ -109,12 +115,12 @@ function erfc(x: number): number {
   return x < 1.5 ? 1 - 2 * bell * x * series : bell / fraction;
 }
 
-/** Return the greatest number that is rounded to this decimal. */
-function reach(text: string): number {
-  return Number(text) + roundOff(text);
+/** Return the largest number that rounds to this decimal. */
+function upperRoundingBound(text: string): number {
+  return Number(text) + roundingError(text);
 }
 
-/** Return half a unit of a decimal's last place: so much may have been lost in writing it. */
-function roundOff(text: string): number {
+/** Return a decimal's maximum rounding error: half a unit in the last place. */
+function roundingError(text: string): number {
   return Number(`5e-${(text.split(".")[1] ?? "").length + 1}`);
 }

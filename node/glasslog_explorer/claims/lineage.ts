@@ -2,15 +2,15 @@
 
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
-import { about, authorOf, keyOfPart, type Part, partOf, toThing } from "./artifact.ts";
-import { type Basis, type Resolved, resolve } from "./attribution.ts";
-import { ALGORITHMS, type Claim, distinct, gather, only } from "./claim.ts";
+import { type Artifact, artifactKey, artifactOf, authorOf, findAttestationsAbout, toArtifactRef } from "./artifact.ts";
+import { type Basis, type ResolvedReference, resolve } from "./attribution.ts";
+import { ALGORITHMS, type Claim, distinct, filterKinds, flatMapAsync } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Model, Resource } from "./declarations.ts";
-import { findMakers } from "./runs.ts";
-import type { Pin, Told } from "./types.ts";
+import { findProducingRuns } from "./runs.ts";
+import type { CitedSentence, Pin } from "./types.ts";
 
-/** Parts that are followed, the sources of one part, and the candidates of a reference that are tried. */
+/** Limits: artifacts followed, sources per artifact, and candidates tried per reference. */
 const PARTS_MAX = 24;
 const SOURCES_MAX = 64;
 const CANDIDATES_MAX = 4;
@@ -19,18 +19,18 @@ export type Relation =
   | NonNullable<Model["baseModelRelation"]>
   | ("base" | "trained-by" | "continued-from" | "trained-on" | "made-from" | "generated-by");
 
-/** A reference in the attestation `by`. `called` is that author's own name for what went into `target`. */
+/** A reference in the attestation `by`. `called` is that author's name for the source of `target`. */
 export interface Reference {
-  kind: Part["kind"];
-  target: Part;
+  kind: Artifact["kind"];
+  target: Artifact;
   relation: Relation;
   by: Claim;
   called: string | undefined;
 }
 
-/** A reference that leads to a digest. `authors` could be meant by it; `binds`: it leaves no doubt about the author. */
+/** A resolved reference. `authors` are the candidates; `binds` is true if it identifies the author unambiguously. */
 export interface Edge extends Reference {
-  source: Part;
+  source: Artifact;
   basis: Basis;
   authors: string[];
   binds: boolean;
@@ -38,40 +38,40 @@ export interface Edge extends Reference {
 }
 
 export interface Lineage {
-  root: Part;
+  root: Artifact;
   /** From the root upwards, each digest once for each author through whom it was followed. */
-  parts: Part[];
-  /** The parts to which binding references lead all the way from the root. Only their withdrawals are warnings. */
-  cited: Set<Part>;
+  parts: Artifact[];
+  /** The artifacts that the root reaches through binding references only. Only their withdrawals are warnings. */
+  cited: Set<Artifact>;
   edges: Edge[];
   /** The references that give only a name or URL. */
   named: Reference[];
-  /** The models whose authors state no run and no base model. */
-  untrained: Part[];
-  missing: Told[];
+  /** The models whose authors attest neither a run nor a base model. */
+  untrained: Artifact[];
+  missing: CitedSentence[];
 }
 
-export function trace(claims: Claims, root: Part): Promise<Lineage> {
-  return new Walk(claims.within(), root, false).run();
+export function trace(claims: Claims, root: Artifact): Promise<Lineage> {
+  return new LineageWalk(claims.within(), root, false).run();
 }
 
-/** Return one part for each digest: the first that has an attestation. */
-export function listNodes({ parts }: Lineage): Part[] {
-  return distinct(parts, keyOfPart).map(
-    (first) => parts.find((part) => keyOfPart(part) === keyOfPart(first) && part.stated?.length) ?? first,
+/** Return one artifact per digest: the first that has an attestation. */
+export function listNodes({ parts }: Lineage): Artifact[] {
+  return distinct(parts, artifactKey).map(
+    (first) => parts.find((part) => artifactKey(part) === artifactKey(first) && part.stated?.length) ?? first,
   );
 }
 
-/** Follows what is cited first, so that nothing that was only matched by digest can take its place. */
-class Walk {
+/** Traverses a lineage, citations first, so that a match by digest cannot displace a cited artifact. */
+class LineageWalk {
   readonly #claims: Claims;
   readonly #lineage: Lineage;
-  /** A probe only finds out whether a lineage has gaps, and takes an ambiguous reference in it for none. */
+  /** A probe only checks a lineage for gaps, and does not count an ambiguous reference as a gap. */
   readonly #isProbe: boolean;
   /** Ambiguous digests of which one candidate has a complete lineage. */
   readonly #filled = new Set<string>();
 
-  constructor(claims: Claims, root: Part, isProbe: boolean) {
+  constructor(claims: Claims, root: Artifact, isProbe: boolean) {
     this.#claims = claims;
     this.#isProbe = isProbe;
     this.#lineage = { root, parts: [], cited: new Set([root]), edges: [], named: [], untrained: [], missing: [] };
@@ -79,22 +79,22 @@ class Walk {
 
   async run(): Promise<Lineage> {
     const [claims, lineage] = [this.#claims, this.#lineage];
-    const [cited, matched]: [Part[], Part[]] = [[lineage.root], []];
-    const queue = (part: Part, isCited: boolean) => {
+    const [cited, matched]: [Artifact[], Artifact[]] = [[lineage.root], []];
+    const queue = (part: Artifact, isCited: boolean) => {
       (isCited ? cited : matched).push(part);
       if (isCited) lineage.cited.add(part);
     };
     const { kind, digest } = lineage.root;
-    // If the root's own attestations could not all be read, nothing can be said to be missing.
+    // Gaps cannot be reported unless all of the root's own attestations were read.
     if (kind !== "run") await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest);
     for (const { part, binds } of await this.#findReleased()) queue(part, binds);
     while (cited.length || matched.length) {
       const left = Math.max(0, PARTS_MAX - lineage.parts.filter(authorOf).length);
-      const level = (cited.length ? cited : matched).splice(0).filter((part) => this.#enter(part));
+      const level = (cited.length ? cited : matched).splice(0).filter((part) => this.#addArtifact(part));
       const followed = claims.bound(level.filter(authorOf), left);
       for (const found of await Promise.all(followed.map((part) => this.#findSources(part)))) {
         for (const source of found) {
-          if ("said" in source) lineage.missing.push(source);
+          if ("sentence" in source) lineage.missing.push(source);
           else if (!("source" in source)) lineage.named.push(source);
           else {
             lineage.edges.push(source);
@@ -106,156 +106,163 @@ class Walk {
     for (const { source, pin } of lineage.edges) {
       for (const part of this.#sameAs(source)) part.pin ??= pin ?? source.pin;
     }
-    if (!claims.isCut) await this.#noteGaps();
+    if (!claims.isCut) await this.#recordGaps();
     return lineage;
   }
 
-  /** Add a part, unless its digest is known through the same author, or through a citation where this is none. */
-  #enter(part: Part): boolean {
+  /**
+   * Add an artifact, unless its digest is known through the same author, or through a citation while this is uncited.
+   */
+  #addArtifact(part: Artifact): boolean {
     const { root, parts, cited } = this.#lineage;
     const known = this.#sameAs(part);
-    const isSettled = keyOfPart(part) === keyOfPart(root) || !cited.has(part);
-    const isKnown = (other: Part) => authorOf(other) === authorOf(part) || (isSettled && !!other.stated?.length);
+    const isSettled = artifactKey(part) === artifactKey(root) || !cited.has(part);
+    const isKnown = (other: Artifact) => authorOf(other) === authorOf(part) || (isSettled && !!other.stated?.length);
     if (known.some(isKnown) || (known.length && !authorOf(part))) return false;
     parts.push(part);
     return true;
   }
 
-  #sameAs(part: Part): Part[] {
-    return this.#lineage.parts.filter((other) => keyOfPart(other) === keyOfPart(part));
+  #sameAs(part: Artifact): Artifact[] {
+    return this.#lineage.parts.filter((other) => artifactKey(other) === artifactKey(part));
   }
 
   /** Return the other authors' models that the root's author releases, if it attests no model itself. */
-  async #findReleased(): Promise<{ part: Part; binds: boolean }[]> {
+  async #findReleased(): Promise<{ part: Artifact; binds: boolean }[]> {
     const [claims, { root }] = [this.#claims, this.#lineage];
-    const releases = root.kind !== "model" || root.stated?.length ? [] : await about(claims, root, "release:v1");
+    const releases =
+      root.kind !== "model" || root.stated?.length ? [] : await findAttestationsAbout(claims, root, "release:v1");
     const own = await claims.effective(releases.filter((release) => release.author === authorOf(root)));
-    return gather(claims.bound(own, CANDIDATES_MAX), async (release) => {
-      const model = await resolve(claims, release, "model", release.said.model);
-      if (model?.basis !== "id" || keyOfPart(model.bare) !== keyOfPart(root)) return [];
+    return flatMapAsync(claims.bound(own, CANDIDATES_MAX), async (release) => {
+      const model = await resolve(claims, release, "model", release.predicate.model);
+      if (model?.basis !== "id" || artifactKey(model.bare) !== artifactKey(root)) return [];
       return [{ part: await this.#pick(model), binds: model.candidates.length === 1 }];
     });
   }
 
-  async #findSources(target: Part): Promise<(Edge | Reference | Told)[]> {
+  async #findSources(target: Artifact): Promise<(Edge | Reference | CitedSentence)[]> {
     const claims = this.#claims;
     const listed = (target.stated ?? []).flatMap((by) => listReferences(by).map((found) => ({ ...found, by })));
-    const references = gather(claims.bound(listed, SOURCES_MAX), async ({ what, ...rest }) => {
+    const references = flatMapAsync(claims.bound(listed, SOURCES_MAX), async ({ what, ...rest }) => {
       const { kind, by } = rest;
       const reference: Reference = { ...rest, target, called: what.name || what.uri };
       const resolved = await resolve(claims, by, kind, what, target.before);
       if (resolved) return [await this.#toEdge(reference, what, resolved)];
       const values = { author: by.author, name: reference.called ?? say("lineage.unnamed") };
-      return [reference, { said: say(`lineage.missing.root.${kind}`, values), indices: [by.index] }] as (
+      return [reference, { sentence: say(`lineage.missing.root.${kind}`, values), indices: [by.index] }] as (
         | Reference
-        | Told
+        | CitedSentence
       )[];
     });
     const [sources, makers] = await Promise.all([
       references,
-      target.kind === "model" ? findMakers(claims, target) : [],
+      target.kind === "model" ? findProducingRuns(claims, target) : [],
     ]);
     const runs = makers.map(({ run, by }): Edge => {
       const binds = run.author === by.author;
-      const source = { ...partOf(run), before: binds ? target.before : by.index };
+      const source = { ...artifactOf(run), before: binds ? target.before : by.index };
       const reference = {
         kind: "run",
         target,
         relation: "trained-by",
         by,
-        called: binds ? run.said.name : undefined,
+        called: binds ? run.predicate.name : undefined,
       } as const;
       return { ...reference, source, basis: binds ? "own" : "digest", authors: [run.author], binds };
     });
     return [...listUnexplained(target), ...sources, ...runs];
   }
 
-  async #toEdge(reference: Reference, what: Resource, resolved: Resolved): Promise<Edge> {
+  async #toEdge(reference: Reference, what: Resource, resolved: ResolvedReference): Promise<Edge> {
     const { basis, candidates, pin } = resolved;
     const picked = await this.#pick(resolved);
     const source =
       authorOf(picked) === authorOf(this.#lineage.root) ? { ...picked, before: this.#lineage.root.before } : picked;
     const isNamed = basis === "id" || basis === "own";
-    const called = isNamed ? what.name || source.work?.said.name : reference.called;
+    const called = isNamed ? what.name || source.work?.predicate.name : reference.called;
     const authors = candidates.flatMap((candidate) => authorOf(candidate) ?? []);
     return { ...reference, called, source, basis, authors, binds: isNamed && authors.length === 1, pin };
   }
 
-  /** Return the part to follow. A further author who enters a digest never opens a gap that was filled. */
-  async #pick({ basis, bare, candidates }: Resolved): Promise<Part> {
+  /** Return the artifact to follow. Another author who attests a digest never reopens a filled gap. */
+  async #pick({ basis, bare, candidates }: ResolvedReference): Promise<Artifact> {
     if (candidates.length < 2) return candidates[0] ?? bare;
-    const [complete] = await gather(this.#claims.bound(candidates, CANDIDATES_MAX), async (part) =>
-      this.#isProbe || !(await new Walk(this.#claims, part, true).run()).missing.length ? [part] : [],
+    const [complete] = await flatMapAsync(this.#claims.bound(candidates, CANDIDATES_MAX), async (part) =>
+      this.#isProbe || !(await new LineageWalk(this.#claims, part, true).run()).missing.length ? [part] : [],
     );
     if (basis === "id" && !this.#isProbe) return complete ?? candidates[0] ?? bare;
-    if (complete) this.#filled.add(keyOfPart(bare));
+    if (complete) this.#filled.add(artifactKey(bare));
     return bare;
   }
 
   /** Record the gaps in the lineage. This is only possible if all attestations were read. */
-  async #noteGaps(): Promise<void> {
+  async #recordGaps(): Promise<void> {
     const lineage = this.#lineage;
     const { root, parts, edges, missing } = lineage;
-    const isAttested = (part: Part) => this.#sameAs(part).some(({ stated }) => stated?.length);
-    const gaps = parts.filter((part) => !isAttested(part) && !part.pin && !this.#filled.has(keyOfPart(part)));
-    missing.push(...(await Promise.all(distinct(gaps, keyOfPart).map((part) => this.#describeGap(part)))));
-    const made = new Set(edges.map((edge) => keyOfPart(edge.target)));
+    const isAttested = (part: Artifact) => this.#sameAs(part).some(({ stated }) => stated?.length);
+    const gaps = parts.filter((part) => !isAttested(part) && !part.pin && !this.#filled.has(artifactKey(part)));
+    missing.push(...(await Promise.all(distinct(gaps, artifactKey).map((part) => this.#describeGap(part)))));
+    const produced = new Set(edges.map((edge) => artifactKey(edge.target)));
     lineage.untrained = distinct(
       parts.filter((part) => {
-        const models = only(
+        const models = filterKinds(
           this.#sameAs(part).flatMap(({ stated }) => stated ?? []),
           "model:v1",
         );
-        const hasOrigin = part.pin || made.has(keyOfPart(part)) || models.some(({ said }) => said.baseModel.length);
+        const hasOrigin =
+          part.pin || produced.has(artifactKey(part)) || models.some(({ predicate }) => predicate.baseModel.length);
         return part.kind === "model" && part.stated?.length && !hasOrigin;
       }),
-      keyOfPart,
+      artifactKey,
     );
-    for (const { name, author, index } of lineage.untrained.map(toThing)) {
-      const said = say("lineage.missing.origin", { author: author ?? "", name });
-      missing.push({ said, indices: index === null ? [] : [index] });
+    for (const { name, author, index } of lineage.untrained.map(toArtifactRef)) {
+      const sentence = say("lineage.missing.origin", { author: author ?? "", name });
+      missing.push({ sentence, indices: index === null ? [] : [index] });
     }
-    const hasEnd = parts.some((part) => part.kind === "run" || (part.pin && !made.has(keyOfPart(part))));
+    const hasEnd = parts.some((part) => part.kind === "run" || (part.pin && !produced.has(artifactKey(part))));
     if (root.kind === "model" && !hasEnd && !missing.length && !this.#filled.size) {
-      missing.push({ said: say("lineage.missing.run"), indices: [] }); // models that name one another in a circle
+      missing.push({ sentence: say("lineage.missing.run"), indices: [] }); // a cycle of models
     }
   }
 
-  async #describeGap(part: Part): Promise<Told> {
+  async #describeGap(part: Artifact): Promise<CitedSentence> {
     const { kind, digest } = part;
     const edge = this.#lineage.edges.find(({ source }) => source === part);
     const entered = kind === "run" ? [] : await this.#claims.of(`${kind}:v1`, ALGORITHMS[kind], digest);
     const values = { author: edge?.by.author ?? authorOf(part) ?? "", digest: toHex(digest).slice(0, 16) };
     const isUncited = (await this.#claims.effective(entered)).length > 0;
-    const why = isUncited ? "uncited" : entered.length ? "withdrawn" : kind;
-    const said =
+    const reason = isUncited ? "uncited" : entered.length ? "withdrawn" : kind;
+    const sentence =
       edge?.basis === "ambiguous"
         ? say("lineage.missing.ambiguous", { ...values, authors: { list: edge.authors } })
-        : say(`lineage.missing.${why}`, values);
-    return { said, indices: edge ? [edge.by.index] : [] };
+        : say(`lineage.missing.${reason}`, values);
+    return { sentence, indices: edge ? [edge.by.index] : [] };
   }
 }
 
 /** Return the models and datasets that an attestation names as its sources. */
-function listReferences({ kind, said }: NonNullable<Part["stated"]>[number]) {
-  const each = (of: "model" | "dataset", relation: Relation, named: readonly Resource[]) =>
+function listReferences({ kind, predicate }: NonNullable<Artifact["stated"]>[number]) {
+  const referencesTo = (of: "model" | "dataset", relation: Relation, named: readonly Resource[]) =>
     named.map((what) => ({ kind: of, relation, what }));
-  if (kind === "model:v1") return each("model", said.baseModelRelation ?? "base", said.baseModel);
+  if (kind === "model:v1") return referencesTo("model", predicate.baseModelRelation ?? "base", predicate.baseModel);
   return kind === "dataset:v1"
-    ? [...each("model", "generated-by", said.generatedBy), ...each("dataset", "made-from", said.derivedFrom)]
+    ? [
+        ...referencesTo("model", "generated-by", predicate.generatedBy),
+        ...referencesTo("dataset", "made-from", predicate.derivedFrom),
+      ]
     : [
-        ...each("model", "continued-from", said.parent ? [said.parent] : []),
-        ...each("dataset", "trained-on", said.datasets),
+        ...referencesTo("model", "continued-from", predicate.parent ? [predicate.parent] : []),
+        ...referencesTo("dataset", "trained-on", predicate.datasets),
       ];
 }
 
 /** Return the gap for a model whose tensors partly come from no attested source. */
-function listUnexplained(model: Part): Told[] {
-  return only(model.stated ?? [], "model:v1").flatMap(({ index, said }) =>
-    (said.baseModel.length ? [] : said.operations).flatMap(({ name, parameters }) => {
+function listUnexplained(model: Artifact): CitedSentence[] {
+  return filterKinds(model.stated ?? [], "model:v1").flatMap(({ index, predicate }) =>
+    (predicate.baseModel.length ? [] : predicate.operations).flatMap(({ name, parameters }) => {
       const count = name === "part" && parameters?.others;
       if (!count || typeof count === "object" || count === true) return [];
-      return [{ said: say("lineage.missing.tensors", { count, name: said.name }), indices: [index] }];
+      return [{ sentence: say("lineage.missing.tensors", { count, name: predicate.name }), indices: [index] }];
     }),
   );
 }

@@ -3,23 +3,32 @@
 import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
-import { answerAll, answerSame, type Case, describeCheck, describeReplay, listTerms } from "./answers.ts";
-import { about, asLogged, asShown, authorOf, keyOfPart, type Part, toThing } from "./artifact.ts";
-import { findAsked } from "./attribution.ts";
-import { type Claim, digestOf, gather, HEAD, inOrder, only, STATEMENT, TENSORS } from "./claim.ts";
+import { answerAll, answerSame, describeCheck, describeReplay, listTerms, type ModelFacts } from "./answers.ts";
+import {
+  type Artifact,
+  artifactKey,
+  asLogged,
+  asShown,
+  authorOf,
+  findAttestationsAbout,
+  toArtifactRef,
+} from "./artifact.ts";
+import { findRequested } from "./attribution.ts";
+import { type Claim, digestOf, filterKinds, flatMapAsync, HEAD, inLogOrder, STATEMENT, TENSORS } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
-import { describeClaims, listTold } from "./competing.ts";
-import { growDown, growUp, listIndices } from "./family.ts";
-import { byWorth, describeWhole, type Examination, listExaminations } from "./findings.ts";
-import { cut, inRow } from "./formatting.ts";
+import { describeClaims, listClaimIndices } from "./competing.ts";
+import { buildAncestorTree, buildDescendantTree, listIndices } from "./family.ts";
+import { byStrength, describeExamination, type Examination, listExaminations } from "./findings.ts";
+import { joinSentences, truncate } from "./formatting.ts";
 import { type Lineage, trace } from "./lineage.ts";
 import { describeSteps } from "./runs.ts";
-import { sayClaim, sayKind } from "./summaries.ts";
-import type { ModelStory, Moment, Told, Unclaimed } from "./types.ts";
+import { describeKind, summarizeClaim } from "./summaries.ts";
+import type { CitedSentence, MissingClaim, ModelPage, TimelineEvent } from "./types.ts";
 import {
   describeWithdrawn,
   listCitedWithdrawn,
   listWithdrawals,
+  WARNINGS_MAX,
   warnOfErrors,
   warnOfKeys,
   warnWithdrawn,
@@ -35,59 +44,69 @@ const KINDS = [
   "imprint:v1",
 ] as const;
 /**
- * Limits: results whose thresholds and withdrawals are looked up, runs whose segments are read, findings shown on top.
+ * Limits: results whose thresholds and withdrawals are looked up, and runs whose segments are read.
  */
 const CHECKS_MAX = 24;
 const RUNS_MAX = 3;
-const WARNINGS_MAX = 4;
 
 /**
- * Describe the claim of `publisher`, by default of the first author to enter the weights; null if nothing is about them.
- * `log` tells which key signed an entry, and when.
+ * Describe the claim of `publisher`, by default the first author to attest the weights; null if nothing is attested.
+ * `log` provides each entry's signing key and date.
  */
 export async function describeModel(
   finder: Finder,
   digest: Uint8Array,
   log: Log,
   publisher?: string,
-): Promise<ModelStory | Unclaimed | null> {
+): Promise<ModelPage | MissingClaim | null> {
   const claims = new Claims(finder);
-  const [root] = await Promise.all([findAsked(claims, "model", digest, publisher), claims.cover()]);
+  const [root] = await Promise.all([findRequested(claims, "model", digest, publisher), claims.cover()]);
   const competing = await describeClaims(claims, root, authorOf(root) ?? undefined);
   if (publisher !== undefined && authorOf(root) !== publisher) {
-    const isEntered = competing.claims.length > 0 || (await findAsked(claims, "model", digest)).entry;
-    return isEntered ? { publisher, competing, isCut: claims.isCut } : describeModel(finder, digest, log);
+    const isAttested = competing.claims.length > 0 || (await findRequested(claims, "model", digest)).entry;
+    return isAttested ? { publisher, competing, isCut: claims.isCut } : describeModel(finder, digest, log);
   }
   const first =
     root.stated?.[0] ??
     root.withdrawn?.[0] ??
     root.entry ??
     (await claims.earliest(TENSORS, root.digest))[0] ??
-    (await listStated(claims, root))[0];
+    (await listAttestations(claims, root))[0];
   if (first === undefined) return null;
   const others = competing.claims.flatMap(({ thing }) => thing.author ?? []).filter((name) => name !== first.author);
-  const [known, down] = await Promise.all([gatherCase(claims.within(), root, first, others), growDown(claims, root)]);
-  const [warnings, timeline] = await Promise.all([listWarnings(claims, log, known), listMoments(claims, known)]);
-  const [same, answers, up] = [answerSame(known), answerAll(known), growUp(known.lineage)];
-  const releases = known.releases.map((one) => ({
-    said: say("site.claims.quoting", { author: one.author, text: sayClaim(one) }),
-    indices: [one.index],
+  const [known, down] = await Promise.all([
+    loadModelFacts(claims.within(), root, first, others),
+    buildDescendantTree(claims, root),
+  ]);
+  const [warnings, timeline] = await Promise.all([listWarnings(claims, log, known), buildTimeline(claims, known)]);
+  const [same, answers, up] = [answerSame(known), answerAll(known), buildAncestorTree(known.lineage)];
+  const releases = known.releases.map((release) => ({
+    sentence: say("site.claims.quoting", { author: release.author, text: summarizeClaim(release) }),
+    indices: [release.index],
   }));
-  const told = [same, ...answers, ...warnings, ...releases, ...timeline, ...known.rights, ...listTold(competing)];
+  const sentences = [
+    same,
+    ...answers,
+    ...warnings,
+    ...releases,
+    ...timeline,
+    ...known.rights,
+    ...listClaimIndices(competing),
+  ];
   const withdrawn = [
-    ...known.examinations.flatMap((one) => one.withdrawnAt ?? []),
-    ...[...known.retracted.values()].map((one) => one.index),
+    ...known.examinations.flatMap((examination) => examination.withdrawnAt ?? []),
+    ...[...known.retracted.values()].map((withdrawal) => withdrawal.index),
   ];
   const indices = new Set([
-    ...told.flatMap((one) => one.indices),
+    ...sentences.flatMap((citation) => citation.indices),
     ...withdrawn,
     ...listIndices(up),
     ...listIndices(down),
   ]);
-  const called = first.subjects.find((one) => digestOf(one, TENSORS))?.name;
+  const called = first.subjects.find((subject) => digestOf(subject, TENSORS))?.name;
   return {
     thing: {
-      ...toThing({ ...asShown(root), called }),
+      ...toArtifactRef({ ...asShown(root), called }),
       author: first.author,
       index: first.index,
     },
@@ -96,44 +115,47 @@ export async function describeModel(
     warnings,
     same,
     answers,
-    timeline: timeline.map(({ kind, said, index }) => ({ kind, said, index })),
+    timeline: timeline.map(({ kind, sentence, index }) => ({ kind, sentence, index })),
     up,
     down,
     missing: known.lineage.missing,
-    indices: [...indices].sort((one, other) => one - other),
+    indices: [...indices].sort((index, other) => index - other),
     isCut: claims.isCut,
   };
 }
 
-/** Return the findings that link any of these parts with something, evidence first. */
-export function warnOfLinks(parts: readonly Part[], examinations: readonly Examination[]): Told[] {
-  const suspects = new Set(parts.map(keyOfPart));
-  const links = examinations.filter((one) => one.grade !== "nothing" && suspects.has(keyOfPart(one.suspect)));
-  return byWorth(links).slice(0, WARNINGS_MAX).map(describeWhole);
+/** Return the findings that report a link for any of these artifacts, evidence first. */
+export function warnOfLinks(parts: readonly Artifact[], examinations: readonly Examination[]): CitedSentence[] {
+  const suspects = new Set(parts.map(artifactKey));
+  const links = examinations.filter(
+    (examination) => examination.grade !== "nothing" && suspects.has(artifactKey(examination.suspect)),
+  );
+  return byStrength(links).slice(0, WARNINGS_MAX).map(describeExamination);
 }
 
-async function gatherCase(claims: Claims, root: Part, first: Claim, others: string[]): Promise<Case> {
+async function loadModelFacts(claims: Claims, root: Artifact, first: Claim, others: string[]): Promise<ModelFacts> {
   const [lineage, models, found] = await Promise.all([
     trace(claims, root),
-    root.isRootless ? [] : about(claims, root, "model:v1"),
-    listStated(claims, root, first.author),
+    root.isRootless ? [] : findAttestationsAbout(claims, root, "model:v1"),
+    listAttestations(claims, root, first.author),
   ]);
-  const stated = inOrder([first, ...(asLogged(root).stated ?? []), ...models, ...found]);
+  const stated = inLogOrder([first, ...(asLogged(root).stated ?? []), ...models, ...found]);
   const own = listOwn(stated, first.author);
   const runs = lineage.parts.filter((part) => part.kind === "run");
   const [withdrawals, citedWithdrawn, replays, bars, examinations, rights, releases] = await Promise.all([
     listWithdrawals(claims, own),
     listCitedWithdrawn(claims, lineage),
-    gather(runs, (run) => claims.of("replay:v1", HEAD, run.digest)),
-    findBars(claims, stated, first.author),
+    flatMapAsync(runs, (run) => claims.of("replay:v1", HEAD, run.digest)),
+    findThresholds(claims, stated, first.author),
     listExaminations(claims, lineage.parts),
     listTerms(claims, lineage),
-    claims.effective(only(own, "release:v1")),
+    claims.effective(filterKinds(own, "release:v1")),
   ]);
-  const checks = [...only(stated, "evaluation:v1", "finding:v1", "audit-report:v1"), ...replays];
-  const gone = await gather(
-    claims.bound(checks, CHECKS_MAX, (one) => one.author === first.author),
-    async (check) => (await claims.withdrawing(check)).slice(0, 1).map((one) => [check.index, one] as const),
+  const checks = [...filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1"), ...replays];
+  const gone = await flatMapAsync(
+    claims.bound(checks, CHECKS_MAX, (replay) => replay.author === first.author),
+    async (check) =>
+      (await claims.withdrawing(check)).slice(0, 1).map((withdrawal) => [check.index, withdrawal] as const),
   );
   return {
     lineage,
@@ -152,28 +174,32 @@ async function gatherCase(claims: Claims, root: Part, first: Claim, others: stri
   };
 }
 
-async function listStated(claims: Claims, root: Part, author?: string): Promise<Claim[]> {
-  return inOrder(await gather(KINDS, (kind): Promise<Claim[]> => about(claims, root, kind, author)));
+async function listAttestations(claims: Claims, root: Artifact, author?: string): Promise<Claim[]> {
+  return inLogOrder(
+    await flatMapAsync(KINDS, (kind): Promise<Claim[]> => findAttestationsAbout(claims, root, kind, author)),
+  );
 }
 
-/** Return the statements by which one author says what something is, or releases it. */
+/** Return one author's attestations that define or release an artifact. */
 function listOwn(stated: readonly Claim[], author: string | null): Claim[] {
-  return only(stated, "model:v1", "dataset:v1", "release:v1").filter((one) => one.author === author);
+  return filterKinds(stated, "model:v1", "dataset:v1", "release:v1").filter((claim) => claim.author === author);
 }
 
-async function findBars(claims: Claims, stated: readonly Claim[], author: string): Promise<Case["bars"]> {
-  const answering = only(stated, "evaluation:v1").filter((one) => digestOf(one.said.bar, STATEMENT));
-  const kept = claims.bound(answering, CHECKS_MAX, (one) => one.author === author);
-  const found = await gather(kept, async ({ index, said }) => {
-    const bar = await claims.byId(digestOf(said.bar, STATEMENT));
-    return bar?.kind === "evaluation-bar:v1" ? [[index, bar] as const] : [];
+async function findThresholds(claims: Claims, stated: readonly Claim[], author: string): Promise<ModelFacts["bars"]> {
+  const answering = filterKinds(stated, "evaluation:v1").filter((evaluation) =>
+    digestOf(evaluation.predicate.bar, STATEMENT),
+  );
+  const kept = claims.bound(answering, CHECKS_MAX, (evaluation) => evaluation.author === author);
+  const found = await flatMapAsync(kept, async ({ index, predicate }) => {
+    const threshold = await claims.byId(digestOf(predicate.bar, STATEMENT));
+    return threshold?.kind === "evaluation-bar:v1" ? [[index, threshold] as const] : [];
   });
   return new Map(found);
 }
 
-async function listWarnings(claims: Claims, log: Log, known: Case): Promise<Told[]> {
+async function listWarnings(claims: Claims, log: Log, known: ModelFacts): Promise<CitedSentence[]> {
   const { lineage, first, stated, replays, examinations } = known;
-  const own = stated.filter((one) => one.author === first.author);
+  const own = stated.filter((claim) => claim.author === first.author);
   const relied = [
     ...own,
     ...[...lineage.cited].flatMap((part) => part.work ?? part.stated?.slice(0, 1) ?? []),
@@ -187,50 +213,55 @@ async function listWarnings(claims: Claims, log: Log, known: Case): Promise<Told
     warnOfKeys(claims, log, relied),
   ]);
   const diverged = replays
-    .filter((one) => one.said.outcome === "diverged" && !known.retracted.has(one.index))
+    .filter((replay) => replay.predicate.outcome === "diverged" && !known.retracted.has(replay.index))
     .slice(0, WARNINGS_MAX);
   return [
     ...found.flat(),
     ...warnOfLinks(lineage.parts, examinations),
-    ...diverged.map((one) => ({ said: describeReplay(one), indices: [one.index] })),
+    ...diverged.map((replay) => ({ sentence: describeReplay(replay), indices: [replay.index] })),
   ];
 }
 
-/** Return what happened, in the order of the log. A run's segments are one moment, at the last of them. */
-async function listMoments(claims: Claims, known: Case): Promise<(Moment & Told)[]> {
+/** Return the timeline in log order. A run's segments form one event, at the last segment. */
+async function buildTimeline(claims: Claims, known: ModelFacts): Promise<(TimelineEvent & CitedSentence)[]> {
   const { lineage, first, stated, bars, replays, withdrawals, examinations } = known;
-  const at = (claim: Claim, said = say("site.claims.quoting", { author: claim.author, text: sayClaim(claim) })) => ({
-    kind: sayKind(claim.kind),
-    said,
+  const at = (
+    claim: Claim,
+    sentence = say("site.claims.quoting", { author: claim.author, text: summarizeClaim(claim) }),
+  ) => ({
+    kind: describeKind(claim.kind),
+    sentence,
     index: claim.index,
     indices: [claim.index],
   });
-  const checks = [...only(stated, "evaluation:v1", "finding:v1", "audit-report:v1"), ...replays];
-  const isOwn = (one: Claim) => one.author === first.author;
+  const checks = [...filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1"), ...replays];
+  const isOwn = (claim: Claim) => claim.author === first.author;
   const moments = [
-    ...lineage.parts.flatMap((part) => part.stated?.slice(0, 1) ?? []).map((one) => at(one, describeStated(one))),
-    ...[...bars.values(), ...only(stated, "release:v1").filter(isOwn), ...withdrawals].map((one) => at(one)),
-    ...checks.map((one) => at(one, describeCheck(one, known))),
-    ...examinations.map(({ claim, brief, facts }) => at(claim, inRow(brief, ...facts))),
+    ...lineage.parts.flatMap((part) => part.stated?.slice(0, 1) ?? []).map((run) => at(run, describeAttestation(run))),
+    ...[...bars.values(), ...filterKinds(stated, "release:v1").filter(isOwn), ...withdrawals].map((withdrawal) =>
+      at(withdrawal),
+    ),
+    ...checks.map((replay) => at(replay, describeCheck(replay, known))),
+    ...examinations.map(({ claim, brief, facts }) => at(claim, joinSentences(brief, ...facts))),
     ...(await listSteps(claims, lineage)),
   ];
-  return inOrder(moments);
+  return inLogOrder(moments);
 }
 
-function describeStated({ author, kind, said }: NonNullable<Part["stated"]>[number]) {
-  const values = { author, name: cut(said.name) };
+function describeAttestation({ author, kind, predicate }: NonNullable<Artifact["stated"]>[number]) {
+  const values = { author, name: truncate(predicate.name) };
   if (kind === "training-run:v1") return say("site.claims.stated.run", values);
   return say(kind === "model:v1" ? "site.claims.stated.model" : "site.claims.stated.dataset", values);
 }
 
-async function listSteps(claims: Claims, { parts }: Lineage): Promise<(Moment & Told)[]> {
-  const runs = only(
+async function listSteps(claims: Claims, { parts }: Lineage): Promise<(TimelineEvent & CitedSentence)[]> {
+  const runs = filterKinds(
     parts.flatMap((part) => part.stated ?? []),
     "training-run:v1",
   );
-  return gather(runs.slice(0, RUNS_MAX), async (run) => {
-    const told = await describeSteps(claims, run);
-    if (told === null) return [];
-    return [{ ...told, kind: say("site.claims.kind.steps"), index: Math.max(...told.indices) }];
+  return flatMapAsync(runs.slice(0, RUNS_MAX), async (run) => {
+    const sentence = await describeSteps(claims, run);
+    if (sentence === null) return [];
+    return [{ ...sentence, kind: say("site.claims.kind.steps"), index: Math.max(...sentence.indices) }];
   });
 }

@@ -1,6 +1,7 @@
 /** Parse a glasslog predicate against its schema. A declared field of the wrong type makes it unreadable (V2). */
 
 import { isFloat, isMap } from "../verifier/cbor.ts";
+import { areDigests } from "../verifier/statement.ts";
 import type { Statement, Value, ValueMap } from "../verifier/types.ts";
 import type { Conditioned, Judged, Predicates } from "./declarations.ts";
 import { FORMS, LIST_ITEMS_MAX, RECORD_OF, TEXTS } from "./declarations.ts";
@@ -12,10 +13,17 @@ export type Kind = keyof Predicates;
 const CONDITIONS: { [Name in keyof Conditioned]: (record: Conditioned[Name]) => boolean } = {
   Resource: ({ digest, uri, name }) => (digest ?? uri ?? name) !== undefined,
   Period: ({ start, end }) => end === undefined || start <= end,
-  EvaluationBar: (bar) => {
-    const needed = [bar.metric, bar.comparator, bar.threshold, bar.dataset, bar.harness, bar.due];
-    if (bar.sealed === undefined) return !needed.includes(undefined);
-    return [...needed, bar.seed, bar.sampleSize].every((one) => one === undefined);
+  EvaluationBar: (threshold) => {
+    const needed = [
+      threshold.metric,
+      threshold.comparator,
+      threshold.threshold,
+      threshold.dataset,
+      threshold.harness,
+      threshold.due,
+    ];
+    if (threshold.sealed === undefined) return !needed.includes(undefined);
+    return [...needed, threshold.seed, threshold.sampleSize].every((field) => field === undefined);
   },
 };
 
@@ -37,7 +45,7 @@ export function readPredicate<K extends Kind>(kind: K, predicate: ValueMap): Pre
   return (readRecord(RECORD_OF[kind], predicate) as Predicates[K] | undefined) ?? null;
 }
 
-// What follows returns undefined for a value of the wrong form.
+// The functions below return undefined for a malformed value.
 
 function readRecord(name: string, value: ValueMap): unknown {
   const record: Record<string, unknown> = {};
@@ -64,10 +72,10 @@ function readList(kind: string, value: Value): unknown {
 function readValue(kind: string, holder: ValueMap | Value[], key: string | number): unknown {
   const value = (holder as Record<string | number, Value>)[key];
   if (kind in FORMS) return isMap(value) ? readRecord(kind, value) : undefined;
-  return !isFloat(holder, key) && fits(kind, value) ? value : undefined;
+  return !isFloat(holder, key) && matchesType(kind, value) ? value : undefined;
 }
 
-function fits(kind: string, value: Value | undefined): boolean {
+function matchesType(kind: string, value: Value | undefined): boolean {
   const rest = kind.slice(1);
   if (kind[0] === "$") return typeof value === "string" && isText(value, Number(rest));
   if (kind[0] === "=") return typeof value === "string" && rest.split("|").includes(value);
@@ -76,15 +84,10 @@ function fits(kind: string, value: Value | undefined): boolean {
   return isMap(value) && (kind === "object" || areDigests(Object.entries(value)));
 }
 
-function areDigests(digests: [string, Value][]): boolean {
-  const isDigest = (one: Value) => (typeof one === "string" || one instanceof Uint8Array) && one.length > 0;
-  return digests.length > 0 && digests.every(([algorithm, one]) => algorithm !== "" && isDigest(one));
-}
-
 function isText(text: string, place: number): boolean {
-  const [most = 0, pattern, judged] = TEXTS[place] ?? [];
-  if (text === "" || (text.length > most && [...text].length > most)) return false;
-  return (pattern?.test(text) ?? true) && (judged === undefined || JUDGES[judged](text));
+  const [limit = 0, pattern, evaluated] = TEXTS[place] ?? [];
+  if (text === "" || (text.length > limit && [...text].length > limit)) return false;
+  return (pattern?.test(text) ?? true) && (evaluated === undefined || JUDGES[evaluated](text));
 }
 
 function isDay(text: string): boolean {

@@ -1,153 +1,176 @@
 /** Summarise one attestation in a sentence or two, in the same words as a report (specs/report.md). */
 
-import { type Filling, type Said, say } from "../sentences.ts";
+import { type Sentence, type SentenceValue, say } from "../sentences.ts";
 import { describeReplay } from "./answers.ts";
 import { type Claim, subjectOf, TENSORS } from "./claim.ts";
 import type { Period, Resource, Rule } from "./declarations.ts";
-import { describeFinding, describeWorth } from "./finding-text.ts";
-import { call, callResource, cut, inRow, sinceAndWhy, when } from "./formatting.ts";
-import { workOut } from "./grading.ts";
+import { describeFinding, describeGradeBasis } from "./finding-text.ts";
+import { displayName, formatDate, joinSentences, resourceName, truncate, withdrawalValues } from "./formatting.ts";
+import { regrade } from "./grading.ts";
 import type { Kind } from "./predicate-parser.ts";
 import { describeNotice } from "./warnings.ts";
 
-/** Items of a list inside a sentence. The entry has all. */
+/** The most list items inside a sentence. The entry's page shows all of them. */
 const LISTED = 12;
 
-const SAYINGS: { [K in Kind]: (claim: Claim<K>) => Said } = {
-  "model:v1": ({ said: { name, baseModel, baseModelRelation: how, license } }) => {
-    const names = how ? aside(callAll(baseModel), say(`lineage.relation.${how}`)) : callAll(baseModel);
-    return inRow(
+const SAYINGS: { [K in Kind]: (claim: Claim<K>) => Sentence } = {
+  "model:v1": ({ predicate: { name, baseModel, baseModelRelation: how, license } }) => {
+    const names = how
+      ? withRemark(listResourceNames(baseModel), say(`lineage.relation.${how}`))
+      : listResourceNames(baseModel);
+    return joinSentences(
       say("said.called", { name }),
       baseModel.length > 0 && say("said.made-from", { names }),
-      under(license),
+      describeLicence(license),
     );
   },
-  "dataset:v1": ({ said: { name, records, license } }) =>
-    inRow(
+  "dataset:v1": ({ predicate: { name, records, license } }) =>
+    joinSentences(
       say("said.called", { name }),
       records !== undefined && say("site.claims.said.records", { count: records }),
-      under(license),
+      describeLicence(license),
     ),
-  "release:v1": ({ said: { placed, purl, version, license } }) =>
-    inRow(say("said.released", { placed: when(placed), purl, version }), under(license)),
-  "rights:v1": ({ said }) => {
-    const what = said.permissions.length ? listActions(said.permissions) : say("said.nothing");
-    return inRow(
-      say("said.allows", { by: said.assigner.name, whom: said.assignee?.name ?? say("said.everybody"), what }),
-      said.prohibitions.length > 0 && say("said.forbids", { what: listActions(said.prohibitions) }),
-      under(said.license),
-      said.valid && say("said.valid", { days: describeDays(said.valid) }),
+  "release:v1": ({ predicate: { placed, purl, version, license } }) =>
+    joinSentences(say("said.released", { placed: formatDate(placed), purl, version }), describeLicence(license)),
+  "rights:v1": ({ predicate }) => {
+    const what = predicate.permissions.length ? listActions(predicate.permissions) : say("said.nothing");
+    return joinSentences(
+      say("said.allows", {
+        by: predicate.assigner.name,
+        whom: predicate.assignee?.name ?? say("said.everybody"),
+        what,
+      }),
+      predicate.prohibitions.length > 0 && say("said.forbids", { what: listActions(predicate.prohibitions) }),
+      describeLicence(predicate.license),
+      predicate.valid && say("said.valid", { days: describeDays(predicate.valid) }),
     );
   },
-  "api-usage:v1": ({ said: { period, side, volumes } }) =>
+  "api-usage:v1": ({ predicate: { period, side, volumes } }) =>
     say("said.usage", {
       days: describeDays(period),
       side,
-      volumes: listNames(volumes.map((one) => `${one.amount} ${one.unit}`)),
+      volumes: listNames(volumes.map((quantity) => `${quantity.amount} ${quantity.unit}`)),
     }),
-  "training-run:v1": ({ said: { name, parent, datasets } }) =>
-    inRow(
+  "training-run:v1": ({ predicate: { name, parent, datasets } }) =>
+    joinSentences(
       say("site.claims.said.run", { name }),
-      parent && say("site.claims.said.continues", { name: callResource(parent) }),
-      datasets.length > 0 && say("site.claims.said.on", { names: callAll(datasets) }),
+      parent && say("site.claims.said.continues", { name: resourceName(parent) }),
+      datasets.length > 0 && say("site.claims.said.on", { names: listResourceNames(datasets) }),
     ),
   "training-segment:v1": (claim) => {
-    const { firstStep: first, lastStep: step, number } = claim.said;
-    return inRow(
+    const { firstStep: first, lastStep: step, number } = claim.predicate;
+    return joinSentences(
       say("site.claims.said.steps", { first, step, number }),
       subjectOf(claim, TENSORS) && say("said.weights-after", { step }),
     );
   },
   "evaluation-bar:v1": ({
-    said: { sealed, metric = "", comparator = "eq", threshold = "", dataset = {}, due = "" },
+    predicate: { sealed, metric = "", comparator = "eq", threshold = "", dataset = {}, due = "" },
   }) => {
-    if (sealed) return say("site.claims.said.bar.sealed", { day: when(sealed.openBy) });
+    if (sealed) return say("site.claims.said.bar.sealed", { day: formatDate(sealed.openBy) });
     const bar = say(`site.claims.compared.${comparator}`, { threshold });
-    return say("site.claims.said.bar", { metric, bar, data: callResource(dataset), day: when(due) });
+    return say("site.claims.said.bar", { metric, bar, data: resourceName(dataset), day: formatDate(due) });
   },
-  "evaluation:v1": ({ said: { metric, value, passed } }) =>
-    inRow(
+  "evaluation:v1": ({ predicate: { metric, value, passed } }) =>
+    joinSentences(
       say("said.measured", { metric, value }),
       passed !== undefined && say(passed ? "said.bar-met" : "said.bar-missed"),
     ),
-  "content-summary:v1": ({ said }) => {
-    const list = [...new Set(said.sources.map((one) => one.category))].map((one) => say(`model.source.${one}`));
-    return say("said.summary", { provider: said.provider.name, sources: { list } });
+  "content-summary:v1": ({ predicate }) => {
+    const list = [...new Set(predicate.sources.map((source) => source.category))].map((category) =>
+      say(`model.source.${category}`),
+    );
+    return say("said.summary", { provider: predicate.provider.name, sources: { list } });
   },
   "replay:v1": (claim) => describeReplay(claim),
-  "finding:v1": ({ said }) => {
-    const pair = { suspect: callResource(said.suspect), reference: callResource(said.reference) };
+  "finding:v1": ({ predicate }) => {
+    const pair = { suspect: resourceName(predicate.suspect), reference: resourceName(predicate.reference) };
     return say("said.examined", {
-      examiner: said.examiner.name,
-      outcome: say(`site.claims.outcome.${said.outcome}`),
+      examiner: predicate.examiner.name,
+      outcome: say(`site.claims.outcome.${predicate.outcome}`),
       ...pair,
     });
   },
-  "finding:v2": ({ said, author, subjects }) => {
-    const borne = workOut(said);
-    const suspect = said.suspect.name ?? (subjects[0]?.name || callResource(said.suspect));
-    return inRow(describeFinding(said, author, borne, suspect), ...describeWorth(said, borne));
+  "finding:v2": ({ predicate, author, subjects }) => {
+    const supported = regrade(predicate);
+    const suspect = predicate.suspect.name ?? (subjects[0]?.name || resourceName(predicate.suspect));
+    return joinSentences(
+      describeFinding(predicate, author, supported, suspect),
+      ...describeGradeBasis(predicate, supported),
+    );
   },
-  "withdrawal:v1": ({ said, author }) =>
-    inRow(say("said.withdrawn", sinceAndWhy(said)), say("site.claims.said.own-only", { author })),
-  "audit-report:v1": ({ said }) =>
-    say("site.claims.said.audit", { examiner: said.examiner.name, size: said.size, question: cut(said.question, 300) }),
-  "author:v1": ({ author, said: { organisation, roles } }) => {
-    const list = [...new Set(roles)].map((one) => say(`site.claims.role.${one}`));
+  "withdrawal:v1": ({ predicate, author }) =>
+    joinSentences(say("said.withdrawn", withdrawalValues(predicate)), say("site.claims.said.own-only", { author })),
+  "audit-report:v1": ({ predicate }) =>
+    say("site.claims.said.audit", {
+      examiner: predicate.examiner.name,
+      size: predicate.size,
+      question: truncate(predicate.question, 300),
+    }),
+  "author:v1": ({ author, predicate: { organisation, roles } }) => {
+    const list = [...new Set(roles)].map((role) => say(`site.claims.role.${role}`));
     const place = organisation.jurisdiction;
-    return inRow(
-      say("site.claims.said.author", { author, name: place ? aside(organisation.name, { place }) : organisation.name }),
+    return joinSentences(
+      say("site.claims.said.author", {
+        author,
+        name: place ? withRemark(organisation.name, { place }) : organisation.name,
+      }),
       list.length > 0 && say("site.claims.said.roles", { roles: { list } }),
     );
   },
   "compromise-notice:v1": (claim) => describeNotice(claim),
-  "disclosure:v1": ({ author, said }) =>
-    say("site.claims.said.disclosure", { author, name: said.to.name, day: when(said.at) }),
+  "disclosure:v1": ({ author, predicate }) =>
+    say("site.claims.said.disclosure", { author, name: predicate.to.name, day: formatDate(predicate.at) }),
   "receipt-key:v1": ({ author }) => say("site.claims.said.receipt-key", { author }),
-  "validator-rules:v1": ({ said }) => say("said.votes", { rule: said.times }),
-  "import-record:v1": ({ author, said }) => say("site.claims.said.import", { author, format: said.format }),
+  "validator-rules:v1": ({ predicate }) => say("said.votes", { rule: predicate.times }),
+  "import-record:v1": ({ author, predicate }) => say("site.claims.said.import", { author, format: predicate.format }),
   "beacon:v1": ({ author }) => say("site.claims.said.beacon", { author }),
   "coins-plan:v1": ({ author }) => say("site.claims.said.watermark-plan", { author }),
   "coins:v1": ({ author }) => say("site.claims.said.watermark", { author }),
   "coins-secret:v1": ({ author }) => say("site.claims.said.watermark-secret", { author }),
   "imprint:v1": ({ author, subjects: [first] }) =>
-    say("site.claims.said.fingerprint", { author, name: call(first?.name, Object.values(first?.digest ?? {})[0]) }),
-  "search-index:v1": ({ author, said }) => say("site.claims.said.search-index", { author, size: said.size }),
+    say("site.claims.said.fingerprint", {
+      author,
+      name: displayName(first?.name, Object.values(first?.digest ?? {})[0]),
+    }),
+  "search-index:v1": ({ author, predicate }) => say("site.claims.said.search-index", { author, size: predicate.size }),
 };
 
-export function sayClaim(claim: Claim): Said {
-  return (SAYINGS[claim.kind] as (claim: Claim) => Said)(claim);
+export function summarizeClaim(claim: Claim): Sentence {
+  return (SAYINGS[claim.kind] as (claim: Claim) => Sentence)(claim);
 }
 
 /** Return the display name of an attestation kind, which is the same for all its versions. */
-export function sayKind(kind: Kind): Said {
+export function describeKind(kind: Kind): Sentence {
   return say(`site.claims.kind.${kind.replace(/:.*/, "")}`);
 }
 
-export function listNames(names: readonly Filling[]): Filling {
+export function listNames(names: readonly SentenceValue[]): SentenceValue {
   return { list: names.length > LISTED ? [...names.slice(0, LISTED), "…"] : names };
 }
 
-function callAll(named: readonly Resource[]): Filling {
-  return listNames(named.map(callResource));
+function listResourceNames(named: readonly Resource[]): SentenceValue {
+  return listNames(named.map(resourceName));
 }
 
-function listActions(rules: readonly Rule[]): Filling {
+function listActions(rules: readonly Rule[]): SentenceValue {
   const actions = rules.map(({ action, constraints, duties }) => {
     const word = say(`site.claims.action.${action}`);
-    return constraints.length || duties.length ? aside(word, say("said.on-conditions")) : word;
+    return constraints.length || duties.length ? withRemark(word, say("said.on-conditions")) : word;
   });
   return listNames(actions);
 }
 
-function aside(what: Filling, more: Filling): Said {
+function withRemark(what: SentenceValue, more: SentenceValue): Sentence {
   return say("site.claims.aside", { what, more });
 }
 
-function under(licence: string | undefined): Said | null {
+function describeLicence(licence: string | undefined): Sentence | null {
   return licence === undefined ? null : say("said.licence", { licence });
 }
 
-function describeDays({ start, end }: Period): Said {
-  return end ? say("said.days", { start: when(start), end: when(end) }) : say("said.days-on", { start: when(start) });
+function describeDays({ start, end }: Period): Sentence {
+  return end
+    ? say("said.days", { start: formatDate(start), end: formatDate(end) })
+    : say("said.days-on", { start: formatDate(start) });
 }

@@ -1,18 +1,18 @@
 /** Types for page content: sentences, each with the log indices of the entries that support it. */
 
-import type { Said } from "../sentences.ts";
+import type { Sentence } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
 
-export interface Told {
-  said: Said;
+export interface CitedSentence {
+  sentence: Sentence;
   indices: number[];
 }
 
-/** One question, its answer in one sentence, and what else belongs to it. */
+/** A question, its one-sentence answer, and further details. */
 export interface Answer {
-  question: Said;
-  says: Said;
-  more: Said[];
+  question: Sentence;
+  says: Sentence;
+  more: Sentence[];
   indices: number[];
   isAnswered: boolean;
 }
@@ -26,12 +26,12 @@ export interface Pin {
   index: number;
 }
 
-/** A model, a run or a dataset. `author` and `index` are null if no entry states it. */
-export interface Thing {
+/** A reference to a model, run or dataset. `author` and `index` are null if no entry attests it. */
+export interface ArtifactRef {
   kind: "model" | "run" | "dataset";
-  /** What `describeModel` or `describeDataset` finds it by; empty if only a name is given. A run has no page. */
+  /** The digest to pass to `describeModel` or `describeDataset`; empty if only a name is given. A run has no page. */
   digest: Uint8Array;
-  /** Its author's text, or the first digits of its digest. */
+  /** The author's name for the artifact, or its abbreviated digest. */
   name: string;
   author: string | null;
   index: number | null;
@@ -40,86 +40,86 @@ export interface Thing {
 
 /** One author's claim on a model or dataset, in its own words. `thing.index` is its first entry. */
 export interface AuthorClaim {
-  thing: Thing;
+  thing: ArtifactRef;
   licences: string[];
-  /** It says that a run of its own produced the weights. */
+  /** The author attests that its own run produced the weights. */
   hasRun: boolean;
-  origins: Told[];
-  withdrawals: Told[];
+  origins: CitedSentence[];
+  withdrawals: CitedSentence[];
 }
 
 /** The claims on one digest in log order, and why they are contested, if they are. */
-export interface Competing {
-  kind: Thing["kind"];
+export interface CompetingClaims {
+  kind: ArtifactRef["kind"];
   claims: AuthorClaim[];
-  contested: Said[];
+  contested: Sentence[];
 }
 
-/** A family tree. `relation` and `index` say how, and by which entry, it hangs on the branch above. */
+/** A lineage tree. `relation` and `index` give the relation to the parent branch and the entry that attests it. */
 export interface Branch {
-  thing: Thing;
-  relation: Said | null;
+  thing: ArtifactRef;
+  relation: Sentence | null;
   index: number | null;
   /** How the reference was resolved, where it cites no attestation of the author in question. */
-  note: Said | null;
+  note: Sentence | null;
   branches: Branch[];
-  /** Its branches stand at an earlier place of the tree. */
+  /** The branch's children are already shown earlier in the tree. */
   isRepeated: boolean;
 }
 
 /** The first answer for a file or a digest. */
-export interface Identified {
+export interface Identification {
   /** In log order. `by` is the digest that was found; `isPart`: it is one file of several, not the whole. */
-  things: (Thing & { by: Uint8Array; isPart: boolean })[];
-  /** The claims on the first thing. */
-  competing: Competing | null;
-  warnings: Told[];
+  things: (ArtifactRef & { by: Uint8Array; isPart: boolean })[];
+  /** The claims on the first artifact. */
+  competing: CompetingClaims | null;
+  warnings: CitedSentence[];
   /** The other entries that have one of the digests. */
   others: Entry[];
   /** There are more such entries. */
   hasMore: boolean;
-  /** A limit was met, so that statements of models or datasets, or withdrawals, were left unread. */
+  /** A limit left model or dataset attestations, or withdrawals, unread. */
   isCut: boolean;
 }
 
-export interface Moment {
-  kind: Said;
-  said: Said;
+export interface TimelineEvent {
+  kind: Sentence;
+  sentence: Sentence;
   index: number;
 }
 
-/** The answer to a request for a publisher who has not entered the digest. */
-export interface Unclaimed {
+/** The result for a requested publisher who has not attested the digest. */
+export interface MissingClaim {
   publisher: string;
-  competing: Competing;
+  competing: CompetingClaims;
   isCut: boolean;
 }
 
 /** Everything but `competing` is about the claim of `thing.author`. */
-export interface ModelStory {
-  thing: Thing;
-  competing: Competing;
-  releases: Told[];
+export interface ModelPage {
+  thing: ArtifactRef;
+  competing: CompetingClaims;
+  releases: CitedSentence[];
   /** The warnings at the top of the page: withdrawals, key compromise notices and findings. */
-  warnings: Told[];
+  warnings: CitedSentence[];
   same: Answer;
   answers: Answer[];
-  timeline: Moment[];
+  timeline: TimelineEvent[];
   up: Branch;
   down: Branch;
-  missing: Told[];
+  missing: CitedSentence[];
   /** Every entry that supports the page's content. */
   indices: number[];
-  /** A limit was met, so that entries were left unread. */
+  /** A limit left entries unread. */
   isCut: boolean;
 }
 
-export interface DatasetStory {
-  thing: Thing;
-  competing: Competing;
-  warnings: Told[];
+export interface DatasetPage {
+  thing: ArtifactRef;
+  competing: CompetingClaims;
+  warnings: CitedSentence[];
   answers: Answer[];
-  /** The runs that name it, each with its models. */
+  /** The runs that cite the dataset, each with its models. */
   trainedBy: Branch;
   up: Branch;
   down: Branch;
@@ -127,23 +127,23 @@ export interface DatasetStory {
   isCut: boolean;
 }
 
-export interface LabStory {
-  /** What it says of itself, newest first. */
-  about: Told[];
+export interface LabPage {
+  /** The member's own profile, newest first. */
+  about: CitedSentence[];
   /** Notices about its keys, by itself and by others. */
-  notices: Told[];
-  /** What others state as evidence that it signed two histories. */
-  evidence: Told[];
+  notices: CitedSentence[];
+  /** Other members' evidence that this member signed conflicting messages. */
+  evidence: CitedSentence[];
   isCut: boolean;
 }
 
-export interface EntryStory {
-  kind: Said;
-  /** Its author's name for what it is about. Empty where it gives none. */
+export interface EntryPage {
+  kind: Sentence;
+  /** The author's name for the entry's subject; empty if there is none. */
   title: string;
-  said: Said | null;
-  /** The models and datasets that it is about. */
-  things: Thing[];
-  /** Its predicate is of one of our types, and not of that type's form. */
+  sentence: Sentence | null;
+  /** The models and datasets that the entry is about. */
+  things: ArtifactRef[];
+  /** The predicate has a glasslog type, but does not match that type's schema. */
   isUnreadable: boolean;
 }

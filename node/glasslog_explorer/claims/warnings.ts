@@ -3,54 +3,74 @@
  * a warning (Q6).
  */
 
-import { type Said, say } from "../sentences.ts";
+import { type Sentence, say } from "../sentences.ts";
 import { equal, sha256, toHex } from "../verifier/bytes.ts";
 import { readLeafOf } from "../verifier/leaves.ts";
 import type { Log } from "../verifier/log.ts";
-import { about, asLogged, keyOfPart, type Part, toThing } from "./artifact.ts";
-import { type Claim, digestOf, distinct, gather, has, inOrder, only, STATEMENT } from "./claim.ts";
+import { type Artifact, artifactKey, asLogged, findAttestationsAbout, toArtifactRef } from "./artifact.ts";
+import {
+  type Claim,
+  digestOf,
+  distinct,
+  filterKinds,
+  flatMapAsync,
+  hasDigest,
+  inLogOrder,
+  STATEMENT,
+} from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
-import { cut, inRow, sinceAndWhy, when } from "./formatting.ts";
+import { formatDate, joinSentences, truncate, withdrawalValues } from "./formatting.ts";
 import type { Lineage } from "./lineage.ts";
-import type { Told } from "./types.ts";
+import type { CitedSentence } from "./types.ts";
 
 type Notice = Claim<"compromise-notice:v1">;
 type Withdrawal = Claim<"withdrawal:v1">;
 
-/** Statements of one author about one thing whose withdrawal is looked for, and the warnings of one kind. */
+/** Limits: one author's attestations of one artifact that are checked for withdrawals, and warnings per kind. */
 const STATEMENTS_MAX = 8;
-const WARNINGS_MAX = 4;
+export const WARNINGS_MAX = 4;
 
 /** Return the withdrawals that apply to these attestations (Q14), in log order. */
 export async function listWithdrawals(claims: Claims, own: readonly Claim[]): Promise<Withdrawal[]> {
-  return inOrder(await gather(claims.bound(own, STATEMENTS_MAX), (one) => claims.withdrawing(one)));
+  return inLogOrder(await flatMapAsync(claims.bound(own, STATEMENTS_MAX), (claim) => claims.withdrawing(claim)));
 }
 
-/** Describe where the author of `own` withdrew a part or its release. A withdrawn result or a corrected error is no warning. */
-export async function warnWithdrawn(claims: Claims, part: Part, own: readonly Claim[]): Promise<Told[]> {
-  const found = await Promise.all([about(claims, part, "withdrawal:v1", own[0]?.author), listWithdrawals(claims, own)]);
-  const ofAuthor = inOrder(found.flat()).filter((one) => one.author === own[0]?.author);
-  const told = await gather(claims.bound(ofAuthor, STATEMENTS_MAX), async (withdrawal) => {
-    const { said } = withdrawal;
-    const id = digestOf(said.target, STATEMENT);
-    const target = own.find((one) => id && has(said.target, STATEMENT, one.id)) ?? (await claims.byId(id));
-    if (target && !only([target], "model:v1", "dataset:v1", "release:v1").length) return [];
+/** Describe withdrawals of an artifact or its release by the author of `own`, except results and corrected errors. */
+export async function warnWithdrawn(claims: Claims, part: Artifact, own: readonly Claim[]): Promise<CitedSentence[]> {
+  const found = await Promise.all([
+    findAttestationsAbout(claims, part, "withdrawal:v1", own[0]?.author),
+    listWithdrawals(claims, own),
+  ]);
+  const ofAuthor = inLogOrder(found.flat()).filter((withdrawal) => withdrawal.author === own[0]?.author);
+  const sentences = await flatMapAsync(claims.bound(ofAuthor, STATEMENTS_MAX), async (withdrawal) => {
+    const { predicate } = withdrawal;
+    const id = digestOf(predicate.target, STATEMENT);
+    const target =
+      own.find((claim) => id && hasDigest(predicate.target, STATEMENT, claim.id)) ?? (await claims.byId(id));
+    if (target && !filterKinds([target], "model:v1", "dataset:v1", "release:v1").length) return [];
     if (target && !own.some(({ id }) => equal(id, target.id)) && target.author !== withdrawal.author) return [];
-    const peers = said.reason === "error" ? own.filter(({ kind }) => kind === (target ?? own[0])?.kind) : [];
+    const peers = predicate.reason === "error" ? own.filter(({ kind }) => kind === (target ?? own[0])?.kind) : [];
     if ((await claims.effective(claims.bound(peers, STATEMENTS_MAX))).length) return [];
     return [describeWithdrawn(part, withdrawal, target?.kind === "release:v1")];
   });
-  return told.slice(0, WARNINGS_MAX);
+  return sentences.slice(0, WARNINGS_MAX);
 }
 
-export function describeWithdrawn(part: Part, { author, index, said }: Withdrawal, isRelease = false): Told {
-  const values = { author, name: cut(toThing(part).name), ...sinceAndWhy(said) };
-  return { said: say(isRelease ? "site.claims.withdrawn.release" : "site.claims.withdrawn", values), indices: [index] };
+export function describeWithdrawn(
+  part: Artifact,
+  { author, index, predicate }: Withdrawal,
+  isRelease = false,
+): CitedSentence {
+  const values = { author, name: truncate(toArtifactRef(part).name), ...withdrawalValues(predicate) };
+  return {
+    sentence: say(isRelease ? "site.claims.withdrawn.release" : "site.claims.withdrawn", values),
+    indices: [index],
+  };
 }
 
 /** Return the first withdrawal of each attestation that a lineage cites. A match by digest has none (Q6). */
 export function listCitedWithdrawn(claims: Claims, { root, parts, cited }: Lineage) {
-  return gather(
+  return flatMapAsync(
     parts.filter((part) => part !== root && cited.has(part)),
     async (part) => {
       const work = part.work ?? part.stated?.[0];
@@ -60,50 +80,63 @@ export function listCitedWithdrawn(claims: Claims, { root, parts, cited }: Linea
   );
 }
 
-/** Describe which sources of a lineage were withdrawn as errors and not corrected, where a reference meant just those. */
-export function warnOfErrors(claims: Claims, { edges, cited }: Lineage): Promise<Told[]> {
+/** Describe the lineage's sources that were withdrawn as errors and not corrected, if a reference resolved to them. */
+export function warnOfErrors(claims: Claims, { edges, cited }: Lineage): Promise<CitedSentence[]> {
   const sources = edges.filter(({ target, source }) => cited.has(target) && source.withdrawn?.length);
-  return gather(
-    distinct(sources, ({ source }) => keyOfPart(source)),
+  return flatMapAsync(
+    distinct(sources, ({ source }) => artifactKey(source)),
     async ({ source }) => {
       const withdrawals = await listWithdrawals(claims, source.withdrawn ?? []);
-      const withdrawal = withdrawals.find(({ said }) => said.reason === "error");
+      const withdrawal = withdrawals.find(({ predicate }) => predicate.reason === "error");
       return withdrawal ? [describeWithdrawn(asLogged(source), withdrawal)] : [];
     },
   );
 }
 
-/** Describe the notices that reach any of these entries: of the key's owner, or of f + 1 members. */
-export async function warnOfKeys(claims: Claims, log: Log, relied: readonly Claim[]): Promise<Told[]> {
-  const signed = await gather(inOrder(relied), async (claim) => {
+/** Describe the key compromise notices that affect these entries, if from the key's owner or from f + 1 members. */
+export async function warnOfKeys(claims: Claims, log: Log, relied: readonly Claim[]): Promise<CitedSentence[]> {
+  const signed = await flatMapAsync(inLogOrder(relied), async (claim) => {
     const key = await log.authorKey(claim.entry);
     return key ? [{ claim, key: sha256(key), name: toHex(key) }] : [];
   });
-  return gather(
-    distinct(signed, (one) => one.name),
+  return flatMapAsync(
+    distinct(signed, (signature) => signature.name),
     async ({ claim: { author }, key, name }) => {
       const found = await claims.mentioning("compromise-notice:v1", key, author);
-      const notices = found.filter((one) => has(one.said.key, "sha256", key));
-      const areEnough = new Set(notices.map((one) => one.author)).size > log.validators.length - log.quorum;
-      const believed = notices.filter((one) => one.said.use === "blocks" && (areEnough || one.author === author));
-      const entries = signed.filter((one) => one.name === name).map((one) => one.claim);
-      const told = await gather(believed, async (notice) => {
-        const late = await gather(entries, async (one) => ((await isAfter(log, one, notice)) ? [one.index] : []));
-        const said = inRow(describeNotice(notice, author), say("site.claims.notice.reaches", { count: late.length }));
-        return late.length ? [{ said, indices: [notice.index, ...late] }] : [];
+      const notices = found.filter((notice) => hasDigest(notice.predicate.key, "sha256", key));
+      const areEnough = new Set(notices.map((notice) => notice.author)).size > log.validators.length - log.quorum;
+      const credible = notices.filter(
+        (notice) => notice.predicate.use === "blocks" && (areEnough || notice.author === author),
+      );
+      const entries = signed.filter((signature) => signature.name === name).map((signature) => signature.claim);
+      const sentences = await flatMapAsync(credible, async (notice) => {
+        const late = await flatMapAsync(entries, async (claim) =>
+          (await isAfter(log, claim, notice)) ? [claim.index] : [],
+        );
+        const sentence = joinSentences(
+          describeNotice(notice, author),
+          say("site.claims.notice.reaches", { count: late.length }),
+        );
+        return late.length ? [{ sentence, indices: [notice.index, ...late] }] : [];
       });
-      return told.slice(0, WARNINGS_MAX);
+      return sentences.slice(0, WARNINGS_MAX);
     },
   );
 }
 
-/** `owner` is whose key it is, or whom the notice names. */
-export function describeNotice({ author, said, subjects }: Notice, owner = subjects[0]?.name ?? ""): Said {
-  const values = { author, owner: cut(owner), since: when(said.since), cause: say(`site.claims.cause.${said.cause}`) };
+/** `owner` is the key's owner, or the member that the notice names. */
+export function describeNotice({ author, predicate, subjects }: Notice, owner = subjects[0]?.name ?? ""): Sentence {
+  const values = {
+    author,
+    owner: truncate(owner),
+    since: formatDate(predicate.since),
+    cause: say(`site.claims.cause.${predicate.cause}`),
+  };
   return say(owner === author ? "site.claims.notice.own" : "site.claims.notice", values);
 }
 
-async function isAfter(log: Log, { entry }: Claim, { said }: Notice): Promise<boolean> {
-  if (said.lastTrustedEntry !== undefined) return readLeafOf("statement", entry.leaf).number > said.lastTrustedEntry;
-  return (await log.date(entry.index)).time >= Date.parse(said.since);
+async function isAfter(log: Log, { entry }: Claim, { predicate }: Notice): Promise<boolean> {
+  if (predicate.lastTrustedEntry !== undefined)
+    return readLeafOf("statement", entry.leaf).number > predicate.lastTrustedEntry;
+  return (await log.date(entry.index)).time >= Date.parse(predicate.since);
 }

@@ -2,28 +2,27 @@
 
 import { blake3 } from "@noble/hashes/blake3.js";
 import { sha256 } from "@noble/hashes/sha2.js";
-import { type Said, say } from "../sentences.ts";
+import { type Sentence, say } from "../sentences.ts";
 import { compare, concat, toHex, utf8 } from "../verifier/bytes.ts";
 import { encode } from "../verifier/cbor.ts";
 import { leafHash, root } from "../verifier/merkle.ts";
-import { attempt, type Placed, readPieces, Unfit } from "./file-reader.ts";
-import type { Dropped } from "./file-types.ts";
-import { join, type Model } from "./shards.ts";
-import type { Digested, Measured, Progress } from "./types.ts";
+import { attempt, FileError, PIECE_BYTES, readPieces, type TensorLocation } from "./file-reader.ts";
+import type { InspectedFile } from "./file-types.ts";
+import { groupShards, type Model } from "./shards.ts";
+import type { FileDigest, FileDigests, Progress } from "./types.ts";
 
 const DOMAIN = utf8("glasslog/tensor/v1\0");
-const PIECE_BYTES = 4 << 20;
 /** WebCrypto is faster and runs in parallel, but cannot hash a stream. */
 const WHOLE_BYTES_MAX = 128 << 20;
 
-interface Leaf {
+interface TensorLeaf {
   name: Uint8Array;
   hash: Uint8Array;
 }
 
 /** Read the files once, in a worker; `progress` counts bytes. */
-export async function measure(given: File[], progress: Progress): Promise<Measured> {
-  const { files, models, notes } = await join(given);
+export async function computeDigests(given: File[], progress: Progress): Promise<FileDigests> {
+  const { files, models, notes } = await groupShards(given);
   const read = files.filter(({ isVoid }) => !isVoid);
   const all = read.reduce((sum, { file }) => sum + file.size, 0);
   let done = 0;
@@ -31,52 +30,54 @@ export async function measure(given: File[], progress: Progress): Promise<Measur
     done += bytes;
     progress(done, all);
   };
-  const wanted = new Set(models.flat());
-  const [digested, leaves] = [new Map<Dropped, Digested>(), new Map<Dropped, Leaf[]>()];
-  for (const one of read) {
-    const contents = new Contents((wanted.has(one) && one.holds?.tensors) || []);
-    const digest = await attempt(() => digestFile(one.file, contents, advance));
-    if (digest instanceof Unfit) notes.push(say("site.file.fault.unreadable", { name: one.name }));
+  const modelFiles = new Set(models.flat());
+  const [digested, leaves] = [new Map<InspectedFile, FileDigest>(), new Map<InspectedFile, TensorLeaf[]>()];
+  for (const file of read) {
+    const contents = new TensorHasher((modelFiles.has(file) && file.holds?.tensors) || []);
+    const digest = await attempt(() => digestFile(file.file, contents, advance));
+    if (digest instanceof FileError) notes.push(say("site.file.fault.unreadable", { name: file.name }));
     else {
-      digested.set(one, { name: one.name, bytes: one.file.size, sha256: digest });
-      leaves.set(one, contents.leaves);
+      digested.set(file, { name: file.name, bytes: file.file.size, sha256: digest });
+      leaves.set(file, contents.leaves);
     }
   }
   const others = [...digested.keys()].filter(({ holds, index, note }) => !holds && !index && !note);
-  const { said, ...model } = chooseModel(models, leaves);
-  if (others[0]) said.push(say("site.file.other", { count: others.length, name: others[0].name }));
+  const { sentences, ...model } = chooseModel(models, leaves);
+  if (others[0]) sentences.push(say("site.file.other", { count: others.length, name: others[0].name }));
   const pointers = files.flatMap(({ pointed }) => pointed ?? []);
-  return { files: [...digested.values()], pointers, ...model, notes: [...notes, ...said] };
+  return { files: [...digested.values()], pointers, ...model, notes: [...notes, ...sentences] };
 }
 
-/** Return the one model. Several are one where their roots agree (K8). */
+/** Return the single model in the files. Several count as one if their content roots are equal (K8). */
 function chooseModel(
   models: readonly Model[],
-  leaves: ReadonlyMap<Dropped, Leaf[]>,
-): Pick<Measured, "format" | "root" | "tensors"> & { said: Said[] } {
+  leaves: ReadonlyMap<InspectedFile, TensorLeaf[]>,
+): Pick<FileDigests, "format" | "root" | "tensors"> & { sentences: Sentence[] } {
   const none = { format: null, root: null, tensors: 0 };
   const found = models.map((model) => {
-    const sorted = model.flatMap((file) => leaves.get(file) ?? []).sort((one, other) => compare(one.name, other.name));
+    const sorted = model
+      .flatMap((file) => leaves.get(file) ?? [])
+      .sort((leaf, other) => compare(leaf.name, other.name));
     const format = model[0]?.holds?.format ?? null;
     return { format, root: root(sorted.map(({ hash }) => hash)), tensors: sorted.length };
   });
-  if (!found[0] || !models.flat().every((file) => leaves.has(file))) return { ...none, said: [] };
-  const count = new Set(found.map((one) => toHex(one.root))).size;
-  if (count > 1) return { ...none, said: [say("site.file.several", { count })] };
+  if (!found[0] || !models.flat().every((file) => leaves.has(file))) return { ...none, sentences: [] };
+  const count = new Set(found.map((model) => toHex(model.root))).size;
+  if (count > 1) return { ...none, sentences: [say("site.file.several", { count })] };
   const name = models[0]?.[0]?.name ?? "";
-  return { ...found[0], said: [say("site.file.tensors", { name, count: models[0]?.length ?? 1 })] };
+  return { ...found[0], sentences: [say("site.file.tensors", { name, count: models[0]?.length ?? 1 })] };
 }
 
-/** Return a file's SHA-256, and give its bytes to `contents` meanwhile. */
-async function digestFile(file: Blob, contents: Contents, advance: (bytes: number) => void): Promise<Uint8Array> {
+/** Return a file's SHA-256, streaming its bytes to `contents` in the same pass. */
+async function digestFile(file: Blob, contents: TensorHasher, advance: (bytes: number) => void): Promise<Uint8Array> {
   const subtle = file.size <= WHOLE_BYTES_MAX ? globalThis.crypto?.subtle : undefined;
   const state = sha256.create();
   let whole: Promise<ArrayBuffer> | undefined;
-  for await (const held of readPieces(file, subtle ? file.size : PIECE_BYTES)) {
-    if (subtle) whole = subtle.digest("SHA-256", held);
-    else state.update(held);
-    for (let at = 0; at < held.length; at += PIECE_BYTES) {
-      const piece = held.subarray(at, at + PIECE_BYTES);
+  for await (const buffered of readPieces(file, subtle ? file.size : PIECE_BYTES)) {
+    if (subtle) whole = subtle.digest("SHA-256", buffered);
+    else state.update(buffered);
+    for (let at = 0; at < buffered.length; at += PIECE_BYTES) {
+      const piece = buffered.subarray(at, at + PIECE_BYTES);
       contents.take(piece);
       advance(piece.length);
     }
@@ -85,13 +86,13 @@ async function digestFile(file: Blob, contents: Contents, advance: (bytes: numbe
 }
 
 /** Computes the Merkle leaves of a file's tensors while the file streams by, in byte order. */
-class Contents {
-  readonly leaves: Leaf[] = [];
-  readonly #tensors: readonly Placed[];
+class TensorHasher {
+  readonly leaves: TensorLeaf[] = [];
+  readonly #tensors: readonly TensorLocation[];
   #state = blake3.create();
   #at = 0;
 
-  constructor(tensors: readonly Placed[]) {
+  constructor(tensors: readonly TensorLocation[]) {
     this.#tensors = tensors;
   }
 

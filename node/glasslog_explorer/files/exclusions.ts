@@ -1,9 +1,9 @@
 /** Evaluate a fingerprint match after excluding matrices that unrelated models share (fingerprint.md, F6 to F9). */
 
 import { equal } from "../verifier/bytes.ts";
-import { Formulas } from "./formula-matrices.ts";
-import type { Logged } from "./logged-fingerprints.ts";
-import type { Matching } from "./matrix-matching.ts";
+import { FormulaDetector } from "./formula-matrices.ts";
+import type { LoggedFingerprint } from "./logged-fingerprints.ts";
+import type { MatrixMatcher } from "./matrix-matching.ts";
 import type { Pause } from "./permuted-rows.ts";
 import { areAlike, pairSides } from "./significance.ts";
 import type { MatrixSigns } from "./types.ts";
@@ -14,82 +14,85 @@ export const NEEDED = 3;
 /** The reason why a matrix is excluded; `by` is the fingerprint that causes it. */
 export interface Exclusion {
   reason: "formula" | "older" | "unseen" | "double" | "start";
-  by?: Logged;
+  by?: LoggedFingerprint;
 }
 
 /** The result of comparing the local model with one fingerprint. */
-export interface Judged {
-  fingerprint: Logged;
-  /** The matrices of a size that the model has; those of them not excluded; and those of the latter that match. */
+export interface MatchResult {
+  fingerprint: LoggedFingerprint;
+  /** Counts of matrices: those of a size that the model has, those of them not excluded, and those that match. */
   compared: number;
   left: number;
   hits: number;
-  struck: Exclusion[];
+  excluded: Exclusion[];
   /** The initial values of the matching matrices are known, which rules out a shared initialisation. */
   isStartKnown: boolean;
   /** The author's older models and others' newer models that also match, without causing exclusions. */
-  named: Logged[];
+  named: LoggedFingerprint[];
   /** Permuted rows were not checked for some other fingerprint, so more matrices might be excluded. */
   hasRivals: boolean;
 }
 
-export class Judge {
-  readonly #all: readonly Logged[];
-  readonly #matching: Matching;
-  readonly #formulas: Formulas;
+export class MatchEvaluator {
+  readonly #all: readonly LoggedFingerprint[];
+  readonly #matching: MatrixMatcher;
+  readonly #formulas: FormulaDetector;
   readonly #pause: Pause;
 
-  constructor(all: readonly Logged[], matching: Matching, pause: Pause) {
+  constructor(all: readonly LoggedFingerprint[], matching: MatrixMatcher, pause: Pause) {
     this.#all = all;
     this.#matching = matching;
-    this.#formulas = new Formulas(pause);
+    this.#formulas = new FormulaDetector(pause);
     this.#pause = pause;
   }
 
-  listHits({ matrices }: Logged): MatrixSigns[] {
-    return matrices.filter((one) => this.#matching.of(one).holds);
+  listHits({ matrices }: LoggedFingerprint): MatrixSigns[] {
+    return matrices.filter((matrix) => this.#matching.of(matrix).holds);
   }
 
-  listCompared({ matrices }: Logged): MatrixSigns[] {
-    return matrices.filter((one) => this.#matching.of(one).tries);
+  listCompared({ matrices }: LoggedFingerprint): MatrixSigns[] {
+    return matrices.filter((matrix) => this.#matching.of(matrix).tries);
   }
 
-  async judge(fingerprint: Logged): Promise<Judged> {
+  async judge(fingerprint: LoggedFingerprint): Promise<MatchResult> {
     const compared = this.listCompared(fingerprint);
-    const struck = new Map<MatrixSigns, Exclusion>();
-    const exclude = (matrices: readonly MatrixSigns[], why: Exclusion) => {
-      for (const one of matrices) if (compared.includes(one) && !struck.has(one)) struck.set(one, why);
+    const excluded = new Map<MatrixSigns, Exclusion>();
+    const exclude = (matrices: readonly MatrixSigns[], reason: Exclusion) => {
+      for (const matrix of matrices)
+        if (compared.includes(matrix) && !excluded.has(matrix)) excluded.set(matrix, reason);
     };
     const trained = this.#all.filter(({ isInitial }) => !isInitial);
     const older = trained.filter(({ author, index }) => author !== fingerprint.author && index < fingerprint.index);
     const firsts = this.#all.filter(
-      (one) => one.isInitial && one.author === fingerprint.author && equal(one.root, fingerprint.root),
+      (candidate) =>
+        candidate.isInitial && candidate.author === fingerprint.author && equal(candidate.root, fingerprint.root),
     );
 
-    exclude(await this.#filter(compared, (one) => this.#formulas.give(one)), { reason: "formula" });
-    for (const [matrices, why] of await this.#excludeOlder(fingerprint, older)) exclude(matrices, why);
-    const isDouble = (one: MatrixSigns, at: number) =>
-      fingerprint.matrices.slice(0, at).some((its) => areAlike(one, its));
+    exclude(await this.#filter(compared, (matrix) => this.#formulas.give(matrix)), { reason: "formula" });
+    for (const [matrices, reason] of await this.#excludeOlder(fingerprint, older)) exclude(matrices, reason);
+    const isDouble = (matrix: MatrixSigns, at: number) =>
+      fingerprint.matrices.slice(0, at).some((candidate) => areAlike(matrix, candidate));
     exclude(await this.#filter(fingerprint.matrices, isDouble), { reason: "double" });
     const start = await this.#findStart(fingerprint, firsts);
     if (start) exclude(await this.#share(fingerprint, this.listHits(start.by)), { reason: "start", by: start.by });
 
-    const hits = this.listHits(fingerprint).filter((one) => !struck.has(one));
-    const known = hits.filter((one) => start?.resembling.includes(one));
-    const isNamed = (one: Logged) =>
-      !equal(one.root, fingerprint.root) && (one.author === fingerprint.author) === one.index < fingerprint.index;
+    const hits = this.listHits(fingerprint).filter((matrix) => !excluded.has(matrix));
+    const known = hits.filter((matrix) => start?.resembling.includes(matrix));
+    const isNamed = (candidate: LoggedFingerprint) =>
+      !equal(candidate.root, fingerprint.root) &&
+      (candidate.author === fingerprint.author) === candidate.index < fingerprint.index;
     return {
       fingerprint,
       compared: compared.length,
-      left: compared.length - struck.size,
+      left: compared.length - excluded.size,
       hits: (known.length >= NEEDED ? known : hits).length,
-      struck: compared.flatMap((one) => struck.get(one) ?? []),
+      excluded: compared.flatMap((matrix) => excluded.get(matrix) ?? []),
       isStartKnown: known.length >= NEEDED,
       named: await this.#filter(
         trained.filter(isNamed),
-        async (one) => (await this.#share(fingerprint, one.matrices)).length > 0,
+        async (candidate) => (await this.#share(fingerprint, candidate.matrices)).length > 0,
       ),
-      hasRivals: [...older, ...firsts].some((one) => this.listCompared(one).length),
+      hasRivals: [...older, ...firsts].some((fingerprint) => this.listCompared(fingerprint).length),
     };
   }
 
@@ -97,17 +100,20 @@ export class Judge {
    * Return the matrices that others' older models share, then those they may share because their fingerprints omit
    * them.
    */
-  async #excludeOlder(fingerprint: Logged, older: readonly Logged[]): Promise<[MatrixSigns[], Exclusion][]> {
+  async #excludeOlder(
+    fingerprint: LoggedFingerprint,
+    older: readonly LoggedFingerprint[],
+  ): Promise<[MatrixSigns[], Exclusion][]> {
     const seen: [MatrixSigns[], Exclusion][] = [];
     const unseen: typeof seen = [];
     for (const by of older) {
       // If both match one local tensor, both have it, even if the owner permuted it before claiming it.
-      const tensors = this.listHits(by).map((one) => this.#matching.of(one).by);
-      const atHand = this.listHits(fingerprint).filter((one) => tensors.includes(this.#matching.of(one).by));
-      const shared = [...(await this.#share(fingerprint, by.matrices)), ...atHand];
+      const tensors = this.listHits(by).map((matrix) => this.#matching.of(matrix).by);
+      const available = this.listHits(fingerprint).filter((matrix) => tensors.includes(this.#matching.of(matrix).by));
+      const shared = [...(await this.#share(fingerprint, by.matrices)), ...available];
       seen.push([shared, { reason: "older", by }]);
       if (!shared.length || tensors.length < NEEDED) continue;
-      const hidden = fingerprint.matrices.filter((one) => by.leftOut.some((size) => pairSides(one, size).length));
+      const hidden = fingerprint.matrices.filter((matrix) => by.leftOut.some((size) => pairSides(matrix, size).length));
       unseen.push([hidden, { reason: "unseen", by }]);
     }
     return [...seen, ...unseen];
@@ -115,9 +121,9 @@ export class Judge {
 
   /** Return the first of these initial weights that the model still resembles, and the matrices in which it does. */
   async #findStart(
-    fingerprint: Logged,
-    firsts: readonly Logged[],
-  ): Promise<{ by: Logged; resembling: MatrixSigns[] } | null> {
+    fingerprint: LoggedFingerprint,
+    firsts: readonly LoggedFingerprint[],
+  ): Promise<{ by: LoggedFingerprint; resembling: MatrixSigns[] } | null> {
     for (const by of firsts) {
       const resembling = await this.#share(fingerprint, by.matrices);
       if (resembling.length >= NEEDED) return { by, resembling };
@@ -125,15 +131,15 @@ export class Judge {
     return null;
   }
 
-  /** Return the matrices of a fingerprint that are among these others as well. */
-  #share({ matrices }: Logged, others: readonly MatrixSigns[]): Promise<MatrixSigns[]> {
-    return this.#filter(matrices, (one) => others.some((its) => areAlike(one, its)));
+  /** Return the matrices of a fingerprint that also occur among the others. */
+  #share({ matrices }: LoggedFingerprint, others: readonly MatrixSigns[]): Promise<MatrixSigns[]> {
+    return this.#filter(matrices, (matrix) => others.some((otherMatrix) => areAlike(matrix, otherMatrix)));
   }
 
-  async #filter<T>(items: readonly T[], holds: (one: T, at: number) => boolean | Promise<boolean>): Promise<T[]> {
+  async #filter<T>(items: readonly T[], holds: (item: T, at: number) => boolean | Promise<boolean>): Promise<T[]> {
     const found: T[] = [];
-    for (const [at, one] of items.entries()) {
-      if (await holds(one, at)) found.push(one);
+    for (const [at, item] of items.entries()) {
+      if (await holds(item, at)) found.push(item);
       await this.#pause(0);
     }
     return found;

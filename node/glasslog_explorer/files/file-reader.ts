@@ -4,20 +4,20 @@ import { fromUtf8 } from "../verifier/bytes.ts";
 
 export const TENSORS_MAX = 250_000;
 
-/** Each has a sentence `site.file.fault.…`. */
+/** The reasons why a file is unusable. Each has a sentence `site.file.fault.…`. */
 type Fault =
-  /** It is sound, but holds only a part of a model's weights, or placeholders. */
+  /** The file is valid, but has only a part of a model's weights, or placeholders. */
   | "partial"
-  /** The browser cannot read it. */
+  /** The browser cannot read the file. */
   | "unreadable"
-  /** It ends before what its header announces. */
+  /** The file is shorter than its header says. */
   | "cut"
-  /** It breaks a rule of its format. */
+  /** The file violates its format. */
   | "damaged"
-  /** It is of a version or has a type that is not known here, or is beyond a bound. */
+  /** The file has an unknown version or type, or exceeds a limit. */
   | "beyond";
 
-export class Unfit extends Error {
+export class FileError extends Error {
   readonly fault: Fault;
 
   constructor(fault: Fault) {
@@ -26,22 +26,22 @@ export class Unfit extends Error {
   }
 }
 
-export function demand(holds: boolean, fault: Fault = "damaged"): asserts holds {
-  if (!holds) throw new Unfit(fault);
+export function requireValid(holds: boolean, fault: Fault = "damaged"): asserts holds {
+  if (!holds) throw new FileError(fault);
 }
 
 /** Return the result of the work, or the reason why the file is unusable. */
-export async function attempt<T>(work: () => Promise<T>): Promise<T | Unfit> {
+export async function attempt<T>(work: () => Promise<T>): Promise<T | FileError> {
   try {
     return await work();
   } catch (error) {
-    if (error instanceof Unfit) return error;
+    if (error instanceof FileError) return error;
     throw error;
   }
 }
 
-/** A tensor, whose bytes are those from `begin` to `end` of its file. */
-export interface Placed {
+/** A tensor, stored from byte `begin` to byte `end` of its file. */
+export interface TensorLocation {
   name: string;
   dtype: string;
   shape: bigint[];
@@ -53,21 +53,23 @@ export function countElements(shape: readonly bigint[]): bigint {
   return shape.reduce((count, side) => count * side, 1n);
 }
 
-/** Return the bytes from `begin` to `end`; fewer only where the file ends before. */
+/** Return the bytes from `begin` to `end`; fewer only if the file is shorter. */
 export async function readBytes(file: Blob, begin: number, end: number): Promise<Uint8Array<ArrayBuffer>> {
   const part = file.slice(begin, end);
   const buffer = await part.arrayBuffer().catch(() => null);
-  demand(buffer?.byteLength === part.size, "unreadable");
+  requireValid(buffer?.byteLength === part.size, "unreadable");
   return new Uint8Array(buffer);
 }
 
-/** Yield a file in pieces of `size` bytes. The next one is read while this one is worked on. */
+export const PIECE_BYTES = 4 << 20;
+
+/** Yield a file in chunks of `size` bytes, prefetching the next chunk. */
 export async function* readPieces(file: Blob, size: number): AsyncGenerator<Uint8Array<ArrayBuffer>> {
   const read = (at: number) => attempt(() => readBytes(file, at, at + size));
   let next = read(0);
   for (let at = size; at < file.size + size; at += size) {
     const piece = await next;
-    if (piece instanceof Unfit) throw piece;
+    if (piece instanceof FileError) throw piece;
     if (at < file.size) next = read(at);
     yield piece;
   }
@@ -79,6 +81,6 @@ export function viewOf(bytes: Uint8Array): DataView {
 
 export function readText(bytes: Uint8Array): string {
   const text = fromUtf8(bytes);
-  demand(text !== null);
+  requireValid(text !== null);
   return text;
 }

@@ -1,12 +1,20 @@
 /** Detect a dropped file's type from its first bytes (specs/weights.md, K6, K18). */
 
-import { type Said, say } from "../sentences.ts";
+import { type Sentence, say } from "../sentences.ts";
 import { fromHex } from "../verifier/bytes.ts";
-import { attempt, demand, type Placed, readBytes, readText, TENSORS_MAX, Unfit } from "./file-reader.ts";
+import {
+  attempt,
+  FileError,
+  readBytes,
+  readText,
+  requireValid,
+  TENSORS_MAX,
+  type TensorLocation,
+} from "./file-reader.ts";
 import { isGguf, readGguf } from "./gguf.ts";
 import { parseJson } from "./json.ts";
 import { isSafetensors, readSafetensors } from "./safetensors.ts";
-import type { Digested, Format } from "./types.ts";
+import type { FileDigest, Format } from "./types.ts";
 
 const HEAD_BYTES = 4_096;
 const POINTER_BYTES_MAX = 1_024;
@@ -31,37 +39,37 @@ const UNFINISHED = /(?:\.(?:incomplete|part|partial|crdownload|download|distcp)|
 const RANK = /(?:rank[_-]?|(?:^|\/)consolidated\.|(?:^|[/_.-])(?:shard|part|mp|tp|pp)[_-]?|(?:^|\/)model(?=\d+-mp))\d/i;
 const ONE_OF_RANKS = /(?:mp|tp|pp|ep)_rank_0*[1-9]|mp_rank_\d+_\d+\/|model\d+-mp(?!1\.)\d+\.|world_size_(?!1_)\d+_rank/;
 
-export interface Dropped {
+export interface InspectedFile {
   file: File;
-  /** Its path, where a folder was chosen. */
+  /** The file's path, if a folder was selected. */
   name: string;
-  /** Its tensors in the order of their bytes; `parts` is how many files a GGUF says that its model has. */
-  holds?: { format: Format; tensors: Placed[]; parts: string };
-  /** Of an index of shards: the path of each tensor's file. */
+  /** The file's tensors in byte order; `parts` is the number of shards that a GGUF file declares. */
+  holds?: { format: Format; tensors: TensorLocation[]; parts: string };
+  /** For a shard index: the path of each tensor's file. */
   index?: Map<string, string>;
-  /** Of a pointer: the file that it stands for. */
-  pointed?: Digested;
-  /** What it is, where it should hold tensors and does not. */
-  note?: Said;
-  /** There is nothing in it to search for. */
+  /** For a pointer file: the file that it points to. */
+  pointed?: FileDigest;
+  /** The file's actual content, if it should contain tensors but does not. */
+  note?: Sentence;
+  /** The file has no content to search for. */
   isVoid?: boolean;
 }
 
-export async function recognise(file: File): Promise<Dropped> {
+export async function inspectFile(file: File): Promise<InspectedFile> {
   const name = file.webkitRelativePath || file.name;
-  const found = await attempt(() => lookInto(file, name));
-  if (!(found instanceof Unfit)) return { file, name, ...found };
+  const found = await attempt(() => inspectContent(file, name));
+  if (!(found instanceof FileError)) return { file, name, ...found };
   return { file, name, note: say(`site.file.fault.${found.fault}`, { name }), isVoid: found.fault === "unreadable" };
 }
 
-async function lookInto(file: File, name: string): Promise<Partial<Dropped>> {
+async function inspectContent(file: File, name: string): Promise<Partial<InspectedFile>> {
   const head = await readBytes(file, 0, HEAD_BYTES);
   if (!head.length) return { note: say("site.file.empty", { name }), isVoid: true };
   if (isGguf(head) || isSafetensors(head)) {
-    const holds: Dropped["holds"] = isGguf(head)
+    const holds: InspectedFile["holds"] = isGguf(head)
       ? { format: "gguf", ...(await readGguf(file)) }
       : { format: "safetensors", tensors: await readSafetensors(file, head), parts: "1" };
-    demand(!isPartial(name, holds.tensors), "partial");
+    requireValid(!isPartial(name, holds.tensors), "partial");
     return { holds };
   }
   const encoding = { 255254: "utf-16le", 254255: "utf-16be" }[head.subarray(0, 2).join("")] ?? "utf-8";
@@ -75,14 +83,14 @@ async function lookInto(file: File, name: string): Promise<Partial<Dropped>> {
 }
 
 /** Return whether a file is an unfinished download, one rank's part of a model, or placeholders for weights (K20). */
-function isPartial(name: string, tensors: readonly Placed[]): boolean {
+function isPartial(name: string, tensors: readonly TensorLocation[]): boolean {
   const empty = tensors.filter(({ shape }) => shape.length === 1 && shape[0] === 0n);
   const isZero3 =
     empty.some((tensor) => tensor.name.endsWith(".weight")) ||
     (empty.length > 1 && empty.length === tensors.length) ||
     (empty.length > 0 && name.includes("zero_pp"));
   const [query = [], norm = []] = ["layers.0.attention.wq.weight", "norm.weight"].map(
-    (wanted) => tensors.find((tensor) => tensor.name === wanted)?.shape,
+    (expectedNames) => tensors.find((tensor) => tensor.name === expectedNames)?.shape,
   );
   const isSplit =
     RANK.test(name) && query.length === 2 && norm.length === 1 && 2n * (query[0] ?? 0n) <= (norm[0] ?? 0n);
@@ -90,7 +98,7 @@ function isPartial(name: string, tensors: readonly Placed[]): boolean {
   return isZero3 || isSplit || isFlat || UNFINISHED.test(name) || ONE_OF_RANKS.test(name);
 }
 
-function readPointer(name: string, text: string): Partial<Dropped> {
+function readPointer(name: string, text: string): Partial<InspectedFile> {
   const { digest, bytes } = POINTED.map((pattern) => pattern.exec(text)).find(Boolean)?.groups ?? {};
   if (!digest) return { note: say("site.file.pointer.blind", { name }) };
   const pointed = { name, bytes: Number(bytes), sha256: fromHex(digest) };
@@ -103,14 +111,14 @@ function isArchive(head: Uint8Array): boolean {
 }
 
 async function readIndex(file: File, name: string): Promise<Map<string, string>> {
-  demand(file.size <= INDEX_BYTES_MAX, "beyond");
+  requireValid(file.size <= INDEX_BYTES_MAX, "beyond");
   const index = parseJson(readText(await readBytes(file, 0, file.size)).replace(/^\ufeff/, ""), TENSORS_MAX);
   const shards = index instanceof Map ? index.get("weight_map") : null;
-  demand(shards instanceof Map && shards.size > 0);
+  requireValid(shards instanceof Map && shards.size > 0);
   const folder = name.slice(0, name.lastIndexOf("/") + 1);
   const paths = new Map<string, string>();
   for (const [tensor, shard] of shards) {
-    demand(typeof shard === "string" && /\.(?:safetensors|bin)$/.test(shard) && !/(?:^|\/)\.{0,2}\//.test(shard));
+    requireValid(typeof shard === "string" && /\.(?:safetensors|bin)$/.test(shard) && !/(?:^|\/)\.{0,2}\//.test(shard));
     paths.set(tensor, folder + shard);
   }
   return paths;

@@ -2,19 +2,18 @@
 
 import { say } from "../sentences.ts";
 import { type Line, PACKINGS, type Packing, Rows } from "./dtypes.ts";
-import { attempt, countElements, readPieces, Unfit } from "./file-reader.ts";
-import { join } from "./shards.ts";
-import { choose, countSigns, FINEST, readSigns, SIDE_MAX } from "./simhash.ts";
+import { attempt, countElements, FileError, PIECE_BYTES, readPieces } from "./file-reader.ts";
+import { groupShards } from "./shards.ts";
+import { countSigns, FINEST, readSigns, SIDE_MAX, sampleRows } from "./simhash.ts";
 import type { Fingerprint, Matrix, MatrixSigns, Progress } from "./types.ts";
 
 const SIDE_MIN = 16;
 const ELEMENTS_MIN = 2_048n;
 const MATRICES_MAX = 20_000;
-const PIECE_BYTES = 4 << 20;
 
 /** Read the matrices of the model in these files, in a worker; `progress` counts bytes. */
 export async function computeFingerprint(files: File[], progress: Progress): Promise<Fingerprint> {
-  const { models } = await join(files);
+  const { models } = await groupShards(files);
   if (models.length !== 1) return { matrices: [], notes: [say("site.file.fingerprint.no-model")] };
   const found = models.flat().flatMap(({ file, name, holds }) =>
     (holds?.tensors ?? []).flatMap(({ dtype, shape, begin, end }) => {
@@ -35,16 +34,17 @@ export async function computeFingerprint(files: File[], progress: Progress): Pro
     done += bytes;
     progress(done, all);
   };
-  for (const one of found) {
-    const packing = PACKINGS.get(one.dtype);
-    const signs = packing && (await attempt(() => sample(one, packing, advance)));
-    if (signs instanceof Unfit) return { matrices: [], notes: [say("site.file.fault.unreadable", { name: one.name })] };
-    if (signs) matrices.push({ ...one, signs });
+  for (const tensor of found) {
+    const packing = PACKINGS.get(tensor.dtype);
+    const signs = packing && (await attempt(() => sample(tensor, packing, advance)));
+    if (signs instanceof FileError)
+      return { matrices: [], notes: [say("site.file.fault.unreadable", { name: tensor.name })] };
+    if (signs) matrices.push({ ...tensor, signs });
   }
   return { matrices, notes: matrices.length ? notes : [...notes, say("site.file.fingerprint.no-matrix")] };
 }
 
-/** Return a tensor's first dimension against the others, or the others against the last; null if neither fits. */
+/** Return a tensor's 2-D shape, split after the first dimension or else before the last; null if neither fits. */
 function flatten(shape: readonly bigint[]): { rows: number; columns: number } | null {
   const [sides, elements] = [shape.filter((side) => side !== 1n), countElements(shape)];
   if (sides.length < 2 || elements < ELEMENTS_MIN) return null;
@@ -61,8 +61,8 @@ async function sample(
   advance: (bytes: number) => void,
 ): Promise<MatrixSigns["signs"]> {
   const Kept = dtype === "F64" ? Float64Array : Float32Array;
-  const across = new Map<number, Line>(choose(rows).map((row) => [row, new Kept(columns)]));
-  const down = new Map<number, Line>(choose(columns).map((column) => [column, new Kept(rows)]));
+  const across = new Map<number, Line>(sampleRows(rows).map((row) => [row, new Kept(columns)]));
+  const down = new Map<number, Line>(sampleRows(columns).map((column) => [column, new Kept(rows)]));
   const width = data.size / rows;
   let first = 0;
   for await (const piece of readPieces(data, Math.ceil(PIECE_BYTES / width) * width)) {

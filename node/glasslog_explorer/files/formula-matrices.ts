@@ -2,16 +2,16 @@
 
 import type { Pause } from "./permuted-rows.ts";
 import { compareSigns, MATCH } from "./significance.ts";
-import { choose, readSigns } from "./simhash.ts";
+import { readSigns, sampleRows } from "./simhash.ts";
 import type { MatrixSigns, Signs } from "./types.ts";
 
-/** The number at a row and a column of a matrix that has so many of both. */
+/** A matrix element as a function of its row, its column and the matrix's dimensions. */
 type Formula = (row: number, column: number, rows: number, columns: number) => number;
 
 const { cos, floor, max, PI, sin } = Math;
 const LONG = 256;
 
-/** Return positions as waves of falling frequency: sines and cosines in turn, in halves, or one of them alone. */
+/** Return a sinusoidal position encoding: sines and cosines interleaved, in halves, or only one of the two. */
 function sinusoid(layout: "turn" | "halves" | "sine" | "cosine", shift: number, less: number, longest = 1e4): Formula {
   return (row, column, _, columns) => {
     const half = max(columns >> 1, 2);
@@ -55,8 +55,8 @@ function turn(formula: Formula): Formula {
 }
 
 /** Recognises formula matrices by their sign bits, which it computes once per size. */
-export class Formulas {
-  readonly #made = new Map<string, Signs[]>();
+export class FormulaDetector {
+  readonly #cache = new Map<string, Signs[]>();
   readonly #pause: Pause;
 
   constructor(pause: Pause) {
@@ -68,23 +68,23 @@ export class Formulas {
     const isByColumns = rows >= LONG && (rows < columns || columns < LONG);
     const side = signs[isByColumns ? 1 : 0];
     const key = [rows, columns, side.count].join();
-    const made = this.#made.get(key) ?? (await this.#make(rows, columns, isByColumns, side.count));
-    this.#made.set(key, made);
-    return made.some((one) => Math.abs(compareSigns(side, one)) > MATCH);
+    const computed = this.#cache.get(key) ?? (await this.#make(rows, columns, isByColumns, side.count));
+    this.#cache.set(key, computed);
+    return computed.some((signs) => Math.abs(compareSigns(side, signs)) > MATCH);
   }
 
   async #make(rows: number, columns: number, isByColumns: boolean, count: number): Promise<Signs[]> {
     const [length, size] = isByColumns ? [columns, rows] : [rows, columns];
-    const lines = new Map(choose(length).map((at) => [at, new Float64Array(size)]));
-    const made: Signs[] = [];
+    const lines = new Map(sampleRows(length).map((at) => [at, new Float64Array(size)]));
+    const computed: Signs[] = [];
     for (const formula of [...MIRRORED, ...WAVES, ...WAVES.map(turn)]) {
       const give = isByColumns ? turn(formula) : formula;
       for (const [at, line] of lines) {
         for (let other = 0; other < size; other++) line[other] = give(at, other, length, size);
         await this.#pause(0);
       }
-      made.push(readSigns([...lines.values()], count));
+      computed.push(readSigns([...lines.values()], count));
     }
-    return made;
+    return computed;
   }
 }

@@ -1,6 +1,14 @@
 /** Parse the header of a little-endian GGUF file of version 2 or 3 (specs/weights.md, K2, K10, K17). */
 
-import { countElements, demand, type Placed, readBytes, readText, TENSORS_MAX, viewOf } from "./file-reader.ts";
+import {
+  countElements,
+  readBytes,
+  readText,
+  requireValid,
+  TENSORS_MAX,
+  type TensorLocation,
+  viewOf,
+} from "./file-reader.ts";
 
 const PAIRS_MAX = 65_536;
 const KEY_BYTES_MAX = 65_535;
@@ -11,7 +19,7 @@ const ELEMENTS_MAX = (1n << 63n) - 1n;
 const ITEMS_MAX = 20_000_000;
 const READ_AHEAD = 1 << 18;
 const [STRING, ARRAY] = [8, 9];
-/** The bytes of a value, by the number of its type. */
+/** The size in bytes of each metadata value type. */
 const WIDTHS = [1, 1, 2, 2, 4, 4, 4, 1, undefined, undefined, 8, 8, 8];
 const [SIGNED, UNSIGNED] = [
   [1, 3, 5, 11],
@@ -37,50 +45,50 @@ export function isGguf(head: Uint8Array): boolean {
   return String.fromCharCode(...head.subarray(0, 4)) === "GGUF";
 }
 
-/** Return the tensors in the order of their bytes, and what the file states as `split.count`. */
-export async function readGguf(file: Blob): Promise<{ tensors: Placed[]; parts: string }> {
+/** Return the tensors in byte order, and the file's `split.count`. */
+export async function readGguf(file: Blob): Promise<{ tensors: TensorLocation[]; parts: string }> {
   const header = new Header(file);
   header.skip(4);
-  demand([2, 3].includes(await header.count(4)), "beyond");
+  requireValid([2, 3].includes(await header.count(4)), "beyond");
   const [count, pairs] = [await header.count(8), await header.count(8)];
-  demand(count <= TENSORS_MAX && pairs <= PAIRS_MAX, "beyond");
+  requireValid(count <= TENSORS_MAX && pairs <= PAIRS_MAX, "beyond");
   const keys = new Set<string>();
   let [alignment, parts] = [32, "1"];
   for (let pair = 0; pair < pairs; pair++) {
     const key = await header.text(KEY_BYTES_MAX);
-    demand(!keys.has(key));
+    requireValid(!keys.has(key));
     keys.add(key);
     const value = await header.value();
     if (key === "split.count" && value !== null) parts = String(value);
     if (key !== "general.alignment") continue;
-    demand(typeof value === "bigint" && value > 0n && value <= ALIGNMENT_MAX && !(value & (value - 1n)));
+    requireValid(typeof value === "bigint" && value > 0n && value <= ALIGNMENT_MAX && !(value & (value - 1n)));
     alignment = Number(value);
   }
-  const tensors: Placed[] = [];
+  const tensors: TensorLocation[] = [];
   while (tensors.length < count) tensors.push(await header.tensor());
-  demand(new Set(tensors.map(({ name }) => name)).size === count);
-  return { tensors: place(tensors, Math.ceil(header.at / alignment) * alignment, alignment, file.size), parts };
+  requireValid(new Set(tensors.map(({ name }) => name)).size === count);
+  return { tensors: locateTensors(tensors, Math.ceil(header.at / alignment) * alignment, alignment, file.size), parts };
 }
 
-/** Move the tensors to where the data starts. Between them and after them there is padding, and nothing else. */
-function place(tensors: Placed[], start: number, alignment: number, size: number): Placed[] {
+/** Make the tensors' offsets absolute. Only padding may come between and after them. */
+function locateTensors(tensors: TensorLocation[], start: number, alignment: number, size: number): TensorLocation[] {
   let last = start;
-  for (const tensor of tensors.sort((one, other) => one.begin - other.begin || one.end - other.end)) {
+  for (const tensor of tensors.sort((tensor, other) => tensor.begin - other.begin || tensor.end - other.end)) {
     tensor.begin += start;
     tensor.end += start;
-    demand(tensor.begin === Math.ceil(last / alignment) * alignment);
+    requireValid(tensor.begin === Math.ceil(last / alignment) * alignment);
     last = tensor.end;
-    demand(last <= size, "cut");
+    requireValid(last <= size, "cut");
   }
-  demand(size - last < alignment || !tensors.length);
+  requireValid(size - last < alignment || !tensors.length);
   return tensors;
 }
 
 /** A cursor into the header. Skipped bytes are not kept in memory. */
 class Header {
   readonly #file: Blob;
-  #held: DataView = viewOf(new Uint8Array());
-  #heldFrom = 0;
+  #buffer: DataView = viewOf(new Uint8Array());
+  #bufferStart = 0;
   #items = 0;
   at = 0;
 
@@ -90,29 +98,29 @@ class Header {
 
   skip(bytes: number): void {
     this.at += bytes;
-    demand(this.at <= this.#file.size, "cut");
+    requireValid(this.at <= this.#file.size, "cut");
   }
 
   /** Above 2^53 the result is inexact, but it then exceeds every limit anyway. */
   async count(bytes: 4 | 8): Promise<number> {
-    return Number(await this.#whole(bytes));
+    return Number(await this.#integer(bytes));
   }
 
   async text(longest: number): Promise<string> {
     const length = await this.count(8);
-    demand(length <= longest, "beyond");
+    requireValid(length <= longest, "beyond");
     return readText(await this.#bytes(length));
   }
 
-  /** Return a whole number or a short string, NaN for any other single value, and null for what is passed over. */
+  /** Return an integer or a short string, NaN for any other scalar, and null for a skipped value. */
   async value(): Promise<bigint | number | string | null> {
     const kind = await this.count(4);
     const width = WIDTHS[kind];
     if (width !== undefined) {
-      const whole = await this.#whole(width);
+      const whole = await this.#integer(width);
       return SIGNED.includes(kind) ? BigInt.asIntN(8 * width, whole) : UNSIGNED.includes(kind) ? whole : Number.NaN;
     }
-    demand(kind === STRING || kind === ARRAY);
+    requireValid(kind === STRING || kind === ARRAY);
     if (kind === ARRAY) {
       await this.#skipArray(0);
       return null;
@@ -124,54 +132,56 @@ class Header {
     return null;
   }
 
-  /** Return a tensor, with its place counted from the start of the data. */
-  async tensor(): Promise<Placed> {
+  /** Return a tensor, with its offset relative to the start of the data. */
+  async tensor(): Promise<TensorLocation> {
     const [name, dimensions] = [await this.text(NAME_BYTES_MAX), await this.count(4)];
-    demand(dimensions <= DIMENSIONS_MAX);
+    requireValid(dimensions <= DIMENSIONS_MAX);
     const shape: bigint[] = [];
-    while (shape.length < dimensions) shape.unshift(await this.#whole(8));
+    while (shape.length < dimensions) shape.unshift(await this.#integer(8));
     const [type, begin] = [GGML_TYPES[await this.count(4)], await this.count(8)];
-    demand(type !== undefined, "beyond");
+    requireValid(type !== undefined, "beyond");
     const [dtype, block, bytes] = type;
     const elements = countElements(shape);
-    demand([elements, ...shape].every((one) => one <= ELEMENTS_MAX) && (shape.at(-1) ?? 1n) % BigInt(block) === 0n);
+    requireValid(
+      [elements, ...shape].every((size) => size <= ELEMENTS_MAX) && (shape.at(-1) ?? 1n) % BigInt(block) === 0n,
+    );
     return { name, dtype, shape, begin, end: begin + Number(elements / BigInt(block)) * bytes };
   }
 
   async #skipArray(depth: number): Promise<void> {
     const [kind, count] = [await this.count(4), await this.count(8)];
-    demand(depth <= 3, "beyond");
+    requireValid(depth <= 3, "beyond");
     const width = WIDTHS[kind];
     if (width !== undefined) return this.skip(count * width);
-    demand(kind === STRING || kind === ARRAY);
+    requireValid(kind === STRING || kind === ARRAY);
     this.#items += count;
-    demand(this.#items <= ITEMS_MAX, "beyond");
+    requireValid(this.#items <= ITEMS_MAX, "beyond");
     for (let item = 0; item < count; item++) {
       if (kind === ARRAY) await this.#skipArray(depth + 1);
       else {
-        if (!this.#holds(8)) await this.#fill(8); // a vocabulary has many strings, so avoid an await for each
-        this.skip(8 + Number(this.#held.getBigUint64(this.at - this.#heldFrom, true)));
+        if (!this.#isBuffered(8)) await this.#fill(8); // a vocabulary has many strings, so avoid an await for each
+        this.skip(8 + Number(this.#buffer.getBigUint64(this.at - this.#bufferStart, true)));
       }
     }
   }
 
-  async #whole(bytes: number): Promise<bigint> {
+  async #integer(bytes: number): Promise<bigint> {
     return (await this.#bytes(bytes)).reduceRight((whole, byte) => (whole << 8n) | BigInt(byte), 0n);
   }
 
   async #bytes(count: number): Promise<Uint8Array> {
-    if (!this.#holds(count)) await this.#fill(count);
+    if (!this.#isBuffered(count)) await this.#fill(count);
     this.at += count;
-    return new Uint8Array(this.#held.buffer, this.at - count - this.#heldFrom, count);
+    return new Uint8Array(this.#buffer.buffer, this.at - count - this.#bufferStart, count);
   }
 
-  #holds(count: number): boolean {
-    return this.at + count <= this.#heldFrom + this.#held.byteLength;
+  #isBuffered(count: number): boolean {
+    return this.at + count <= this.#bufferStart + this.#buffer.byteLength;
   }
 
   async #fill(count: number): Promise<void> {
-    demand(this.at + count <= this.#file.size, "cut");
-    this.#held = viewOf(await readBytes(this.#file, this.at, this.at + READ_AHEAD));
-    this.#heldFrom = this.at;
+    requireValid(this.at + count <= this.#file.size, "cut");
+    this.#buffer = viewOf(await readBytes(this.#file, this.at, this.at + READ_AHEAD));
+    this.#bufferStart = this.at;
   }
 }

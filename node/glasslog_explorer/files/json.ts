@@ -1,8 +1,8 @@
 /** Parse JSON strictly, for headers and shard indexes: no duplicate keys, exact integers (specs/weights.md, K16). */
 
-import { demand, Unfit } from "./file-reader.ts";
+import { FileError, requireValid } from "./file-reader.ts";
 
-/** A whole number is a `bigint`, and any other a `number`. */
+/** Integers are parsed as `bigint`, and other numbers as `number`. */
 export type Json = null | boolean | number | bigint | string | Json[] | Map<string, Json>;
 
 const DEPTH_MAX = 500;
@@ -10,13 +10,13 @@ const SPACE = /[ \t\n\r]*/y;
 const WORD = /true|false|null|NaN|-?Infinity|-?(?:0|[1-9]\d{0,4299})(\.\d+)?([eE][-+]?\d+)?/y;
 const WORDS: Record<string, Json> = { true: true, false: false, null: null };
 
-/** Return the value of a text that has at most `most` opening brackets, in strings or not. */
-export function parseJson(text: string, most: number): Json {
+/** Parse a JSON text, limiting the number of opening brackets, including those in strings. */
+export function parseJson(text: string, limit: number): Json {
   let brackets = 0;
-  for (const _ of text.matchAll(/[[{]/g)) demand(++brackets <= most, "beyond");
+  for (const _ of text.matchAll(/[[{]/g)) requireValid(++brackets <= limit, "beyond");
   const parser = new Parser(text);
   const value = parser.value(0);
-  demand(parser.peek() === undefined);
+  requireValid(parser.peek() === undefined);
   return value;
 }
 
@@ -34,7 +34,7 @@ class Parser {
   }
 
   value(depth: number): Json {
-    demand(depth <= DEPTH_MAX, "beyond");
+    requireValid(depth <= DEPTH_MAX, "beyond");
     if (this.peek() === '"') return this.#string();
     if (this.#take("[")) {
       const list: Json[] = [];
@@ -45,13 +45,13 @@ class Parser {
       const map = new Map<string, Json>();
       this.#items("}", () => {
         const key = this.#string();
-        demand(this.#take(":") && !map.has(key));
+        requireValid(this.#take(":") && !map.has(key));
         map.set(key, this.value(depth + 1));
       });
       return map;
     }
     const word = this.#match(WORD);
-    demand(word !== "");
+    requireValid(word !== "");
     if (word in WORDS) return WORDS[word] ?? null;
     return /^-?\d+$/.test(word) ? BigInt(word) : Number(word);
   }
@@ -60,17 +60,17 @@ class Parser {
     if (this.#take(end)) return;
     do read();
     while (this.#take(","));
-    demand(this.#take(end));
+    requireValid(this.#take(end));
   }
 
   #string(): string {
-    demand(this.#take('"'));
+    requireValid(this.#take('"'));
     const [text, begin] = [this.#text, this.#at - 1];
     while (this.#at < text.length && text[this.#at] !== '"') this.#at += text[this.#at] === "\\" ? 2 : 1;
     try {
       return JSON.parse(text.slice(begin, ++this.#at));
     } catch {
-      throw new Unfit("damaged");
+      throw new FileError("damaged");
     }
   }
 

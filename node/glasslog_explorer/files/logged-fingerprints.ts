@@ -2,7 +2,7 @@
 
 import { digestOf, readClaim, TENSORS } from "../claims/claim.ts";
 import type { MatrixSize } from "../claims/declarations.ts";
-import { call } from "../claims/formatting.ts";
+import { displayName } from "../claims/formatting.ts";
 import type { Entry } from "../verifier/types.ts";
 import type { Size } from "./significance.ts";
 import { countSigns, EPOCH, SIDE_MAX, TAKEN } from "./simhash.ts";
@@ -12,7 +12,7 @@ export const FINGERPRINT = "urn:glasslog:predicate:imprint:v1";
 const METHOD = "matrices-v1";
 const MATRICES_MAX = 24;
 
-export interface Logged {
+export interface LoggedFingerprint {
   index: number;
   author: string;
   name: string;
@@ -25,16 +25,16 @@ export interface Logged {
 }
 
 /** Return the fingerprint that an entry attests, or null if it has no comparable fingerprint. */
-export function readLogged(entry: Entry): Logged | null {
+export function readLoggedFingerprint(entry: Entry): LoggedFingerprint | null {
   const claim = readClaim(entry);
   if (claim?.kind !== "imprint:v1") return null;
-  const { index, author, subjects, said } = claim;
-  const subject = subjects.find((one) => digestOf(one, TENSORS));
+  const { index, author, subjects, predicate } = claim;
+  const subject = subjects.find((subject) => digestOf(subject, TENSORS));
   const root = digestOf(subject, TENSORS);
-  if (!root || said.method !== METHOD || said.epoch !== EPOCH || !said.dimensions) return null;
-  const matrices = unpack(said.matrices.map(readSize), Number(said.dimensions), atob(said.signs));
-  const [name, leftOut] = [call(subject?.name, root), said.leftOut.map(readSize)];
-  return matrices && { index, author, name, root, isInitial: said.of === "initial", matrices, leftOut };
+  if (!root || predicate.method !== METHOD || predicate.epoch !== EPOCH || !predicate.dimensions) return null;
+  const matrices = unpack(predicate.matrices.map(readSize), Number(predicate.dimensions), atob(predicate.signs));
+  const [name, leftOut] = [displayName(subject?.name, root), predicate.leftOut.map(readSize)];
+  return matrices && { index, author, name, root, isInitial: predicate.of === "initial", matrices, leftOut };
 }
 
 function readSize({ rows, columns }: MatrixSize): Size {

@@ -1,8 +1,8 @@
 /** Compare each fingerprinted matrix with every local matrix of the same size (specs/fingerprint.md, F4, F12). */
 
 import { PACKINGS, Rows } from "./dtypes.ts";
-import { attempt, readBytes, Unfit } from "./file-reader.ts";
-import { countSought, type Pause, Projected, STEPS } from "./permuted-rows.ts";
+import { attempt, FileError, readBytes } from "./file-reader.ts";
+import { countSearchBits, type Pause, ProjectedMatrix, STEPS } from "./permuted-rows.ts";
 import { compareSigns, isMatch, pairSides, type Size } from "./significance.ts";
 import type { Matrix, MatrixSigns, Signs } from "./types.ts";
 
@@ -29,22 +29,26 @@ export class Match {
 }
 
 /** The signs of one side of a fingerprint's matrix, which go with `side` of a local matrix. */
-interface Sought {
+interface SearchTarget {
   signs: Signs;
   side: 0 | 1;
   match: Match;
 }
 
-export class Matching {
+export class MatrixMatcher {
   readonly #matrices: readonly Matrix[];
   readonly #matches = new Map<MatrixSigns, Match>();
-  readonly #sought = new Map<string, Sought[]>();
+  readonly #sought = new Map<string, SearchTarget[]>();
 
   constructor(matrices: readonly Matrix[], logged: readonly MatrixSigns[]) {
     this.#matrices = matrices;
-    for (const [key, size] of new Map(matrices.map((one) => [nameSize(one), one]))) {
-      const list = (one: MatrixSigns) =>
-        pairSides(one, size).map(([its, side]) => ({ signs: one.signs[its], side, match: this.of(one) }));
+    for (const [key, size] of new Map(matrices.map((matrix) => [sizeKey(matrix), matrix]))) {
+      const list = (matrix: MatrixSigns) =>
+        pairSides(matrix, size).map(([otherSide, side]) => ({
+          signs: matrix.signs[otherSide],
+          side,
+          match: this.of(matrix),
+        }));
       this.#sought.set(key, logged.flatMap(list));
     }
   }
@@ -61,8 +65,8 @@ export class Matching {
     for (const matrix of this.#matrices) {
       steps.inPlace += STEPS_IN_PLACE * this.#list(matrix).length;
       for (const { lines, size, sought } of this.#listMoved(matrix)) {
-        const each = sought.reduce((sum, { signs }) => sum + STEPS.find(signs), STEPS.project(size));
-        steps.moved += matrix.data.size + 512 * lines > HELD_BYTES_MAX ? Number.POSITIVE_INFINITY : lines * each;
+        const targetCost = sought.reduce((sum, { signs }) => sum + STEPS.find(signs), STEPS.project(size));
+        steps.moved += matrix.data.size + 512 * lines > HELD_BYTES_MAX ? Number.POSITIVE_INFINITY : lines * targetCost;
       }
     }
     return steps;
@@ -79,36 +83,36 @@ export class Matching {
     }
   }
 
-  /** Reads the matrices again. Return the name of a file that can no longer be read, else null. */
+  /** Read the matrices again. Return the name of a file that can no longer be read, else null. */
   async compareMoved(pause: Pause): Promise<string | null> {
     for (const matrix of this.#matrices) {
       const [sides, packing] = [this.#listMoved(matrix), PACKINGS.get(matrix.dtype)];
       if (!sides.length || !packing) continue;
       const bytes = await attempt(() => readBytes(matrix.data, 0, matrix.data.size));
-      if (bytes instanceof Unfit) return matrix.name;
+      if (bytes instanceof FileError) return matrix.name;
       const rows = new Rows(bytes, packing, matrix.columns);
       for (const { side, lines, size, sought } of sides) {
         const read = side ? rows.readColumn.bind(rows) : rows.readRow.bind(rows);
-        const projected = await Projected.of(lines, size, read, pause);
+        const projected = await ProjectedMatrix.of(lines, size, read, pause);
         for (const { signs, match } of sought) match.offer(await projected.find(signs), matrix);
       }
     }
     return null;
   }
 
-  #list(matrix: Matrix): Sought[] {
-    return this.#sought.get(nameSize(matrix)) ?? [];
+  #list(matrix: Matrix): SearchTarget[] {
+    return this.#sought.get(sizeKey(matrix)) ?? [];
   }
 
-  #listMoved(matrix: Matrix): { side: number; lines: number; size: number; sought: Sought[] }[] {
+  #listMoved(matrix: Matrix): { side: number; lines: number; size: number; sought: SearchTarget[] }[] {
     return [0, 1].flatMap((side) => {
-      const sought = this.#list(matrix).filter((one) => one.side === side && countSought(one.signs));
+      const sought = this.#list(matrix).filter((target) => target.side === side && countSearchBits(target.signs));
       const [lines, size] = side ? [matrix.columns, matrix.rows] : [matrix.rows, matrix.columns];
       return sought.length ? [{ side, lines, size, sought }] : [];
     });
   }
 }
 
-function nameSize({ rows, columns }: Size): string {
+function sizeKey({ rows, columns }: Size): string {
   return `${rows} ${columns}`;
 }

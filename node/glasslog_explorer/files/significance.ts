@@ -7,15 +7,15 @@ export const MATCH = 6;
 const IDLE = 2;
 const DIRECTIONS_MIN = 2;
 
-export function dot(one: Float64Array, other: Float64Array): number {
+export function dot(left: Float64Array, other: Float64Array): number {
   let sum = 0;
-  for (let at = 0; at < one.length; at++) sum += (one[at] ?? 0) * (other[at] ?? 0);
+  for (let at = 0; at < left.length; at++) sum += (left[at] ?? 0) * (other[at] ?? 0);
   return sum;
 }
 
 /** Subtract the mean from these numbers in place, and return them. */
 export function centre(numbers: Float64Array): Float64Array {
-  const mean = numbers.reduce((sum, one) => sum + one, 0) / numbers.length;
+  const mean = numbers.reduce((sum, value) => sum + value, 0) / numbers.length;
   for (let at = 0; at < numbers.length; at++) numbers[at] = (numbers[at] ?? 0) - mean;
   return numbers;
 }
@@ -33,15 +33,15 @@ export function spread({ lines, count, bits }: Signs, first: number, last: numbe
 /** Return the correlation of corresponding lines. Both inputs are indexed by direction and centred. */
 export function compareLines(first: readonly Float64Array[], second: readonly Float64Array[]): number {
   let [own, byLines, byDirections] = [0, 0, 0];
-  for (const [one, mine] of first.entries()) {
-    const its = second[one] ?? mine;
-    own += dot(mine, its);
-    byLines += dot(mine, mine) * dot(its, its);
-    for (let other = 0; other < one; other++) {
-      const mineToo = first[other] ?? mine;
-      const itsToo = second[other] ?? mine;
-      byLines += 2 * dot(mine, mineToo) * dot(its, itsToo);
-      byDirections += dot(mine, itsToo) ** 2 + dot(mineToo, its) ** 2;
+  for (const [sum, left] of first.entries()) {
+    const right = second[sum] ?? left;
+    own += dot(left, right);
+    byLines += dot(left, left) * dot(right, right);
+    for (let other = 0; other < sum; other++) {
+      const leftNorm = first[other] ?? left;
+      const rightNorm = second[other] ?? left;
+      byLines += 2 * dot(left, leftNorm) * dot(right, rightNorm);
+      byDirections += dot(left, rightNorm) ** 2 + dot(leftNorm, right) ** 2;
     }
   }
   const lines = first[0]?.length ?? 0;
@@ -64,19 +64,21 @@ export function compareSigns(first: Signs, second: Signs): number {
   return compareLines(spread(first, 0, count), spread(second, 0, count));
 }
 
-/** Return which side of `one` pairs with which side of `other`, as is and transposed: 0 is rows, 1 is columns. */
-export function pairSides(one: Size, other: Size): (readonly [0 | 1, 0 | 1])[] {
+/** Return the pairings of two matrices' sides, as is and transposed: 0 is rows, 1 is columns. */
+export function pairSides(size: Size, other: Size): (readonly [0 | 1, 0 | 1])[] {
   const pairs: (readonly [0 | 1, 0 | 1])[] = [];
-  if (one.rows === other.rows && one.columns === other.columns) pairs.push([0, 0], [1, 1]);
-  if (one.rows === other.columns && one.columns === other.rows) pairs.push([0, 1], [1, 0]);
+  if (size.rows === other.rows && size.columns === other.columns) pairs.push([0, 0], [1, 1]);
+  if (size.rows === other.columns && size.columns === other.rows) pairs.push([0, 1], [1, 0]);
   return pairs;
 }
 
 export type Size = Pick<MatrixSigns, "rows" | "columns">;
 
 /** Return whether two fingerprinted matrices match. */
-export function areAlike(one: MatrixSigns, other: MatrixSigns): boolean {
-  return pairSides(one, other).some(([mine, its]) => compareSigns(one.signs[mine], other.signs[its]) > MATCH);
+export function areAlike(matrix: MatrixSigns, other: MatrixSigns): boolean {
+  return pairSides(matrix, other).some(
+    ([side, otherSide]) => compareSigns(matrix.signs[side], other.signs[otherSide]) > MATCH,
+  );
 }
 
 /** Return whether the best of several comparisons is a match, after the Sidak correction. */

@@ -16,29 +16,29 @@ const WHOLE = 1 << 15;
 /** Adding and then subtracting this constant rounds to the nearest integer, with ties to even. */
 const ROUNDER = 1.5 * 2 ** 52;
 
-const drawn = new Map<string, Uint8Array>();
-const chosen = new Map<number, number[]>();
+const randomCache = new Map<string, Uint8Array>();
+const sampleCache = new Map<number, number[]>();
 
 /** Return at least 8 bytes for each of `count` rows or dimensions. */
-function draw(use: "rows" | "directions", count: number): Uint8Array {
-  let bytes = drawn.get(use);
+function pseudorandomBytes(use: "rows" | "directions", count: number): Uint8Array {
+  let bytes = randomCache.get(use);
   if (!bytes || bytes.length < 8 * count) {
     const dkLen = 8 * 2 ** Math.ceil(Math.log2(count));
     bytes = shake256(utf8(`glasslog/imprint/v1\0${use}\0${EPOCH}`), { dkLen });
-    drawn.set(use, bytes);
+    randomCache.set(use, bytes);
   }
   return bytes;
 }
 
 /** Return the sampled rows in order: those whose 8 pseudorandom bytes are the smallest numbers. */
-export function choose(length: number): readonly number[] {
-  let rows = chosen.get(length);
+export function sampleRows(length: number): readonly number[] {
+  let rows = sampleCache.get(length);
   if (!rows) {
-    const bytes = viewOf(draw("rows", length));
+    const bytes = viewOf(pseudorandomBytes("rows", length));
     const numbers = BigUint64Array.from({ length }, (_, row) => bytes.getBigUint64(8 * row));
     const last = numbers.toSorted()[Math.min(length, TAKEN) - 1] ?? 0n;
     rows = [...numbers.keys()].filter((row) => (numbers[row] ?? 0n) <= last);
-    chosen.set(length, rows);
+    sampleCache.set(length, rows);
   }
   return rows;
 }
@@ -52,7 +52,7 @@ const buckets = new Float64Array(256);
 
 /** Return a line's dot product with each of `count` directions, followed by the sum of its numbers. */
 export function project(line: Line, count: number): Float64Array {
-  const directions = draw("directions", line.length);
+  const directions = pseudorandomBytes("directions", line.length);
   const sums = new Float64Array(SIGNS_MAX + 1);
   // A byte has the signs of eight directions. So numbers are first added up by that byte, and the buckets then halved.
   for (let byte = 0; byte < Math.max(1, count / 8); byte++) {
@@ -76,7 +76,7 @@ export function project(line: Line, count: number): Float64Array {
   return sums.subarray(0, count + 1);
 }
 
-/** Return `count` signs of each line, without its own mean and without the lines' common one. */
+/** Return `count` sign bits per line, after subtracting the line's own mean and the mean of all lines. */
 export function readSigns(lines: readonly Line[], count: number): Signs {
   let largest = 0;
   for (const line of lines)
@@ -92,9 +92,9 @@ export function readSigns(lines: readonly Line[], count: number): Signs {
   const bits = new Uint8Array(lines.length * count);
   for (let direction = 0; direction < count; direction++) {
     const column = centred.map((line) => line[direction] ?? 0n);
-    const common = column.reduce((sum, one) => sum + one, 0n);
-    for (const [line, one] of column.entries())
-      bits[line * count + direction] = Number(BigInt(lines.length) * one > common);
+    const common = column.reduce((sum, value) => sum + value, 0n);
+    for (const [line, value] of column.entries())
+      bits[line * count + direction] = Number(BigInt(lines.length) * value > common);
   }
   return { lines: lines.length, count, bits };
 }

@@ -1,48 +1,48 @@
 /** Result types for dropped files. They survive structured cloning, and report problems in `notes`. */
 
-import type { Said } from "../sentences.ts";
+import type { Sentence } from "../sentences.ts";
 
 /** A progress callback. */
 export type Progress = (done: number, all: number) => void;
 
 export type Format = "safetensors" | "gguf";
 
-export interface Digested {
+export interface FileDigest {
   name: string;
   bytes: number;
   sha256: Uint8Array;
 }
 
 /** The notes assume that the log is searched for `root`, and for each digest in `files` and `pointers`. */
-export interface Measured {
-  /** Without empty files and those that could not be read: nothing is to be searched for them. */
-  files: Digested[];
-  /** For each pointer of Git LFS or git-annex, the file that it stands for, which is not at hand. */
-  pointers: Digested[];
-  /** Null, as `root` is, unless the files hold one whole model. */
+export interface FileDigests {
+  /** Empty and unreadable files are omitted, since there is nothing to search for. */
+  files: FileDigest[];
+  /** The target of each Git LFS or git-annex pointer, whose content is not available locally. */
+  pointers: FileDigest[];
+  /** Null, like `root`, unless the files contain one complete model. */
   format: Format | null;
   /** The content root (specs/weights.md, K3). */
   root: Uint8Array | null;
   /** How many tensors are under `root`. */
   tensors: number;
-  notes: Said[];
+  notes: Sentence[];
 }
 
-/** The signs of `lines` rows or columns, `count` of each: a byte for each sign, 1 or 0. */
+/** The sign bits of `lines` rows or columns, `count` per line, stored as one byte (0 or 1) each. */
 export interface Signs {
   lines: number;
   count: number;
   bits: Uint8Array;
 }
 
-/** A matrix by the signs of its chosen rows and of its chosen columns (specs/fingerprint.md, F3). */
+/** The sign bits of a matrix's sampled rows and columns (specs/fingerprint.md, F3). */
 export interface MatrixSigns {
   rows: number;
   columns: number;
   signs: [Signs, Signs];
 }
 
-/** A matrix of a local model. `data` is its place in the file `name`, not a copy. */
+/** A matrix of a local model. `data` is a slice of the file `name`, not a copy. */
 export interface Matrix extends MatrixSigns {
   name: string;
   dtype: string;
@@ -52,14 +52,14 @@ export interface Matrix extends MatrixSigns {
 /** The local model's fingerprint. Without matrices there is nothing to compare, and `notes` say why. */
 export interface Fingerprint {
   matrices: Matrix[];
-  notes: Said[];
+  notes: Sentence[];
 }
 
-/** What the local model has in common with one model of the log: a lead at best. */
+/** The similarity between the local model and one logged model, which is at most a lead. */
 export interface Link {
-  said: Said;
+  sentence: Sentence;
   /** The excluded matrices with their reasons, and the other models that match. */
-  more: Said[];
+  more: Sentence[];
   /** The content root of the log's model. */
   digest: Uint8Array | null;
   /** The entries that the sentences name, the fingerprint's own first. */
@@ -67,12 +67,12 @@ export interface Link {
 }
 
 export interface Comparison {
-  /** One for each fingerprint that matches anywhere, the linked ones first. `said` tells which are no link. */
+  /** One item per fingerprint with any match, links first. `sentence` says if an item is not a link. */
   links: Link[];
   /** How many fingerprints of trained models were compared. */
   compared: number;
   /** The log has further fingerprints, which were not loaded. */
   hasMore: boolean;
   /** The strength and limits of the result, including the notes of the `Fingerprint`. */
-  notes: Said[];
+  notes: Sentence[];
 }

@@ -1,23 +1,23 @@
 /** Render the competing claims on one model or dataset, side by side or as one line in a list. */
 
-import type { AuthorClaim, Competing, Unclaimed } from "../claims/index.ts";
-import { type Said, say } from "../sentences.ts";
+import type { AuthorClaim, CompetingClaims, MissingClaim } from "../claims/index.ts";
+import { type Sentence, say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
-import { labLink, list, paragraph, section, sources, thingLink, told } from "./components.ts";
+import { artifactLink, citedSentence, labLink, list, paragraph, section, sources } from "./components.ts";
 import { type Child, element, joined } from "./dom.ts";
 import { readDigest } from "./look-up.ts";
 import { hrefOf } from "./routes.ts";
 import type { Screen } from "./screen.ts";
 import type { Visit } from "./session.ts";
 
-/** Return the digest and the publisher in an address such as `DIGEST/lab-1.example`. */
+/** Parse the digest and the publisher from a route such as `DIGEST/lab-1.example`. */
 export function readClaimPlace(argument: string): { digest: Uint8Array | null; publisher: string | undefined } {
   const [, digits, publisher] = /^([0-9a-f]{64})\/(.*)$/is.exec(argument) ?? [];
   return { digest: readDigest(digits ?? argument), publisher: publisher || undefined };
 }
 
-/** Return the claims side by side, and nothing if there is only one. `shown` is whose claim the page goes on with. */
-export async function showClaims(log: Log, competing: Competing | null, shown?: string | null): Promise<Child> {
+/** Render the claims side by side, unless there is only one. `shown` is the author whose claim the page describes. */
+export async function showClaims(log: Log, competing: CompetingClaims | null, shown?: string | null): Promise<Child> {
   const others = competing?.claims.filter(({ thing }) => thing.author !== shown) ?? [];
   if (!competing || others.length < (shown === undefined ? 2 : 1)) return null;
   const { kind, claims } = competing;
@@ -36,48 +36,51 @@ async function showClaim(log: Log, claim: AuthorClaim, isShown: boolean): Promis
   const { time, isBounded } = await log.date(index);
   const day = isBounded ? { time } : say("site.date.claimed", { day: { time } });
   const unstated = say("model.claims.unstated");
-  const row = (label: Said, value: Child) => [element("dt", {}, label), element("dd", {}, value)];
+  const row = (label: Sentence, value: Child) => [element("dt", {}, label), element("dd", {}, value)];
   const link = element("a", { href: hrefOf(thing) ?? "", "aria-current": isShown && "true" }, thing.name);
   const rows = [
     row(say("model.claims.author"), labLink(author)),
     row(say("model.claims.date"), joined([day, sources([index])])),
     row(say("model.claims.licence"), licences.length ? { list: licences } : unstated),
-    thing.kind === "model" && row(say("model.claims.origin"), list(origins.map(told)) ?? unstated),
-    row(say("model.claims.withdrawal"), list(withdrawals.map(told), "withdrawn") ?? say("model.claims.standing")),
+    thing.kind === "model" && row(say("model.claims.origin"), list(origins.map(citedSentence)) ?? unstated),
+    row(
+      say("model.claims.withdrawal"),
+      list(withdrawals.map(citedSentence), "withdrawn") ?? say("model.claims.standing"),
+    ),
   ];
   return element("li", {}, element("h3", {}, link), element("dl", {}, rows));
 }
 
 /** Return the top of a model's or dataset's page: the claims, and which of them the rest is about. */
-export async function leadWithClaims(log: Log, competing: Competing, author: string | null): Promise<Child> {
+export async function leadWithClaims(log: Log, competing: CompetingClaims, author: string | null): Promise<Child> {
   const claims = await showClaims(log, competing, author);
   const shown = element("b", {}, say("model.claims.shown", { author: author ?? "" }));
   return claims && [claims, paragraph(shown, say("site.competing.choose"))];
 }
 
-/** Return a page's title. Unless a publisher was chosen, no author's name stands for the others'. */
-export function titleOf({ claims }: Competing, name: string, publisher?: string) {
+/** Return a page's title. It uses no single author's name for the artifact unless a publisher was selected. */
+export function titleOf({ claims }: CompetingClaims, name: string, publisher?: string) {
   const names = [...new Set(claims.map(({ thing }) => thing.name))];
   return publisher === undefined && names.length > 1 ? { list: names } : name;
 }
 
 /** Say that the chosen publisher has no claim, and who has one. */
-export async function showUnclaimed(screen: Screen, opened: Visit, { publisher, competing, isCut }: Unclaimed) {
+export async function showUnclaimed(screen: Screen, opened: Visit, { publisher, competing, isCut }: MissingClaim) {
   const absent = isCut ? say("site.cut") : say("site.competing.unknown", { publisher });
   const lead = [paragraph(element("b", {}, absent)), await showClaims(opened.log, competing, publisher)];
   await screen.show(opened, { lead });
 }
 
 /** Return the other authors' claims as a line below an entry of `author` in a list. */
-export function noteClaims(competing: Competing, author: string): HTMLElement {
+export function noteClaims(competing: CompetingClaims, author: string): HTMLElement {
   const others = competing.claims.filter(({ thing }) => thing.author !== author);
   const lines = others.map(({ thing }) => [
-    joined([say("site.competing.also", { author: thing.author ?? "" }), thingLink(thing)]),
+    joined([say("site.competing.also", { author: thing.author ?? "" }), artifactLink(thing)]),
   ]);
   return element("div", { class: "rivals" }, list(lines), paragraph(describeOrder(competing)));
 }
 
-function describeOrder({ kind, contested }: Competing): Child {
+function describeOrder({ kind, contested }: CompetingClaims): Child {
   const order = say(kind === "model" ? "model.claims.order" : "site.competing.order");
-  return joined([...contested.map((said) => element("strong", {}, said)), order]);
+  return joined([...contested.map((sentence) => element("strong", {}, sentence)), order]);
 }

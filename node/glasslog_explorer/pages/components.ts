@@ -1,10 +1,10 @@
 /** UI components shared by several pages. */
 
-import type { Answer, Branch, Thing, Told } from "../claims/index.ts";
-import { type Said, say } from "../sentences.ts";
-import { type Child, element, joined, plain, words } from "./dom.ts";
+import type { Answer, ArtifactRef, Branch, CitedSentence } from "../claims/index.ts";
+import { type Sentence, say } from "../sentences.ts";
+import { type Child, element, joined, plainText, textNode } from "./dom.ts";
 import { href, hrefOf } from "./routes.ts";
-import { showLines } from "./sanitize.ts";
+import { sanitizeLines } from "./sanitize.ts";
 
 const SOURCES_SHOWN = 12;
 
@@ -22,19 +22,19 @@ export function aside(...children: Child[]): HTMLElement {
   return element("p", { class: "soft" }, joined(children));
 }
 
-/** Return a part of a page under its heading, and nothing where it would be empty. */
-export function section(heading: Said, content: Child, style?: string): HTMLElement | null {
+/** Render a section with a heading; null if it has no content. */
+export function section(heading: Sentence, content: Child, style?: string): HTMLElement | null {
   return content ? element("section", { class: style }, element("h2", {}, heading), content) : null;
 }
 
 export function button(label: Child, act: () => void, style?: string): HTMLButtonElement {
-  const made = element("button", { type: "button", class: style }, label);
-  made.addEventListener("click", act);
-  return made;
+  const control = element("button", { type: "button", class: style }, label);
+  control.addEventListener("click", act);
+  return control;
 }
 
-/** A real input for files lies over the whole zone, so that keyboards, screen readers and dragging all reach it. */
-export function dropZone(label: Said, hint: Said, take: (files: File[]) => void, kind = {}): HTMLElement {
+/** A native file input covers the whole zone, so that it works with keyboards, screen readers and dragging. */
+export function dropZone(label: Sentence, hint: Sentence, take: (files: File[]) => void, kind = {}): HTMLElement {
   const input = element("input", { type: "file", ...kind });
   input.addEventListener("change", () => {
     const files = [...(input.files ?? [])];
@@ -45,14 +45,14 @@ export function dropZone(label: Said, hint: Said, take: (files: File[]) => void,
 }
 
 /** Have the browser save a file. */
-export function offer(name: string, bytes: Uint8Array): void {
+export function downloadFile(name: string, bytes: Uint8Array): void {
   const address = URL.createObjectURL(new Blob([bytes.slice()], { type: "application/octet-stream" }));
   element("a", { href: address, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(address), 60_000);
 }
 
 export function preformatted(text: string): HTMLElement {
-  return element("pre", { translate: "no" }, plain(showLines(text)));
+  return element("pre", { translate: "no" }, textNode(sanitizeLines(text)));
 }
 
 /** Render a glasslog command, with each argument quoted for a shell. */
@@ -65,24 +65,24 @@ export function code(text: string): HTMLElement {
   return element("code", {}, text);
 }
 
-/** Links to the entries that a sentence rests on. */
+/** Render links to the entries that support a sentence. */
 export function sources(indices: readonly number[]): HTMLElement | null {
   if (!indices.length) return null;
   const link = (index: number) => {
-    const label = words(say("site.entry.title", { index: String(index) }));
-    return element("a", { href: href("entry", index), "aria-label": label }, plain(String(index)));
+    const label = plainText(say("site.entry.title", { index: String(index) }));
+    return element("a", { href: href("entry", index), "aria-label": label }, textNode(String(index)));
   };
-  const links = [...indices.slice(0, SOURCES_SHOWN).map(link), indices.length > SOURCES_SHOWN && plain("…")];
+  const links = [...indices.slice(0, SOURCES_SHOWN).map(link), indices.length > SOURCES_SHOWN && textNode("…")];
   const word = element("span", { "aria-hidden": "true" }, say("site.sources", { count: indices.length }));
   return element("span", { class: "sources" }, joined([word, ...links]));
 }
 
-export function told({ said, indices }: Told): Child {
-  return joined([said, sources(indices)]);
+export function citedSentence({ sentence, indices }: CitedSentence): Child {
+  return joined([sentence, sources(indices)]);
 }
 
-export function warnings(all: readonly Told[]): HTMLElement | null {
-  return section(say("site.warnings"), list(all.map(told)), "framed warnings");
+export function warnings(all: readonly CitedSentence[]): HTMLElement | null {
+  return section(say("site.warnings"), list(all.map(citedSentence)), "framed warnings");
 }
 
 export function answer({ question, says, more, indices }: Answer): HTMLElement | null {
@@ -98,9 +98,9 @@ export function labLink(name: string): HTMLElement {
   return element("a", { href: href("lab", name) }, name);
 }
 
-export function thingLink(thing: Thing): Child {
-  const place = hrefOf(thing);
-  return place ? element("a", { href: place }, thing.name) : thing.name;
+export function artifactLink(artifact: ArtifactRef): Child {
+  const place = hrefOf(artifact);
+  return place ? element("a", { href: place }, artifact.name) : artifact.name;
 }
 
 /** Render a branch's children as nested lists. */
@@ -112,7 +112,7 @@ export function tree({ branches }: Branch): HTMLElement | null {
       ? say("site.tree.stated", { kind, author: thing.author })
       : !thing.pin && say("site.tree.unstated", { kind });
     const pinned = thing.pin && say("site.tree.pinned", { ...thing.pin });
-    const line = [relation && say("site.tree.relation", { relation }), thingLink(thing), note ?? about, pinned];
+    const line = [relation && say("site.tree.relation", { relation }), artifactLink(thing), note ?? about, pinned];
     return [
       joined([...line, isRepeated && say("site.tree.repeated"), sources(index === null ? [] : [index])]),
       tree(branch),
@@ -121,7 +121,7 @@ export function tree({ branches }: Branch): HTMLElement | null {
   return list(branches.map(row), "tree");
 }
 
-export function table(heads: readonly Said[], rows: readonly Child[][]): HTMLElement {
+export function table(heads: readonly Sentence[], rows: readonly Child[][]): HTMLElement {
   const cell = (content: Child, column: number) =>
     column ? element("td", {}, content) : element("th", { scope: "row" }, content);
   const top = element(

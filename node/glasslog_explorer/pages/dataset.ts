@@ -17,28 +17,28 @@ export const showDataset: Page = async (screen, argument) => {
   screen.begin(say("site.dataset.title"));
   const opened = await visit();
   const { digest, publisher } = readClaimPlace(argument);
-  const story = digest && (await describeDataset(opened.finder, digest, opened.log, publisher));
-  if (!story) return screen.isLive ? showSearch(screen, digest ? toHex(digest) : argument) : undefined;
-  if ("publisher" in story) return showUnclaimed(screen, opened, story);
-  const { thing, competing, isCut } = story;
+  const content = digest && (await describeDataset(opened.finder, digest, opened.log, publisher));
+  if (!content) return screen.isLive ? showSearch(screen, digest ? toHex(digest) : argument) : undefined;
+  if ("publisher" in content) return showUnclaimed(screen, opened, content);
+  const { thing, competing, isCut } = content;
   const nobody = !isCut && paragraph(say("site.dataset.untrained"));
   await screen.show(opened, {
     title: titleOf(competing, thing.name, publisher),
     lead: [
       await leadWithClaims(opened.log, competing, thing.author),
       await describeByline(opened.log, thing),
-      warnings(story.warnings),
+      warnings(content.warnings),
     ],
     body: [
       isCut && paragraph(element("b", {}, say("site.cut"))),
-      story.answers.map(answer),
-      section(say("site.dataset.trained"), tree(story.trainedBy) ?? nobody),
-      section(say("site.family.up"), tree(story.up)),
-      section(say("site.family.down"), tree(story.down)),
+      content.answers.map(answer),
+      section(say("site.dataset.trained"), tree(content.trainedBy) ?? nobody),
+      section(say("site.family.up"), tree(content.up)),
+      section(say("site.family.down"), tree(content.down)),
       limits(say("site.limits.truth"), say("site.limits.licence"), say("site.limits.trained")),
       section(say("site.further"), [
         paragraph(element("a", { class: "go", href: href("text", thing.index ?? "") }, say("site.text-page.title"))),
-        offerProofs(screen, opened.log, story.indices),
+        offerProofs(screen, opened.log, content.indices),
         aside(say("site.fingerprint"), code(toHex(thing.digest))),
       ]),
     ],

@@ -1,21 +1,21 @@
 /** Create DOM elements. All text reaches the page through this module, and is never parsed as HTML. */
 
-import type { Filling } from "../sentences.ts";
+import type { SentenceValue } from "../sentences.ts";
 import { language } from "./languages.ts";
-import { showLine } from "./sanitize.ts";
+import { sanitizeLine } from "./sanitize.ts";
 
 /** A string is untrusted text, and is isolated from its neighbours. The page's own words are sentences. */
-export type Child = Node | Filling | null | undefined | false | readonly Child[];
+export type Child = Node | SentenceValue | null | undefined | false | readonly Child[];
 type Attributes = Record<string, string | boolean | undefined>;
 
 function nodes(child: Child): Node[] {
   if (child === null || child === undefined || child === false) return [];
   if (child instanceof Node) return [child];
   if (Array.isArray(child)) return child.flatMap(nodes);
-  return language.pieces(child as Filling).map(({ text, isForeign }) => {
-    if (!isForeign) return plain(text);
+  return language.pieces(child as SentenceValue).map(({ text, isForeign }) => {
+    if (!isForeign) return textNode(text);
     const isolated = Object.assign(document.createElement("bdi"), { translate: false });
-    isolated.append(showLine(text));
+    isolated.append(sanitizeLine(text));
     return isolated;
   });
 }
@@ -25,11 +25,11 @@ export function element<Tag extends keyof HTMLElementTagNameMap>(
   attributes: Attributes = {},
   ...children: Child[]
 ): HTMLElementTagNameMap[Tag] {
-  const made = document.createElement(tag);
+  const created = document.createElement(tag);
   for (const [name, value] of Object.entries(attributes)) {
-    if (value !== undefined && value !== false) made.setAttribute(name, value === true ? "" : value);
+    if (value !== undefined && value !== false) created.setAttribute(name, value === true ? "" : value);
   }
-  return fill(made, children);
+  return fill(created, children);
 }
 
 /** Replace an element's children. */
@@ -39,18 +39,18 @@ export function fill<Parent extends Element>(parent: Parent, ...children: Child[
 }
 
 /** The page's own symbols, which are the same in every language. */
-export function plain(text: string): Text {
+export function textNode(text: string): Text {
   return document.createTextNode(text);
 }
 
 export function joined(children: readonly Child[], separator = " "): Child[] {
-  return children.filter(Boolean).flatMap((child, place) => [place ? plain(separator) : null, child]);
+  return children.filter(Boolean).flatMap((child, place) => [place ? textNode(separator) : null, child]);
 }
 
-/** Return words for an attribute or a title, where no element keeps somebody's text apart. */
-export function words(filling: Filling): string {
+/** Render plain text for an attribute or a title, where no element can isolate untrusted text. */
+export function plainText(filling: SentenceValue): string {
   return language
     .pieces(filling)
-    .map(({ text, isForeign }) => (isForeign ? `\u2068${showLine(text)}\u2069` : text))
+    .map(({ text, isForeign }) => (isForeign ? `\u2068${sanitizeLine(text)}\u2069` : text))
     .join("");
 }

@@ -1,7 +1,7 @@
 /** Render paginated lists of entries. */
 
 import { describeCompeting, describeEntry } from "../claims/index.ts";
-import type { Finder, Found, Query } from "../search/types.ts";
+import type { Finder, Query, SearchResult } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
 import { noteClaims } from "./claims.ts";
@@ -20,15 +20,15 @@ export function typeOf(predicate: "model" | "dataset" | "release"): string {
 const OPENS_THING = (["model", "dataset", "release"] as const).map(typeOf);
 
 export async function entryRow(entry: Entry, finder: Finder): Promise<Child> {
-  const { kind, title, said, things } = describeEntry(entry);
-  const thing = OPENS_THING.includes(entry.statement?.type ?? "") ? things[0] : undefined;
-  const place = thing && hrefOf({ ...thing, author: entry.author.name });
+  const { kind, title, sentence, things } = describeEntry(entry);
+  const artifact = OPENS_THING.includes(entry.statement?.type ?? "") ? things[0] : undefined;
+  const place = artifact && hrefOf({ ...artifact, author: entry.author.name });
   const link = element("a", { href: place ?? href("entry", entry.index) }, title || kind);
   const competing = await describeCompeting(finder, entry);
   const by = say("site.entry.by", { kind, author: entry.author.name });
   return [
     element("p", {}, link),
-    element("p", { class: "soft" }, joined([by, said, sources([entry.index])])),
+    element("p", { class: "soft" }, joined([by, sentence, sources([entry.index])])),
     competing && noteClaims(competing, entry.author.name),
   ];
 }
@@ -40,15 +40,15 @@ export interface Listing {
   row?: (entry: Entry, finder: Finder) => Child | Promise<Child>;
 }
 
-/** Return the first entries that fit, with a button for the next ones. Null if there are none. */
+/** Render the first matching entries, with a button that loads more. Null if there are none. */
 export async function listEntries(screen: Screen, finder: Finder, listing: Listing): Promise<HTMLElement | null> {
   const { query, newestFirst = false, most = PAGE, row = entryRow } = listing;
   const rows = element("ul", { class: "entries" });
   const next = element("p");
   const outcome = element("div", { "aria-live": "polite" });
-  const add = async ({ entries, hasMore }: Found) => {
+  const add = async ({ entries, hasMore }: SearchResult) => {
     const added = await Promise.all(entries.map(async (entry) => element("li", {}, await row(entry, finder))));
-    const goOn = () => {
+    const loadMore = () => {
       fill(next);
       screen.attempt(outcome, async () => {
         const found = await finder.find(query, { most: PAGE, newestFirst, after: entries.at(-1)?.index });
@@ -57,7 +57,7 @@ export async function listEntries(screen: Screen, finder: Finder, listing: Listi
       });
     };
     rows.append(...added);
-    fill(next, hasMore && button(say("site.more"), goOn));
+    fill(next, hasMore && button(say("site.more"), loadMore));
     return added;
   };
   const first = await finder.find(query, { most, newestFirst });

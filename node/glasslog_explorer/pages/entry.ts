@@ -5,7 +5,7 @@ import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Value } from "../verifier/types.ts";
 import { showClaims } from "./claims.ts";
-import { aside, code, labLink, limits, list, paragraph, preformatted, section, thingLink } from "./components.ts";
+import { artifactLink, aside, code, labLink, limits, list, paragraph, preformatted, section } from "./components.ts";
 import { element, joined } from "./dom.ts";
 import { offerProof } from "./proofs.ts";
 import type { Page } from "./screen.ts";
@@ -36,9 +36,9 @@ export const showEntry: Page = async (screen, argument) => {
   const entry = await log.entry(index);
   if (!entry) return screen.show(opened, { body: paragraph(say("site.entry.own")) });
   const { time, isBounded } = await log.date(index);
-  const { kind, title, said, isUnreadable } = describeEntry(entry);
+  const { kind, title, sentence, isUnreadable } = describeEntry(entry);
   const { author, statement } = entry;
-  const [things, competing] = await Promise.all([listAbout(finder, entry), describeCompeting(finder, entry)]);
+  const [artifacts, competing] = await Promise.all([listAbout(finder, entry), describeCompeting(finder, entry)]);
   await screen.show(opened, {
     lead: [
       aside(joined([kind, labLink(author.name), { place: author.jurisdiction }], " · ")),
@@ -46,10 +46,10 @@ export const showEntry: Page = async (screen, argument) => {
     ],
     body: [
       title && element("h2", {}, title),
-      said && element("p", { class: "says" }, say("site.entry.says", { author: author.name, said })),
+      sentence && element("p", { class: "says" }, say("site.entry.says", { author: author.name, sentence })),
       isUnreadable && paragraph(say("site.entry.unreadable")),
       paragraph(say(isBounded ? "site.entry.date" : "site.entry.date-claimed", { time: { time, clock: true } })),
-      section(say("site.entry.about"), list(things.filter((thing) => thing.kind !== "run").map(thingLink))),
+      section(say("site.entry.about"), list(artifacts.filter((artifact) => artifact.kind !== "run").map(artifactLink))),
       section(say("site.proof.title"), offerProof(screen, log, entry)),
       limits(say("site.limits.truth"), say("site.limits.standing")),
       statement &&

@@ -1,10 +1,10 @@
 /** Identify a dropped file. It is read locally, and the page requests only index files from the server. */
 
-import { compareFingerprints, describeComparison, type Link, type Measured } from "../files/index.ts";
+import { compareFingerprints, describeComparison, type FileDigests, type Link } from "../files/index.ts";
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import { aside, code, list, paragraph, sources } from "./components.ts";
-import { type Child, element, fill, joined, words } from "./dom.ts";
+import { type Child, element, fill, joined, plainText } from "./dom.ts";
 import { beginLookUp, showLookUp } from "./look-up.ts";
 import { goTo, href } from "./routes.ts";
 import type { Page, Screen } from "./screen.ts";
@@ -14,7 +14,7 @@ import type { Jobs, Message } from "./worker.ts";
 
 declare const WORKER_CODE: string;
 const FILES_MAX = 1000;
-/** Each digest is a search of its own. */
+/** Each digest costs a separate search. */
 const SOUGHT_MAX = 16;
 
 interface Job<Result> {
@@ -23,12 +23,12 @@ interface Job<Result> {
   stop(): void;
 }
 
-let dropped: { files: File[]; measuring: Job<Measured> | null } | undefined;
+let dropped: { files: File[]; measuring: Job<FileDigests> | null } | undefined;
 
 function start<Name extends keyof Jobs>(job: Name, files: File[]): Job<Awaited<ReturnType<Jobs[Name]>>> {
   const address = URL.createObjectURL(new Blob([WORKER_CODE], { type: "text/javascript" }));
   const worker = new Worker(address);
-  const bar = element("progress", { "aria-label": words(say("site.look-up.reading")) });
+  const bar = element("progress", { "aria-label": plainText(say("site.look-up.reading")) });
   const stop = () => {
     worker.terminate();
     URL.revokeObjectURL(address);
@@ -62,7 +62,10 @@ export const showFile: Page = async (screen) => {
   const [opened, measured] = await Promise.all([visit(), measuring.result]);
   screen.wait(say("site.checking"));
   const all = [...measured.files, ...measured.pointers].sort((a, b) => b.bytes - a.bytes);
-  const digests = [...(measured.root ? [measured.root] : []), ...all.slice(0, SOUGHT_MAX).map((one) => one.sha256)];
+  const digests = [
+    ...(measured.root ? [measured.root] : []),
+    ...all.slice(0, SOUGHT_MAX).map((digest) => digest.sha256),
+  ];
   await answer(
     opened,
     digests.length > 0 && (await describeIdentity(opened, { digests, measured })),
@@ -78,7 +81,7 @@ function nameFiles(files: File[]): HTMLElement {
   return aside(code(first?.name ?? ""), files.length > 1 && say("site.look-up.and-files", { count: files.length - 1 }));
 }
 
-function describeDigests({ root }: Measured, files: Measured["files"]): HTMLElement {
+function describeDigests({ root }: FileDigests, files: FileDigests["files"]): HTMLElement {
   const rows = [
     root && joined([say("model.root"), code(toHex(root))]),
     ...files.map(({ name, sha256 }) => joined([say("site.look-up.sha256", { name }), code(toHex(sha256))])),
@@ -106,7 +109,7 @@ function offerFingerprints(screen: Screen, { finder }: Visit, files: File[]): HT
   return details;
 }
 
-function describeLink({ said, more, digest, indices }: Link): Child {
+function describeLink({ sentence, more, digest, indices }: Link): Child {
   const model = digest && element("a", { href: href("model", toHex(digest)) }, say("site.look-up.that-model"));
-  return joined([element("b", {}, said), ...more, model, sources(indices)]);
+  return joined([element("b", {}, sentence), ...more, model, sources(indices)]);
 }

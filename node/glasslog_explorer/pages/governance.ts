@@ -4,7 +4,7 @@ import { say } from "../sentences.ts";
 import { sha256, toHex, utf8 } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
 import { aside, code, command, labLink, limits, list, paragraph, section, table } from "./components.ts";
-import { type Child, element, joined, plain } from "./dom.ts";
+import { type Child, element, joined, textNode } from "./dom.ts";
 import { NETWORK } from "./network.ts";
 import { offerPolicy, POLICY_FILE } from "./proofs.ts";
 import { href } from "./routes.ts";
@@ -36,7 +36,7 @@ export const showRecord: Page = async (screen) => {
 
 function describeInstitutes(log: Log): Child {
   const rows = log.validators.map(({ name, jurisdiction }) => {
-    const time = log.cosigners.find((one) => one.name === name)?.time;
+    const time = log.cosigners.find((cosigner) => cosigner.name === name)?.time;
     const signed = time === undefined ? say("site.record.unsigned") : { time, clock: true };
     return [paragraph(labLink(name), element("span", { class: "soft" }, { place: jurisdiction })), paragraph(signed)];
   });
@@ -51,15 +51,15 @@ function describeInstitutes(log: Log): Child {
 function describePower({ validators, quorum }: Log): Child {
   const all = validators.length;
   const [halt, split] = [all - quorum + 1, 2 * quorum - all];
-  const places = [...new Set(validators.map((one) => one.jurisdiction))];
-  const seats = places.map((place) => validators.filter((one) => one.jurisdiction === place).length);
+  const places = [...new Set(validators.map((member) => member.jurisdiction))];
+  const seats = places.map((place) => validators.filter((member) => member.jurisdiction === place).length);
   const power = (count: number) => (count >= split ? "forge" : count >= halt ? "halt" : "neither");
   const rows = places.map((place, row) => {
     const count = seats[row] ?? 0;
     const dots = element(
       "span",
       { class: "seats", "aria-hidden": "true" },
-      plain("●".repeat(count) + "○".repeat(all - count)),
+      textNode("●".repeat(count) + "○".repeat(all - count)),
     );
     return [
       { place },
@@ -76,7 +76,7 @@ function describePower({ validators, quorum }: Log): Child {
 
 async function describeCopies(log: Log): Promise<Child> {
   const compared = await compareWith(log, listOtherCopies());
-  return list(compared.map((one) => describeCompared(one, log.size))) ?? paragraph(say("limits.alone"));
+  return list(compared.map((comparison) => describeCompared(comparison, log.size))) ?? paragraph(say("limits.alone"));
 }
 
 async function describeWitnesses(log: Log): Promise<Child> {

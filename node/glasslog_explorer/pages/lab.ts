@@ -2,7 +2,7 @@
 
 import { describeLab } from "../claims/index.ts";
 import { say } from "../sentences.ts";
-import { aside, limits, list, paragraph, section, told, warnings } from "./components.ts";
+import { aside, citedSentence, limits, list, paragraph, section, warnings } from "./components.ts";
 import { element, joined } from "./dom.ts";
 import { listEntries, typeOf } from "./entries.ts";
 import type { Page } from "./screen.ts";
@@ -14,7 +14,7 @@ export const showLab: Page = async (screen, author) => {
   const { log, finder } = opened;
   const newest = (most: number, type?: string) =>
     listEntries(screen, finder, { query: { by: "author", author, type }, newestFirst: true, most });
-  const [members, story, counts, models, datasets, entries] = await Promise.all([
+  const [members, content, counts, models, datasets, entries] = await Promise.all([
     log.members(),
     describeLab(finder, author),
     finder.count({ by: "author", author }),
@@ -22,24 +22,24 @@ export const showLab: Page = async (screen, author) => {
     newest(5, typeOf("dataset")),
     newest(10),
   ]);
-  const member = members.find((one) => one.name === author);
+  const member = members.find((member) => member.name === author);
   if (!member && !entries) return screen.show(opened, { body: paragraph(say("site.lab.unknown", { name: author })) });
   const standing = member
     ? joined([say(`site.role.${member.role}`), { place: member.jurisdiction }], " · ")
     : say("site.lab.former");
-  const isUnaccused = !story.notices.length && !story.evidence.length && !story.isCut;
+  const isUnaccused = !content.notices.length && !content.evidence.length && !content.isCut;
   await screen.show(opened, {
     title: author,
-    lead: [aside(standing), warnings([...story.evidence, ...story.notices])],
+    lead: [aside(standing), warnings([...content.evidence, ...content.notices])],
     body: [
-      story.isCut && paragraph(element("b", {}, say("site.cut"))),
+      content.isCut && paragraph(element("b", {}, say("site.cut"))),
       paragraph(
         say("site.lab.statements", { count: counts.statements }),
         say("site.lab.sealed", { count: counts.sealed }),
         counts.sealed > 0 && say("seals.about"),
       ),
       isUnaccused && paragraph(say("site.lab.no-notices")),
-      section(say("site.lab.about"), list(story.about.map(told))),
+      section(say("site.lab.about"), list(content.about.map(citedSentence))),
       section(say("site.search.models"), models),
       section(say("site.search.datasets"), datasets),
       section(say("site.lab.newest"), entries),

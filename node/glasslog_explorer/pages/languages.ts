@@ -2,7 +2,7 @@
 
 import { inflateSync, strFromU8 } from "fflate";
 import { type Catalogue, Language } from "../sentences.ts";
-import { recall, remember } from "./storage.ts";
+import { loadStored, store } from "./storage.ts";
 
 /** Each string is deflated JSON in base64. A language has the sentences in the order of `names`, null for a gap. */
 export interface Packed {
@@ -31,15 +31,15 @@ function open(tag: string): Language {
   const catalogue = tag === "en" ? ENGLISH : readCatalogue(tag);
   document.documentElement.lang = tag;
   document.documentElement.dir = catalogue["site.language.direction"] === "rtl" ? "rtl" : "ltr";
-  const regional = navigator.languages.find((one) => new RegExp(`^${tag}-[A-Z]{2}$`).test(one));
+  const regional = navigator.languages.find((preferred) => new RegExp(`^${tag}-[A-Z]{2}$`).test(preferred));
   return new Language(regional ?? tag, catalogue, ENGLISH);
 }
 
-const wished = [recall("language"), ...navigator.languages.map((tag) => tag.split("-")[0])];
-export let language = open(wished.find((one) => LANGUAGES.some(({ tag }) => tag === one)) ?? "en");
+const preferredTags = [loadStored("language"), ...navigator.languages.map((tag) => tag.split("-")[0])];
+export let language = open(preferredTags.find((preferred) => LANGUAGES.some(({ tag }) => tag === preferred)) ?? "en");
 
 export function chooseLanguage(tag: string): void {
-  remember("language", tag);
+  store("language", tag);
   language = open(tag);
 }
 

@@ -1,14 +1,14 @@
 /** The live status page for an operations room: signers, the state of the copies, and alerts. */
 
 import { listAlerts } from "../claims/index.ts";
-import { type Said, say } from "../sentences.ts";
+import { type Sentence, say } from "../sentences.ts";
 import { Refusal } from "../verifier/refusal.ts";
 import type { Cosigner } from "../verifier/types.ts";
-import { aside, labLink, list, paragraph, section, told } from "./components.ts";
+import { aside, citedSentence, labLink, list, paragraph, section } from "./components.ts";
 import { type Child, element } from "./dom.ts";
 import { listEntries, typeOf } from "./entries.ts";
 import type { Page, Screen } from "./screen.ts";
-import { type Compared, compareWith, listOtherCopies, readAgain, renew, type Visit } from "./session.ts";
+import { type CopyComparison, compareWith, listOtherCopies, readAgain, refreshSession, type Visit } from "./session.ts";
 import { describeCompared, signed, signedAt } from "./verification-state.ts";
 
 /** Validators sign at least this often, even while the log is idle (specs/log.md, L9). */
@@ -20,7 +20,7 @@ const ALERTS = 10;
 const lastSigned = new Map<string, number>();
 let isPaused = false;
 
-export const showWall: Page = async (screen) => {
+export const showLiveStatus: Page = async (screen) => {
   const pause = element("input", { type: "checkbox", checked: isPaused });
   pause.addEventListener("change", () => {
     isPaused = pause.checked;
@@ -28,8 +28,8 @@ export const showWall: Page = async (screen) => {
   const about = say("site.wall.about", { count: ROUND_MS / 1000 });
   screen.begin(say("site.wall.title"), aside(about, element("label", {}, pause, say("site.wall.pause"))));
   try {
-    // Refresh from the first round: a checkpoint that another page read minutes ago would look like an outage.
-    for (let opened = await renew(); screen.isLive; opened = await renew()) {
+    // Refresh before the first round too: a checkpoint that another page read minutes ago would look like an outage.
+    for (let opened = await refreshSession(); screen.isLive; opened = await refreshSession()) {
       const next = waitForRound(screen);
       await screen.show(opened, { body: await describeRound(screen, opened) });
       await next;
@@ -65,12 +65,12 @@ async function describeRound(screen: Screen, { log, finder }: Visit): Promise<Ch
   }
   const now = Date.now();
   const isUp = (name: string) => Math.abs(now - (lastSigned.get(name) ?? 0)) <= SILENT_MS;
-  const silent = log.validators.map((one) => one.name).filter((name) => !isUp(name));
+  const silent = log.validators.map((member) => member.name).filter((name) => !isUp(name));
   const time = signedAt(log.cosigners);
-  const alerts: (Said | false)[] = [
+  const alerts: (Sentence | false)[] = [
     Math.abs(now - time) > SILENT_MS && say("site.wall.stale", { time: { time, clock: true } }),
     silent.length > 0 && say("site.wall.silent", { names: { list: silent, and: true } }),
-    ...compared.map((one) => one.relation === "unknown" && describeCompared(one, log.size)),
+    ...compared.map((comparison) => comparison.relation === "unknown" && describeCompared(comparison, log.size)),
   ];
   const tiles = log.validators.map(({ name, jurisdiction }) => {
     const [state, last] = [isUp(name) ? "checked" : "unable", lastSigned.get(name)] as const;
@@ -82,19 +82,23 @@ async function describeRound(screen: Screen, { log, finder }: Visit): Promise<Ch
       last !== undefined && aside(say("site.wall.signed", { time: { time: last, clock: true } })),
     );
   });
-  const copies = list(compared.map((one) => describeCompared(one, log.size))) ?? paragraph(say("limits.alone"));
+  const copies =
+    list(compared.map((comparison) => describeCompared(comparison, log.size))) ?? paragraph(say("limits.alone"));
   return [
     section(say("site.record.institutes"), element("ul", { class: "tiles" }, tiles)),
     element(
       "div",
       { class: "columns" },
-      section(say("site.wall.alerts"), list([...alerts, ...stated.map(told)]) ?? paragraph(say("site.wall.calm"))),
+      section(
+        say("site.wall.alerts"),
+        list([...alerts, ...stated.map(citedSentence)]) ?? paragraph(say("site.wall.calm")),
+      ),
       section(say("site.record.copies"), [paragraph(say("site.wall.size", { size: log.size })), copies]),
       section(say("site.list.release"), releases),
     ),
   ];
 }
 
-function listCosigners(one: Compared): Cosigner[] {
-  return one.relation === "unknown" ? [] : one.cosigners;
+function listCosigners(comparison: CopyComparison): Cosigner[] {
+  return comparison.relation === "unknown" ? [] : comparison.cosigners;
 }

@@ -13,7 +13,7 @@ import { type Visit, visit } from "./session.ts";
 import { describeCoverage } from "./verification-state.ts";
 
 const LISTS = ["release", "model", "dataset"] as const;
-/** In a longer log the newest releases lie far apart, and loading them would keep a dropped file waiting. */
+/** In a longer log the newest releases are far apart, and loading them would delay the search for a dropped file. */
 const SHORT_LOG = 16_384;
 const QUERY_MAX = 500;
 const LABS_SHOWN = 50;
@@ -50,7 +50,7 @@ export const showLookUp: Page = async (screen) => {
 };
 
 export const showList: Page = async (screen, argument) => {
-  const kind = LISTS.find((one) => one === argument) ?? "release";
+  const kind = LISTS.find((kind) => kind === argument) ?? "release";
   screen.begin(say(`site.list.${kind}`));
   const opened = await visit();
   const query = { by: "type", type: typeOf(kind) } as const;
@@ -61,7 +61,7 @@ export const showList: Page = async (screen, argument) => {
 const DIGITS = "((?:[0-9a-f]{2}){16,64})";
 const PASTED = [`^(?:.*[:=] ?|0x)?${DIGITS}$`, `^${DIGITS} .*$`].map((form) => new RegExp(form, "i"));
 
-/** Return the digest in what people paste: bare, in groups, behind its algorithm, or before a file's name. */
+/** Extract a digest from pasted text: bare, grouped, after an algorithm prefix, or before a file name. */
 export function readDigest(text: string): Uint8Array | null {
   const ungrouped = /^[0-9a-f\s:]+$/i.test(text) ? text.replace(/[\s:]/g, "") : text;
   const hex = PASTED.map((form) => ungrouped.match(form)?.[1]).find(Boolean);
@@ -86,13 +86,13 @@ async function searchNames(screen: Screen, { log, finder }: Visit, text: string)
   ]);
   const labs = members.filter((member) => member.name.includes(text.toLowerCase())).slice(0, LABS_SHOWN);
   const others = async () => (await named()) ?? paragraph(say("site.search.nothing", { text }));
-  const hasThings = models || datasets;
+  const hasArtifacts = models || datasets;
   return [
     /^\d{1,15}$/.test(text) && Number(text) < log.size && paragraph(sources([Number(text)])),
     section(say("site.search.labs"), list(labs.map(({ name }) => labLink(name)))),
     section(say("site.search.models"), models),
     section(say("site.search.datasets"), datasets),
-    hasThings ? screen.action(say("site.search.all"), others) : section(say("site.search.entries"), await others()),
+    hasArtifacts ? screen.action(say("site.search.all"), others) : section(say("site.search.entries"), await others()),
     /^(\w+:)?[0-9a-f]{12,}(…|\.\.\.)?$/i.test(text) && paragraph(say("site.search.part-digest")),
     aside(say("site.search.names"), ...describeCoverage(await finder.coverage())),
   ];

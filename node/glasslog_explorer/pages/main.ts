@@ -3,13 +3,13 @@
 import { say } from "../sentences.ts";
 import { paragraph } from "./components.ts";
 import { showDataset } from "./dataset.ts";
-import { element, fill, joined, plain, words } from "./dom.ts";
+import { element, fill, joined, plainText, textNode } from "./dom.ts";
 import { showEntry } from "./entry.ts";
 import { showFile } from "./file.ts";
 import { showRecord } from "./governance.ts";
 import { showLab } from "./lab.ts";
 import { chooseLanguage, chosenTag, LANGUAGES } from "./languages.ts";
-import { showWall } from "./live-status.ts";
+import { showLiveStatus } from "./live-status.ts";
 import { showList, showLookUp, showSearch } from "./look-up.ts";
 import { showModel } from "./model.ts";
 import { NETWORK } from "./network.ts";
@@ -28,16 +28,16 @@ const PAGES = new Map<string, Page>(
     entry: showEntry,
     record: showRecord,
     text: showText,
-    wall: showWall,
+    wall: showLiveStatus,
   }),
 );
 
 const header = element("header");
 const footer = element("footer");
 
-function showSurroundings(page: string): void {
+function showLayout(page: string): void {
   const option = ({ tag, called }: (typeof LANGUAGES)[number]) =>
-    element("option", { value: tag, lang: tag, selected: tag === chosenTag() }, plain(called));
+    element("option", { value: tag, lang: tag, selected: tag === chosenTag() }, textNode(called));
   const languages = element("select", {}, LANGUAGES.map(option));
   languages.addEventListener("change", () => {
     chooseLanguage(languages.value);
@@ -54,7 +54,7 @@ function showSurroundings(page: string): void {
     header,
     element("a", { class: "name", href: href("") }, say("site.name")),
     element("label", {}, joined([say("site.language"), languages])),
-    element("nav", { "aria-label": words(say("site.menu")) }, links),
+    element("nav", { "aria-label": plainText(say("site.menu")) }, links),
   );
   fill(
     footer,
@@ -70,12 +70,12 @@ function showPage(): void {
     showPage();
     focusHeading();
   });
-  showSurroundings(page);
+  showLayout(page);
   document.body.classList.toggle("wide", page === "wall");
   (PAGES.get(page) ?? showLookUp)(screen, argument).catch((error) => screen.fail(error));
 }
 
-/** A file that is dropped beside the zone is meant for it: left alone, the browser would leave the page to open it. */
+/** Accept files dropped outside the zone too. By default the browser would leave the page to open them. */
 function catchDrops(): void {
   const hasFiles = (event: DragEvent) => event.dataTransfer?.types.includes("Files") ?? false;
   addEventListener("dragover", (event) => {
@@ -88,7 +88,7 @@ function catchDrops(): void {
     if (!event.dataTransfer || !hasFiles(event)) return;
     event.preventDefault();
     const zones = [...MAIN.querySelectorAll<HTMLInputElement>(".drop input:not([webkitdirectory])")];
-    const input = zones.find((one) => one === event.target) ?? zones.at(-1);
+    const input = zones.find((input) => input === event.target) ?? zones.at(-1);
     if (!input) return;
     input.files = event.dataTransfer.files;
     input.dispatchEvent(new Event("change"));

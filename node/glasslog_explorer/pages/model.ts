@@ -1,6 +1,6 @@
 /** The model page: four questions with their answers, then the timeline, the lineage and the limits. */
 
-import { describeModel, type ModelStory, type Thing } from "../claims/index.ts";
+import { type ArtifactRef, describeModel, type ModelPage } from "../claims/index.ts";
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
@@ -9,6 +9,7 @@ import {
   answer,
   aside,
   button,
+  citedSentence,
   code,
   command,
   labLink,
@@ -17,11 +18,10 @@ import {
   paragraph,
   section,
   sources,
-  told,
   tree,
   warnings,
 } from "./components.ts";
-import { type Child, element, joined, plain, words } from "./dom.ts";
+import { type Child, element, joined, plainText, textNode } from "./dom.ts";
 import { showSearch } from "./look-up.ts";
 import { offerPolicy, offerProofs, POLICY_FILE } from "./proofs.ts";
 import type { Page, Screen } from "./screen.ts";
@@ -32,33 +32,38 @@ export const showModel: Page = async (screen, argument) => {
   const opened = await visit();
   const { log, finder } = opened;
   const { digest, publisher } = readClaimPlace(argument);
-  const story = digest && (await describeModel(finder, digest, log, publisher));
-  if (!story) return screen.isLive ? showSearch(screen, digest ? toHex(digest) : argument) : undefined;
-  if ("publisher" in story) return showUnclaimed(screen, opened, story);
-  const { thing, competing } = story;
+  const content = digest && (await describeModel(finder, digest, log, publisher));
+  if (!content) return screen.isLive ? showSearch(screen, digest ? toHex(digest) : argument) : undefined;
+  if ("publisher" in content) return showUnclaimed(screen, opened, content);
+  const { thing, competing } = content;
   const [claims, byline, timeline] = await Promise.all([
     leadWithClaims(log, competing, thing.author),
     describeByline(log, thing),
-    describeTimeline(log, story),
+    describeTimeline(log, content),
   ]);
   await screen.show(opened, {
     title: titleOf(competing, thing.name, publisher),
-    lead: [claims, byline, story.releases.slice(0, 1).map((one) => aside(told(one))), warnings(story.warnings)],
+    lead: [
+      claims,
+      byline,
+      content.releases.slice(0, 1).map((sentence) => aside(citedSentence(sentence))),
+      warnings(content.warnings),
+    ],
     body: [
-      story.isCut && paragraph(element("b", {}, say("site.cut"))),
-      story.answers.map(answer),
+      content.isCut && paragraph(element("b", {}, say("site.cut"))),
+      content.answers.map(answer),
       section(say("site.model.timeline"), timeline),
-      section(say("site.family.up"), tree(story.up)),
-      section(say("site.family.down"), tree(story.down)),
-      section(say("site.model.missing"), list(story.missing.map(told))),
+      section(say("site.family.up"), tree(content.up)),
+      section(say("site.family.down"), tree(content.down)),
+      section(say("site.model.missing"), list(content.missing.map(citedSentence))),
       limits(say("site.limits.truth"), say("limits.omission"), say("site.limits.service"), say("site.limits.rules")),
-      section(say("site.further"), offerMore(screen, log, story)),
+      section(say("site.further"), offerMore(screen, log, content)),
     ],
   });
 };
 
-/** Say who entered an artifact, in which jurisdiction, and when. */
-export async function describeByline(log: Log, { index }: Thing): Promise<Child> {
+/** Describe who attested an artifact, in which jurisdiction, and when. */
+export async function describeByline(log: Log, { index }: ArtifactRef): Promise<Child> {
   const entry = index === null ? null : await log.entry(index);
   if (!entry) return null;
   const { time, isBounded } = await log.date(entry.index);
@@ -67,19 +72,19 @@ export async function describeByline(log: Log, { index }: Thing): Promise<Child>
   return aside(joined(parts, " · "));
 }
 
-async function describeTimeline(log: Log, { timeline }: ModelStory): Promise<Child> {
-  const moments = timeline.map(async ({ kind, said, index }) => {
+async function describeTimeline(log: Log, { timeline }: ModelPage): Promise<Child> {
+  const moments = timeline.map(async ({ kind, sentence, index }) => {
     const { time, isBounded } = await log.date(index);
     const day = isBounded ? { time } : say("site.date.claimed", { day: { time } });
-    const head = [element("b", {}, kind), plain(" · "), element("span", { class: "soft" }, day)];
-    return element("li", {}, element("p", {}, head), paragraph(said, sources([index])));
+    const head = [element("b", {}, kind), textNode(" · "), element("span", { class: "soft" }, day)];
+    return element("li", {}, element("p", {}, head), paragraph(sentence, sources([index])));
   });
   return moments.length > 0 && element("ol", { class: "timeline" }, await Promise.all(moments));
 }
 
-function offerMore(screen: Screen, log: Log, { thing, competing, same, indices }: ModelStory): Child {
+function offerMore(screen: Screen, log: Log, { thing, competing, same, indices }: ModelPage): Child {
   const [copy, root] = [log.source.name, toHex(thing.digest)];
-  const order = ["--policy", POLICY_FILE, "--policy-source", copy, "--question", words(say("site.model.question"))];
+  const order = ["--policy", POLICY_FILE, "--policy-source", copy, "--question", plainText(say("site.model.question"))];
   const isClaim = competing.claims.length > 1 && competing.claims.some((claim) => claim.thing.author === thing.author);
   const publisher = isClaim && thing.author ? ["--publisher", thing.author] : [];
   const court = [

@@ -5,7 +5,7 @@ import { say } from "../sentences.ts";
 import { utf8 } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
 import type { Entry } from "../verifier/types.ts";
-import { command, offer, paragraph } from "./components.ts";
+import { command, downloadFile, paragraph } from "./components.ts";
 import type { Child } from "./dom.ts";
 import type { Screen } from "./screen.ts";
 
@@ -14,15 +14,15 @@ function nameProof({ index, author }: Entry): string {
   return `${index}-${author.name}.bundle`;
 }
 
-/** Browsers add `.txt` to a name without an ending, so the name has it already. */
+/** The name includes `.txt`, because browsers append it to a name without an extension. */
 export const POLICY_FILE = "policy.txt";
 
 export function offerPolicy(screen: Screen, log: Log): Child {
-  return screen.action(say("site.proof.policy"), async () => void offer(POLICY_FILE, utf8(log.policy)));
+  return screen.action(say("site.proof.policy"), async () => void downloadFile(POLICY_FILE, utf8(log.policy)));
 }
 
 export function offerProof(screen: Screen, log: Log, entry: Entry): Child {
-  const save = async () => void offer(nameProof(entry), await log.proof(entry.index));
+  const save = async () => void downloadFile(nameProof(entry), await log.proof(entry.index));
   return [
     paragraph(say("site.proof.about")),
     screen.action(say("site.proof.download"), save, "go"),
@@ -36,7 +36,7 @@ export function offerProofs(screen: Screen, log: Log, indices: readonly number[]
   const save = async () => {
     const entries = (await Promise.all(indices.map((index) => log.entry(index)))).filter((entry) => entry !== null);
     const proofs = await Promise.all(entries.map(async (entry) => [nameProof(entry), await log.proof(entry.index)]));
-    offer("proofs.zip", zipSync({ ...Object.fromEntries(proofs), [POLICY_FILE]: utf8(log.policy) }));
+    downloadFile("proofs.zip", zipSync({ ...Object.fromEntries(proofs), [POLICY_FILE]: utf8(log.policy) }));
     const commands = entries.slice(0, 1).map((entry) => command("verify", nameProof(entry), "--policy", POLICY_FILE));
     return [paragraph(say("site.proof.saved", { count: entries.length })), commands];
   };

@@ -1,17 +1,19 @@
 /** Build page URLs. They are fragments after `#`, which a browser never sends to the server. */
 
-import type { Thing } from "../claims/index.ts";
+import type { ArtifactRef } from "../claims/index.ts";
 import { toHex } from "../verifier/bytes.ts";
 
 export function href(page: string, argument: string | number = ""): string {
   return `#/${page}${argument === "" ? "" : `/${encodeURIComponent(String(argument).toWellFormed())}`}`;
 }
 
-/** Return the page of a thing, with its author's claim selected; null if it has none. */
-export function hrefOf(thing: Thing): string | null {
-  if (thing.kind === "run") return thing.index === null ? null : href("entry", thing.index);
-  if (!thing.digest.length) return null;
-  return href(thing.kind, toHex(thing.digest)) + (thing.author ? `/${encodeURIComponent(thing.author)}` : "");
+/** Return the URL of an artifact's page, with its author's claim selected; null if it has no page. */
+export function hrefOf(artifact: ArtifactRef): string | null {
+  if (artifact.kind === "run") return artifact.index === null ? null : href("entry", artifact.index);
+  if (!artifact.digest.length) return null;
+  return (
+    href(artifact.kind, toHex(artifact.digest)) + (artifact.author ? `/${encodeURIComponent(artifact.author)}` : "")
+  );
 }
 
 export function readPlace(): { page: string; argument: string } {

@@ -1,18 +1,18 @@
 /** The container for one page. Log content is added only through `show`, and is removed if any check fails. */
 
-import { type Filling, type Said, say } from "../sentences.ts";
+import { type Sentence, type SentenceValue, say } from "../sentences.ts";
 import { Refusal } from "../verifier/refusal.ts";
 import { button } from "./components.ts";
-import { type Child, element, fill, joined, words } from "./dom.ts";
+import { type Child, element, fill, joined, plainText } from "./dom.ts";
 import { compareWithSome, type Visit } from "./session.ts";
 import { describeChecked, describeCompared, describeFailure } from "./verification-state.ts";
 
 /** A page renders into its screen. If it throws, the error replaces everything that it rendered. */
 export type Page = (screen: Screen, argument: string) => Promise<void>;
 
-export interface Telling {
-  /** Takes the place of the heading that the page began with. */
-  title?: Filling;
+export interface PageContent {
+  /** Replaces the page's initial heading. */
+  title?: SentenceValue;
   /** The elements above and below the verification state. */
   lead?: Child;
   body?: Child;
@@ -29,7 +29,7 @@ let current: Screen | undefined;
 
 export class Screen {
   readonly again: () => void;
-  #title: Filling = say("site.name");
+  #title: SentenceValue = say("site.name");
   #hasFailed = false;
 
   /** `again` shows the same page on a new screen. */
@@ -40,51 +40,57 @@ export class Screen {
     this.wait(say("site.checking"));
   }
 
-  /** Whether its page is still the one that is read. */
+  /** Whether this screen's page is still the current one. */
   get isCurrent(): boolean {
     return current === this;
   }
 
-  /** Whether it may still show something of the log. */
+  /** Whether this screen may still show log content. */
   get isLive(): boolean {
     return this.isCurrent && !this.#hasFailed;
   }
 
-  /** Show what needs no log: a heading, and fields. */
-  begin(title: Filling, ...fields: Child[]): void {
+  /** Show the content that does not depend on the log: a heading and form fields. */
+  begin(title: SentenceValue, ...fields: Child[]): void {
     this.#title = title;
     name(title);
     fill(form, fields);
   }
 
-  wait(why: Child): void {
+  wait(reason: Child): void {
     if (!this.isLive) return;
-    fill(state, element("div", { class: "state" }, element("p", {}, why)));
+    fill(state, element("div", { class: "state" }, element("p", {}, reason)));
     MAIN.dataset.state = "checking";
   }
 
-  async show(visit: Visit, telling: Telling): Promise<void> {
+  async show(visit: Visit, content: PageContent): Promise<void> {
     const coverage = await visit.finder.coverage();
     if (!this.isLive) return;
     const copies = element("span", {}, say("site.copy.waiting"));
-    name(telling.title ?? this.#title);
-    fill(lead, telling.lead);
+    name(content.title ?? this.#title);
+    fill(lead, content.lead);
     fill(state, describeChecked(visit, coverage, copies));
-    fill(body, telling.body);
+    fill(body, content.body);
     MAIN.dataset.state = "checked";
     compareWithSome(visit.log).then(
       (all) =>
         fill(
           copies,
-          all.length ? joined(all.map((one) => describeCompared(one, visit.log.size))) : say("limits.alone"),
+          all.length
+            ? joined(all.map((comparison) => describeCompared(comparison, visit.log.size)))
+            : say("limits.alone"),
         ),
       (fork) => current?.fail(fork),
     );
   }
 
   /** Show a requested result, and move scroll position, keyboard focus and screen reader to it. */
-  async answer(visit: Visit, label: Filling, ...content: Child[]): Promise<void> {
-    const card = element("div", { class: "card", role: "region", "aria-label": words(label), tabindex: "-1" }, content);
+  async answer(visit: Visit, label: SentenceValue, ...content: Child[]): Promise<void> {
+    const card = element(
+      "div",
+      { class: "card", role: "region", "aria-label": plainText(label), tabindex: "-1" },
+      content,
+    );
     await this.show(visit, { lead: card });
     if (!this.isLive || document.activeElement !== heading) return; // the reader has navigated away
     card.focus({ preventScroll: true });
@@ -112,8 +118,8 @@ export class Screen {
     }
   }
 
-  /** Return a button for such work, with that place below it. */
-  action(label: Said, work: (place: HTMLElement) => Promise<Child>, style?: string): Child {
+  /** Return a button that starts such work, with a container for the result below it. */
+  action(label: Sentence, work: (place: HTMLElement) => Promise<Child>, style?: string): Child {
     const place = element("div", { "aria-live": "polite" });
     let isRunning = false;
     const start = async () => {
@@ -132,7 +138,7 @@ export function focusHeading(): void {
   scrollTo(0, 0);
 }
 
-function name(title: Filling): void {
+function name(title: SentenceValue): void {
   fill(heading, title);
-  document.title = words(say("site.title", { title }));
+  document.title = plainText(say("site.title", { title }));
 }

@@ -1,25 +1,25 @@
 /** Render the result of a search by digest, including how much of the log a negative result covers. */
 
-import { type Identified, identify } from "../claims/index.ts";
-import { type Said, say } from "../sentences.ts";
+import { type Identification, identify } from "../claims/index.ts";
+import { type Sentence, say } from "../sentences.ts";
 import { equal } from "../verifier/bytes.ts";
 import { showClaims } from "./claims.ts";
-import { aside, list, paragraph, sources, thingLink, warnings } from "./components.ts";
+import { artifactLink, aside, list, paragraph, sources, warnings } from "./components.ts";
 import { type Child, element } from "./dom.ts";
 import { entryRow } from "./entries.ts";
 import { hrefOf } from "./routes.ts";
 import type { Visit } from "./session.ts";
 import { describeCoverage } from "./verification-state.ts";
 
-export interface Sought {
+export interface SearchTarget {
   digests: Uint8Array[];
-  /** Of local files: the root over their tensors, how many those are, and which digests are of whole files. */
+  /** For local files: their content root, their number of tensors, and which digests are of whole files. */
   measured?: { root: Uint8Array | null; tensors: number; files: { name: string; sha256: Uint8Array }[] };
 }
 
-type Known = Identified["things"][number];
+type KnownArtifact = Identification["things"][number];
 
-export async function describeIdentity({ log, finder }: Visit, sought: Sought): Promise<Child> {
+export async function describeIdentity({ log, finder }: Visit, sought: SearchTarget): Promise<Child> {
   const [{ things, competing, warnings: warned, others, hasMore, isCut }, coverage] = await Promise.all([
     identify(finder, sought.digests),
     finder.coverage(),
@@ -37,15 +37,15 @@ export async function describeIdentity({ log, finder }: Visit, sought: Sought): 
     ];
   }
   const place = hrefOf(first);
-  const also = (one: Known) => [
-    thingLink(one),
-    paragraph(say("site.known.also", { author: one.author ?? "" }), sources(indicesOf(one))),
+  const also = (artifact: KnownArtifact) => [
+    artifactLink(artifact),
+    paragraph(say("site.known.also", { author: artifact.author ?? "" }), sources(indicesOf(artifact))),
   ];
   const [says, how] = describeMatch(first, sought);
   const claims = await showClaims(log, competing);
-  const isSame = (other: Known) => equal(other.by, first.by) && other.author !== first.author;
+  const isSame = (other: KnownArtifact) => equal(other.by, first.by) && other.author !== first.author;
   const hasRivals = further.some(isSame);
-  // The claims name the authors of the weights; of a file, only those who list it can be named.
+  // The claims name the weights' authors. For a file, only the authors who list it can be named.
   const isOfAll = claims && !first.isPart && equal(first.by, first.digest);
   const rest = isOfAll ? further.filter((other) => !equal(other.digest, first.digest)) : hasRivals ? things : further;
   return [
@@ -65,18 +65,18 @@ export async function describeIdentity({ log, finder }: Visit, sought: Sought): 
   ];
 }
 
-function indicesOf({ index }: Known): number[] {
+function indicesOf({ index }: KnownArtifact): number[] {
   return index === null ? [] : [index];
 }
 
-/** Say that several authors entered what was sought, without taking the name that one of them gives it. */
-function describeShared({ by }: Known, { measured }: Sought): Said {
+/** Say that several authors attested the search target, without adopting any one author's name for it. */
+function describeShared({ by }: KnownArtifact, { measured }: SearchTarget): Sentence {
   const file = measured?.files.find(({ sha256 }) => equal(sha256, by));
   return file ? say("site.known.shared-file", { file: file.name }) : say("site.known.shared");
 }
 
-/** Say what it is, and by what it was recognised. Of several files, one that is known does not speak for the others. */
-function describeMatch({ name, author, by, isPart }: Known, { measured }: Sought): [Said, Said] {
+/** Describe the artifact and how it was identified. One known file says nothing about the other files. */
+function describeMatch({ name, author, by, isPart }: KnownArtifact, { measured }: SearchTarget): [Sentence, Sentence] {
   const stated = { name, author: author ?? "" };
   if (measured?.root && equal(measured.root, by) && !isPart) {
     return [say("site.known.whole", stated), say("site.known.by-tensors", { count: measured.tensors })];

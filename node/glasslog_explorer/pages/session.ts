@@ -10,7 +10,7 @@ import { Refusal } from "../verifier/refusal.ts";
 import { webSource } from "../verifier/sources.ts";
 import type { Source } from "../verifier/types.ts";
 import { type Copy, HERE, NETWORK } from "./network.ts";
-import { recall, remember } from "./storage.ts";
+import { loadStored, store } from "./storage.ts";
 
 export interface Visit {
   log: Log;
@@ -19,7 +19,10 @@ export interface Visit {
   history: "first" | "continued" | "unkept" | "older";
 }
 
-export type Compared = { copy: Copy } & (Awaited<ReturnType<Log["compare"]>> | { relation: "unknown"; why: Refusal });
+export type CopyComparison = { copy: Copy } & (
+  | Awaited<ReturnType<Log["compare"]>>
+  | { relation: "unknown"; why: Refusal }
+);
 
 const SEEN = `seen/${NETWORK.genesis}`;
 const COMPARED = 2;
@@ -30,9 +33,9 @@ let source: Source | null = location.protocol === "file:" ? null : webSource(HER
 let mayBeOlder = false;
 let opened: Promise<Visit> | undefined;
 let fork: Refusal | undefined;
-const comparisons = new WeakMap<Log, Promise<Compared[]>>();
+const comparisons = new WeakMap<Log, Promise<CopyComparison[]>>();
 
-/** Thrown where the page is a file on a disk, whose neighbours a browser does not let it read. */
+/** Thrown if the page was opened from disk, where browsers do not let it read neighbouring files. */
 export class NoSource extends Error {}
 
 /** Return the session that all pages share. After a fork was seen, there is no session. */
@@ -53,12 +56,12 @@ export function nameSource(): string {
   return source?.name ?? HERE;
 }
 
-/** Go on to the copy's newest checkpoint. */
-export async function renew(): Promise<Visit> {
+/** Advance to the copy's newest checkpoint. */
+export async function refreshSession(): Promise<Visit> {
   const before = await visit();
-  const log = await before.log.refresh().catch(keepFork);
+  const log = await before.log.refresh().catch(saveFork);
   const finder = log.size === before.log.size ? before.finder : await openFinder(log);
-  if (before.history !== "older") keep(log);
+  if (before.history !== "older") saveCheckpoint(log);
   opened = Promise.resolve({ ...before, log, finder });
   return opened;
 }
@@ -67,22 +70,22 @@ async function open(): Promise<Visit> {
   if (!source) throw new NoSource();
   const seen = mayBeOlder ? undefined : recallSeen()?.note;
   const trust = { policy: NETWORK.policy, genesis: fromHex(NETWORK.genesis) };
-  const log = await Log.open(source, trust, seen).catch(keepFork);
-  const history = mayBeOlder ? "older" : !keep(log) ? "unkept" : seen ? "continued" : "first";
+  const log = await Log.open(source, trust, seen).catch(saveFork);
+  const history = mayBeOlder ? "older" : !saveCheckpoint(log) ? "unkept" : seen ? "continued" : "first";
   return { log, finder: await openFinder(log), history };
 }
 
 function recallSeen(): { size: number; note: Uint8Array } | undefined {
-  const [, size, note] = recall(SEEN)?.match(/^(\d+) ((?:[0-9a-f]{2})+)$/) ?? [];
+  const [, size, note] = loadStored(SEEN)?.match(/^(\d+) ((?:[0-9a-f]{2})+)$/) ?? [];
   return note ? { size: Number(size), note: fromHex(note) } : undefined;
 }
 
-/** Remember a checkpoint, unless another tab has come further. Return whether the browser keeps such things. */
-function keep(log: Log): boolean {
-  return (recallSeen()?.size ?? 0) > log.size || remember(SEEN, `${log.size} ${toHex(log.note)}`);
+/** Store a checkpoint, unless another tab stored a newer one. Return whether browser storage is available. */
+function saveCheckpoint(log: Log): boolean {
+  return (recallSeen()?.size ?? 0) > log.size || store(SEEN, `${log.size} ${toHex(log.note)}`);
 }
 
-function keepFork(error: unknown): never {
+function saveFork(error: unknown): never {
   if (error instanceof Refusal && error.reason === "fork") fork = error;
   throw error;
 }
@@ -92,7 +95,7 @@ export function listOtherCopies(): Copy[] {
 }
 
 /** Compare with a random sample of other copies, once per checkpoint. */
-export function compareWithSome(log: Log): Promise<Compared[]> {
+export function compareWithSome(log: Log): Promise<CopyComparison[]> {
   const drawn = listOtherCopies().map((copy) => ({ copy, lot: Math.random() }));
   const some = drawn.sort((a, b) => a.lot - b.lot).map(({ copy }) => copy);
   const compared = comparisons.get(log) ?? compareWith(log, some.slice(0, COMPARED));
@@ -101,13 +104,13 @@ export function compareWithSome(log: Log): Promise<Compared[]> {
 }
 
 /** Throw on a fork. Any other fault of another copy says nothing against this copy. */
-export function compareWith(log: Log, copies: Copy[]): Promise<Compared[]> {
-  const compare = async (copy: Copy): Promise<Compared> => {
+export function compareWith(log: Log, copies: Copy[]): Promise<CopyComparison[]> {
+  const compare = async (copy: Copy): Promise<CopyComparison> => {
     try {
       return { copy, ...(await log.compare(webSource(copy.address, OTHERS_LIMITS))) };
     } catch (why) {
       if (why instanceof Refusal && why.reason !== "fork") return { copy, relation: "unknown", why };
-      return keepFork(why);
+      return saveFork(why);
     }
   };
   return Promise.all(copies.map(compare));

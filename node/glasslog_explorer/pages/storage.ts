@@ -1,6 +1,6 @@
 /** Store state in the browser between visits. If storage is unavailable, the page reports a first visit. */
 
-export function recall(name: string): string | null {
+export function loadStored(name: string): string | null {
   try {
     return localStorage.getItem(`glasslog/${name}`);
   } catch {
@@ -9,7 +9,7 @@ export function recall(name: string): string | null {
 }
 
 /** Store a value, and return whether the browser accepted it. */
-export function remember(name: string, value: string): boolean {
+export function store(name: string, value: string): boolean {
   try {
     localStorage.setItem(`glasslog/${name}`, value);
     return true;

@@ -15,16 +15,16 @@ import type { Entry } from "../verifier/types.ts";
 import {
   aside,
   button,
+  citedSentence,
+  downloadFile,
   dropZone,
   labLink,
   limits,
   list,
-  offer,
   paragraph,
   preformatted,
   section,
   sources,
-  told,
 } from "./components.ts";
 import { type Child, element, fill, joined } from "./dom.ts";
 import { listEntries, typeOf } from "./entries.ts";
@@ -34,7 +34,7 @@ import { stateBox } from "./verification-state.ts";
 
 const DATASETS = { by: "type", type: typeOf("dataset") } as const;
 
-/** What the reader entered stays while the page is open, and is kept nowhere. */
+/** The reader's input is kept in memory while the page is open, and is never stored. */
 const draft: { text: string; file: File | null } = { text: "", file: null };
 
 export const showText: Page = async (screen, argument) => {
@@ -53,7 +53,7 @@ export const showText: Page = async (screen, argument) => {
       section(say("site.text-page.choose"), await askForDatasets(screen, finder, chosen, named)),
       section(
         say("site.text-page.send"),
-        screen.action(say("site.text-page.write"), () => explained(() => ask(finder, chosen)), "go"),
+        screen.action(say("site.text-page.write"), () => withErrorMessage(() => showQuestion(finder, chosen)), "go"),
       ),
       section(say("site.text-page.check"), askForAnswer(screen, finder, verdicts)),
       limits(say("site.limits.records"), say("site.limits.trained")),
@@ -61,7 +61,7 @@ export const showText: Page = async (screen, argument) => {
   });
 };
 
-/** `changed` is told of each change, since what an answer showed of one text does not hold for another. */
+/** `changed` is called on every edit, because a verdict about one text does not apply to another. */
 function askForText(changed: () => void): Child {
   const field = element("textarea", { id: "text", rows: "6", dir: "auto", spellcheck: "false", autocomplete: "off" });
   const file = element("p");
@@ -84,7 +84,7 @@ function askForText(changed: () => void): Child {
     changed();
   });
   take(draft.file);
-  const zone = dropZone(say("site.text-page.or-file"), say("site.look-up.private"), ([one]) => take(one ?? null));
+  const zone = dropZone(say("site.text-page.or-file"), say("site.look-up.private"), ([file]) => take(file ?? null));
   return [element("label", { class: "field", for: "text" }, say("site.text-page.text")), field, zone, file];
 }
 
@@ -134,12 +134,12 @@ async function readDraft(): Promise<string | Uint8Array> {
   return draft.file ? readFile(draft.file) : draft.text;
 }
 
-/** A text or an answer that is of no use says nothing against the log, so the page stays. */
-async function explained(work: () => Promise<Child>): Promise<Child> {
+/** An unusable text or answer is no fault of the log, so the page stays visible. */
+async function withErrorMessage(work: () => Promise<Child>): Promise<Child> {
   try {
     return await work();
   } catch (error) {
-    if (error instanceof TextRefusal) return stateBox(error.state, error.said);
+    if (error instanceof TextRefusal) return stateBox(error.state, error.sentence);
     throw error;
   }
 }
@@ -148,14 +148,14 @@ async function countOthers(finder: Finder, known: number): Promise<number> {
   return Math.max(0, (await finder.count(DATASETS)).statements - known);
 }
 
-async function ask(finder: Finder, chosen: Map<number, Entry>): Promise<Child> {
+async function showQuestion(finder: Finder, chosen: Map<number, Entry>): Promise<Child> {
   const entries = [...chosen.values()];
   if (!entries.length) return paragraph(say("site.text-page.none-chosen"));
   const { name, bytes, command, notes } = makeQuestion(await readDraft(), entries);
   const owners = [...new Set(entries.map((entry) => entry.author.name))];
   const names = entries.map((entry) => describeDataset(entry)?.name ?? "");
   const count = await countOthers(finder, entries.length);
-  offer(name, bytes);
+  downloadFile(name, bytes);
   return [
     paragraph(say("site.text-page.saved", { name, owners: { list: owners, and: true } })),
     preformatted(command),
@@ -177,11 +177,11 @@ function askForAnswer(screen: Screen, finder: Finder, place: HTMLElement): Child
     return [cards, count > 0 && paragraph(say("site.text-page.not-answered", { count }))];
   };
   const take = (files: File[]) =>
-    screen.attempt(place, () => Promise.all(files.map((file) => explained(() => check(file)))));
+    screen.attempt(place, () => Promise.all(files.map((file) => withErrorMessage(() => check(file)))));
   return [dropZone(say("site.text-page.drop"), say("site.text-page.drop-hint"), take), place];
 }
 
-/** The answer may be for another dataset than was asked about, so each verdict stands under its dataset's name. */
+/** The answer may concern another dataset than the question, so each verdict is shown under its dataset's name. */
 async function describeVerdict(finder: Finder, { dataset, outcome, says, more }: Verdict): Promise<Child> {
   const { name, author, root, index } = dataset;
   return element(
@@ -190,6 +190,6 @@ async function describeVerdict(finder: Finder, { dataset, outcome, says, more }:
     element("h3", {}, say("site.text-page.of", { name, author })),
     element("p", { class: "says" }, says),
     paragraph(...more, sources([index])),
-    root && list((await identify(finder, [root])).warnings.map(told)),
+    root && list((await identify(finder, [root])).warnings.map(citedSentence)),
   );
 }

@@ -1,19 +1,19 @@
 /** Render the three verification states: checked, cannot be checked, and contradicts its signatures. */
 
 import type { Coverage } from "../search/types.ts";
-import { type Said, say } from "../sentences.ts";
+import { type Sentence, say } from "../sentences.ts";
 import { Refusal } from "../verifier/refusal.ts";
 import { filesSource, webSource } from "../verifier/sources.ts";
-import { button, command, dropZone, list, offer } from "./components.ts";
-import { type Child, element, joined, plain } from "./dom.ts";
+import { button, command, downloadFile, dropZone, list } from "./components.ts";
+import { type Child, element, joined, textNode } from "./dom.ts";
 import { href } from "./routes.ts";
-import { type Compared, listOtherCopies, NoSource, nameSource, readAgain, type Visit } from "./session.ts";
+import { type CopyComparison, listOtherCopies, NoSource, nameSource, readAgain, type Visit } from "./session.ts";
 
 export type State = "checked" | "unable" | "contradicts";
 const SIGNS = { checked: "✓", unable: "?", contradicts: "✗" };
 
-export function signed(state: State, word: Said): HTMLElement {
-  return element("strong", {}, element("span", { "aria-hidden": "true" }, plain(`${SIGNS[state]} `)), word);
+export function signed(state: State, word: Sentence): HTMLElement {
+  return element("strong", {}, element("span", { "aria-hidden": "true" }, textNode(`${SIGNS[state]} `)), word);
 }
 
 export function stateBox(state: State, cause: Child, ...more: Child[]): HTMLElement {
@@ -23,10 +23,10 @@ export function stateBox(state: State, cause: Child, ...more: Child[]): HTMLElem
 
 /** Say who signed what is shown. `copies` is filled when other copies have answered. */
 export function describeChecked({ log, history }: Visit, coverage: Coverage, copies: HTMLElement): HTMLElement {
-  const places = [...new Set(log.cosigners.map((one) => one.jurisdiction))].map((place) => ({ place }));
+  const places = [...new Set(log.cosigners.map((cosigner) => cosigner.jurisdiction))].map((place) => ({ place }));
   const counts = { count: log.cosigners.length, all: log.validators.length };
   const signers = say("site.checked.signers", { ...counts, places: { list: places, and: true } });
-  const postQuantum = log.cosigners.filter((one) => one.isPostQuantum).length;
+  const postQuantum = log.cosigners.filter((cosigner) => cosigner.isPostQuantum).length;
   const checks = [
     say("site.checked.quorum", { quorum: log.quorum, size: log.size }),
     say("site.checked.post-quantum", { count: postQuantum }),
@@ -36,7 +36,7 @@ export function describeChecked({ log, history }: Visit, coverage: Coverage, cop
     joined(describeCoverage(coverage)),
     element("a", { href: href("record") }, say("site.checked.whose")),
   ];
-  const cautions = [history === "older" && say("site.checked.history.older"), ...doubtCoverage(coverage)];
+  const cautions = [history === "older" && say("site.checked.history.older"), ...describeCoverageGaps(coverage)];
   return stateBox(
     "checked",
     joined([signers, say("site.checked.as-of", { time: { time: signedAt(log.cosigners), clock: true } })]),
@@ -47,14 +47,14 @@ export function describeChecked({ log, history }: Visit, coverage: Coverage, cop
 
 /** Return the median of the signers' timestamps, which a single wrong clock cannot move. */
 export function signedAt(cosigners: readonly { time: number }[]): number {
-  const times = cosigners.map((one) => one.time).sort((a, b) => a - b);
+  const times = cosigners.map((cosigner) => cosigner.time).sort((a, b) => a - b);
   return times[Math.floor((times.length - 1) / 2)] ?? 0;
 }
 
 /** Say how much of the log a search covers, and who vouches for the index. */
-export function describeCoverage(coverage: Coverage): Said[] {
+export function describeCoverage(coverage: Coverage): Sentence[] {
   const { stated, statedBy, read, size, sealed, signed } = coverage;
-  const names = { list: statedBy.map((one) => one.author), and: true };
+  const names = { list: statedBy.map((attester) => attester.author), and: true };
   return [
     ...(stated ? [say("site.coverage.stated", { count: stated, names })] : []),
     ...(size > read ? [say(read ? "site.coverage.rest" : "site.coverage.whole", { count: size - read })] : []),
@@ -63,8 +63,8 @@ export function describeCoverage(coverage: Coverage): Said[] {
   ];
 }
 
-function doubtCoverage({ stated, indexed, read, disputedBy }: Coverage): Said[] {
-  const names = { list: (disputedBy ?? []).map((one) => one.author), and: true };
+function describeCoverageGaps({ stated, indexed, read, disputedBy }: Coverage): Sentence[] {
+  const names = { list: (disputedBy ?? []).map((disputer) => disputer.author), and: true };
   return [
     ...(disputedBy ? [say("site.coverage.disputed", { names })] : []),
     ...(indexed > stated ? [say("site.coverage.unstated", { count: indexed - stated })] : []),
@@ -72,15 +72,16 @@ function doubtCoverage({ stated, indexed, read, disputedBy }: Coverage): Said[] 
   ];
 }
 
-export function describeCompared(one: Compared, size: number): Said {
-  const name = one.copy.name;
-  if (one.relation !== "unknown") return say(`site.copy.${one.relation}`, { name, count: Math.abs(one.size - size) });
-  return say("site.copy.unknown", { name, why: say(`site.cause.${one.why.reason}`) });
+export function describeCompared(comparison: CopyComparison, size: number): Sentence {
+  const name = comparison.copy.name;
+  if (comparison.relation !== "unknown")
+    return say(`site.copy.${comparison.relation}`, { name, count: Math.abs(comparison.size - size) });
+  return say("site.copy.unknown", { name, why: say(`site.cause.${comparison.why.reason}`) });
 }
 
 /** Say why nothing is shown, and what to do. `again` reloads the page. */
 export function describeFailure(error: unknown, again: () => void): HTMLElement {
-  const choose = (label: Said, choice: Parameters<typeof readAgain>[0]) =>
+  const choose = (label: Sentence, choice: Parameters<typeof readAgain>[0]) =>
     button(label, () => {
       readAgain(choice);
       again();
@@ -116,7 +117,8 @@ function describeDetail(...facts: (string | undefined)[]): HTMLElement {
 
 function offerFork({ notes = [] }: Refusal): Child {
   const names = notes.map((_, place) => `history-${place + 1}.note`);
-  const save = (note: Uint8Array, name: string) => button(say("site.next.save", { name }), () => offer(name, note));
+  const save = (note: Uint8Array, name: string) =>
+    button(say("site.next.save", { name }), () => downloadFile(name, note));
   return [row(notes.map((note, place) => save(note, names[place] ?? ""))), command("log", "compare", ...names)];
 }
 

@@ -1,8 +1,8 @@
 /** A web worker that reads dropped files, so that the page stays responsive. Each worker does one job. */
 
-import { computeFingerprint, measure } from "../files/index.ts";
+import { computeDigests, computeFingerprint } from "../files/index.ts";
 
-const JOBS = { measure, computeFingerprint };
+const JOBS = { measure: computeDigests, computeFingerprint };
 const PROGRESS_MS = 200;
 
 export type Jobs = typeof JOBS;

@@ -2,7 +2,7 @@
  * Read from a dataset's attestation what its records are, and whether a text can be looked up (specs/datasets.md, D22).
  */
 
-import { type Said, say } from "../sentences.ts";
+import { type Sentence, say } from "../sentences.ts";
 import { equal } from "../verifier/bytes.ts";
 import { isMap } from "../verifier/cbor.ts";
 import { HASH_BYTES } from "../verifier/merkle.ts";
@@ -14,27 +14,27 @@ const ROWS = ["jsonl:json", "csv:json", "tsv:json", "parquet:json", "arrow:json"
 const FIELD = " field ";
 /** In the order in which they are reported. */
 const OPAQUE = ["binary", "tokens", "structured", "document", "collection"] as const;
-// An attestation without `recordContents` tells only by its names what its records are.
+// For an attestation without `recordContents`, the contents are inferred from names.
 const TEXT_FIELD = /^(?:text|txt|content|caption|body|sentence|paragraph|article|document)$/i;
 const TEXT_FILE = /\.(?:txt|text|md)$/i;
 const TEXT_LINES = /\.(?:txt|text|md)(?:\.gz|\.zst)?$/i;
 const MEDIA_FILE = /\.(?:png|jpe?g|gif|webp|bmp|tiff?|wav|flac|mp3|ogg|mp4|webm)$/i;
 const TEXT_BYTES_MAX = 1 << 20;
 
-/** A dataset's statement, and whether its owner can answer for a text. */
-export interface Askable {
+/** A dataset's attestation, and whether its owner can answer a question about a text. */
+export interface QueryableDataset {
   index: number;
   name: string;
-  /** The name of the member who stated it. */
+  /** The name of the member who attested the dataset. */
   author: string;
-  /** Its records root; null if it states none. */
+  /** The dataset's records root; null if the attestation has none. */
   root: Uint8Array | null;
   canAnswer: boolean;
-  /** The reason why it cannot, or the unit that a text would be compared with. */
-  note: Said;
+  /** The reason why the owner cannot answer, or the unit that a text would be compared with. */
+  note: Sentence;
 }
 
-/** What a text is compared with, and at which levels a text could be one of these. */
+/** The unit that a text is compared with, and the levels at which it could match. */
 interface Levels {
   unit: "file" | "line" | "field" | "rows" | "partly";
   field: string;
@@ -42,19 +42,19 @@ interface Levels {
   normal: boolean;
 }
 
-export interface Reach extends Levels {
+export interface LookupScope extends Levels {
   /** What the records contain (D29). */
   contents: string[];
-  /** That was not measured, and follows from names. */
+  /** The contents were inferred from names, not measured. */
   isInferred: boolean;
 }
 
 export interface Dataset {
-  askable: Askable;
-  /** Null too where its normal forms are of a version that is not ours. */
+  askable: QueryableDataset;
+  /** Also null if the normal forms have an unsupported version. */
   normalRoot: Uint8Array | null;
   records: number | bigint | null;
-  reach: Reach;
+  reach: LookupScope;
 }
 
 /** Return null if the entry is not a dataset attestation. Any field may be missing or malformed. */
@@ -63,7 +63,7 @@ export function readDataset({ index, author, statement }: Entry): Dataset | null
   const { name, recordsRoot, normalForms, recordForm, recordContents, records, files } = statement.predicate;
   const stated = readRoot(recordsRoot);
   const root =
-    stated && statement.subjects.some(({ digest }) => isSame(digest.glasslogRecordsV1, stated)) ? stated : null;
+    stated && statement.subjects.some(({ digest }) => isSameDigest(digest.glasslogRecordsV1, stated)) ? stated : null;
   const forms = readForms(normalForms);
   const count = typeof records === "number" || typeof records === "bigint" ? records : null;
   const levels = findLevels(typeof recordForm === "string" ? recordForm : "", forms?.fields ?? null);
@@ -76,19 +76,21 @@ export function readDataset({ index, author, statement }: Entry): Dataset | null
     root,
     canAnswer: root !== null && reach.unit !== "rows",
     note:
-      root === null ? say("site.text.cannot.rootless") : (isComparable && explain(reach, true)) || describeReach(reach),
+      root === null
+        ? say("site.text.cannot.rootless")
+        : (isComparable && explainScope(reach, true)) || describeScope(reach),
   };
   return { askable, normalRoot: forms?.root ?? null, records: count, reach };
 }
 
-export function describeReach({ unit, field }: Reach): Said {
+export function describeScope({ unit, field }: LookupScope): Sentence {
   if (unit === "rows" || unit === "partly") return say(`site.text.cannot.${unit}`);
   return say(`site.text.unit.${unit}`, { field });
 }
 
-/** Return why a text, or a file that is none, could be in the dataset without being a record of it. */
-export function explain({ contents }: Reach, isText: boolean): Said | undefined {
-  // A picture or a document is not hidden in others, nor in the labels beside them.
+/** Return why a text or a binary file could be in the dataset without being one of its records. */
+export function explainScope({ contents }: LookupScope, isText: boolean): Sentence | undefined {
+  // An image or a document cannot be hidden in other such files, or in their labels.
   const hasFiles = contents.includes("media") || contents.includes("document");
   const harmless = isText ? [] : hasFiles ? ["document", "collection", "structured"] : ["collection"];
   const others = contents.filter((kind) => !["text", "media", "float32", ...harmless].includes(kind));
@@ -96,8 +98,8 @@ export function explain({ contents }: Reach, isText: boolean): Said | undefined 
   return isText && contents.length && !contents.includes("text") ? say("site.text.opaque.media") : undefined;
 }
 
-export function isSame(one: Value | undefined, other: Uint8Array | null): boolean {
-  return one instanceof Uint8Array && other !== null && equal(one, other);
+export function isSameDigest(value: Value | undefined, other: Uint8Array | null): boolean {
+  return value instanceof Uint8Array && other !== null && equal(value, other);
 }
 
 function readRoot(commitment: Value | undefined): Uint8Array | null {
@@ -108,7 +110,7 @@ function readRoot(commitment: Value | undefined): Uint8Array | null {
 function readForms(forms: Value | undefined): { root: Uint8Array; fields: string[] } | null {
   if (!isMap(forms) || forms.version !== 1) return null;
   const [root, fields] = [readRoot(forms.root), forms.fields ?? []];
-  return root && Array.isArray(fields) && fields.every((one) => typeof one === "string") ? { root, fields } : null;
+  return root && Array.isArray(fields) && fields.every((value) => typeof value === "string") ? { root, fields } : null;
 }
 
 function findContents(
@@ -116,7 +118,7 @@ function findContents(
   measured: Value | undefined,
   files: Value | undefined,
   records: number | bigint | null,
-): Pick<Reach, "contents" | "isInferred"> {
+): Pick<LookupScope, "contents" | "isInferred"> {
   const listed = Array.isArray(measured) ? measured : measured === undefined ? [] : [null];
   const contents = listed.map((kind) => (typeof kind === "string" ? kind : "unknown"));
   if (contents.length || String(records) === "0") return { contents, isInferred: false };

@@ -13,13 +13,13 @@ const BUCKET_BITS = 16;
 const BRANCH_BYTES = 1 + HASH_BYTES;
 
 /** `total` is how many records the dataset has. */
-export interface Proved {
+export interface ProofResult {
   isIn: boolean;
   total: bigint;
 }
 
 /** Verify an inclusion or non-inclusion proof for this digest under this root. Throws a `Refusal` if it is invalid. */
-export function verifyProof(data: Uint8Array, digest: Uint8Array, root: Uint8Array): Proved {
+export function verifyProof(data: Uint8Array, digest: Uint8Array, root: Uint8Array): ProofResult {
   check(data.length <= PROOF_BYTES_MAX && digest.length === HASH_BYTES, "it is too long, or its digest is malformed");
   const [domain, opening, kind, leaves, records, end, path] = asArray(decodeItem(data), 7);
   check(domain === PROOF_DOMAIN && (kind === 0 || kind === 1), "it is neither an inclusion nor a non-inclusion proof");
@@ -34,13 +34,13 @@ export function verifyProof(data: Uint8Array, digest: Uint8Array, root: Uint8Arr
     check(kind === 0 || !equal(found, key), "a non-inclusion proof ends at the record itself");
     check(count >= 1n && count <= total - distinct + 1n, "its counts are impossible");
     check(branches.length % BRANCH_BYTES === 0 && branches.length / BRANCH_BYTES < distinct, "too many branches");
-    tree = climb(key, found, count, branches);
+    tree = computeRoot(key, found, count, branches);
   }
   check(equal(sha256(encode(["glasslog/records/v1", keysRoot, distinct, total, tree])), root), "another root");
   return { isIn: kind === 0, total };
 }
 
-/** Return a record's key, and the root over all buckets' keys that the opening leads to from the digest's bucket. */
+/** Return a record's key, and the root over all bucket keys, computed from the opening of the digest's bucket. */
 function blind(digest: Uint8Array, [secret, path]: Item[]): [Uint8Array, Uint8Array] {
   const key = asBytes(secret, HASH_BYTES);
   const root = splitHashes(asBytes(path, BUCKET_BITS * HASH_BYTES)).reduce(
@@ -50,8 +50,8 @@ function blind(digest: Uint8Array, [secret, path]: Item[]): [Uint8Array, Uint8Ar
   return [hmac(hash, key, digest), root];
 }
 
-/** Return the hash of the tree in which the way of `key` ends at the leaf of `found`. */
-function climb(key: Uint8Array, found: Uint8Array, count: bigint, branches: Uint8Array): Uint8Array {
+/** Compute the root of the tree in which the path of `key` ends at the leaf of `found`. */
+function computeRoot(key: Uint8Array, found: Uint8Array, count: bigint, branches: Uint8Array): Uint8Array {
   let node = sha256(Uint8Array.of(0), found, uint64(count));
   let below = 8 * HASH_BYTES;
   for (let end = branches.length; end > 0; end -= BRANCH_BYTES) {

@@ -4,9 +4,9 @@ import { say } from "../sentences.ts";
 import { fromHex, sha256, toHex, utf8 } from "../verifier/bytes.ts";
 import { HASH_BYTES } from "../verifier/merkle.ts";
 import { Refusal } from "../verifier/refusal.ts";
-import { PROOF_DOMAIN, type Proved, verifyProof } from "./proof.ts";
+import { PROOF_DOMAIN, type ProofResult, verifyProof } from "./proof.ts";
 import { requireSize, TextRefusal } from "./refusal.ts";
-import type { Asked } from "./text.ts";
+import type { LevelDigest } from "./text.ts";
 
 const DIGESTS_MAX = 520;
 const DATASETS_MAX = 1000;
@@ -17,7 +17,7 @@ export interface QuestionFile {
   /** A name for the file. */
   name: string;
   bytes: Uint8Array<ArrayBuffer>;
-  /** What an owner runs. The file says so too. */
+  /** The command that a dataset's owner runs. The file contains it too. */
   command: string;
 }
 
@@ -26,18 +26,18 @@ export interface Answer {
   root: Uint8Array;
   normalRoot: Uint8Array | null;
   isTextless: boolean;
-  proofs: Map<Asked, Proved>;
+  proofs: Map<LevelDigest, ProofResult>;
 }
 
-interface Named {
+interface NamedDataset {
   index: number;
   name: string;
   author: string;
   root: Uint8Array;
 }
 
-/** Return the question's file. Its first lines are for whoever runs the command, and in the command's language. */
-export function writeQuestion(digests: Iterable<Asked>, datasets: readonly Named[]): QuestionFile {
+/** Return the question file. Its first lines instruct the owner, in English like the command line. */
+export function writeQuestion(digests: Iterable<LevelDigest>, datasets: readonly NamedDataset[]): QuestionFile {
   if (datasets.length > DATASETS_MAX) throw new TextRefusal(say("site.text.bad.datasets", { count: DATASETS_MAX }));
   const roots = new Set(datasets.map(({ root }) => `dataset ${toHex(root)}`));
   const items = [...roots, ...digests].sort().map((item) => `[${item.replace(" ", "] ")}`);
@@ -53,7 +53,10 @@ export function writeQuestion(digests: Iterable<Asked>, datasets: readonly Named
     "",
     `    ${command}`,
     "",
-    ...datasets.map((one) => `Asked: log index ${one.index}, "${harmless(one.name)}" of ${harmless(one.author)}`),
+    ...datasets.map(
+      (dataset) =>
+        `Asked: log index ${dataset.index}, "${sanitizeName(dataset.name)}" of ${sanitizeName(dataset.author)}`,
+    ),
   ];
   return {
     name,
@@ -63,18 +66,18 @@ export function writeQuestion(digests: Iterable<Asked>, datasets: readonly Named
 }
 
 /** Sanitize an untrusted name so that it cannot act as a label of this format, a new line or shell syntax. */
-function harmless(name: string): string {
+function sanitizeName(name: string): string {
   return [...name.replace(/[^\p{L}\p{M}\p{N} ,.-]/gu, "_")].slice(0, 60).join("");
 }
 
-/** Return the answer in a file, with its proofs checked. Else throw a `TextRefusal`. */
+/** Parse an answer file and verify its proofs. Throws a `TextRefusal` on failure. */
 export function readAnswer(data: Uint8Array): Answer {
   const items = readItems(data);
   const take = (word: string) => (items[0]?.[0] === word ? (items.shift()?.[1] ?? null) : null);
   const [root, normalRoot, textless] = [take("dataset"), take("forms"), take("textless")];
   if (root?.length !== HASH_BYTES || (normalRoot ?? root).length !== HASH_BYTES) refuseFalse();
   if (textless?.length || items.length > DIGESTS_MAX) refuseFalse();
-  const proofs = new Map<Asked, Proved>();
+  const proofs = new Map<LevelDigest, ProofResult>();
   for (const [level, value] of items) {
     if (level !== "exact" && level !== "normal") refuseFalse();
     const under = (level === "exact" ? root : normalRoot) ?? refuseFalse();
@@ -90,7 +93,7 @@ export function readAnswer(data: Uint8Array): Answer {
   return { root, normalRoot, isTextless: textless !== null, proofs };
 }
 
-/** Return what stands between an answer's label and its end, whatever mail and editors did to the lines. */
+/** Decode the body between an answer's label and its end, tolerating lines rewrapped by mail clients and editors. */
 function readItems(data: Uint8Array): [string, Uint8Array][] {
   requireSize(data);
   const text = new TextDecoder().decode(data.filter((byte) => byte > 0x20 && byte < 0x7f && byte !== 0x3e));

@@ -1,24 +1,24 @@
 /** The error for a text that cannot be looked up, or an answer that proves nothing. */
 
-import { type Said, say } from "../sentences.ts";
+import { type Sentence, say } from "../sentences.ts";
 
-/** The longest text or file that can be asked for, and the longest answer. Look at a file's size before reading it. */
+/** The size limit for a text, a file or an answer. Check a file's size before reading it. */
 export const BYTES_MAX = 16 << 20;
 
-/** `said` has the cause and the next step. It "contradicts" where proofs that arrived whole do not hold. */
+/** `sentence` gives the cause and the next step. The state is "contradicts" if undamaged proofs fail to verify. */
 export class TextRefusal extends Error {
   readonly state: "unable" | "contradicts";
-  readonly said: Said;
+  readonly sentence: Sentence;
 
-  constructor(said: Said, state: "unable" | "contradicts" = "unable") {
-    super(said.name);
+  constructor(sentence: Sentence, state: "unable" | "contradicts" = "unable") {
+    super(sentence.name);
     this.name = "TextRefusal";
     this.state = state;
-    this.said = said;
+    this.sentence = sentence;
   }
 }
 
-/** Throw where bytes, or a file that is not read yet, are too many. */
+/** Throw if the bytes, or a file that is not yet read, exceed the size limit. */
 export function requireSize(of: Uint8Array | { size: number }): void {
   if ((of instanceof Uint8Array ? of.length : of.size) > BYTES_MAX) {
     throw new TextRefusal(say("site.text.bad.large", { count: BYTES_MAX >> 20 }));

@@ -10,19 +10,19 @@ export const LINES_MAX = 256;
 const LONG_BYTES = 1 << 19;
 
 /** A hexadecimal digest, prefixed with its level. */
-export type Asked = `${"exact" | "normal"} ${string}`;
+export type LevelDigest = `${"exact" | "normal"} ${string}`;
 
-export interface AskedText {
-  /** The digests of all of it. */
-  whole: Asked[];
-  /** Those of each different line, by its first number. */
-  lines: Map<number, Asked[]>;
-  /** All that a question asks for. */
-  digests: Set<Asked>;
+export interface TextDigests {
+  /** The digests of the whole text. */
+  whole: LevelDigest[];
+  /** The digests of each distinct line, by the number of its first occurrence. */
+  lines: Map<number, LevelDigest[]>;
+  /** All digests that a question includes. */
+  digests: Set<LevelDigest>;
   isText: boolean;
-  /** It has more lines than are asked for. */
+  /** The text has more lines than a question includes. */
   isCut: boolean;
-  /** It looks like an object of JSON. */
+  /** The text looks like a JSON object. */
   isRow: boolean;
   /** The reason why a missing normal form may prove nothing. */
   doubt: "number" | "newer" | "long" | null;
@@ -45,46 +45,48 @@ const NEWER = (() => {
 })();
 
 /** Return the digests of a text or any other file. Throws a `TextRefusal` where it is blank or too large. */
-export function digestText(given: string | Uint8Array): AskedText {
+export function digestText(given: string | Uint8Array): TextDigests {
   if (typeof given === "string" && /\p{Cs}/u.test(given)) throw new TextRefusal(say("site.text.bad.half"));
   const data = typeof given === "string" ? utf8(given) : given;
   requireSize(data);
   const text = decode(data);
-  if (text === null) return gather([exact(data)], new Map(), { isText: false });
-  const body = withoutLastEnds(text.replace(/^\ufeff/, "").replace(/\r\n?/g, "\n"));
-  const words = plain(body);
+  if (text === null) return collectDigests([exactDigest(data)], new Map(), { isText: false });
+  const body = trimTrailingNewlines(text.replace(/^\ufeff/, "").replace(/\r\n?/g, "\n"));
+  const words = collapseWhitespace(body);
   if (!words) throw new TextRefusal(say("site.text.bad.blank"));
-  const saved = ["\n", "\r\n"].flatMap((end) => [body, `${body}\n`].map((one) => one.replaceAll("\n", end)));
-  const whole = [exact(data), ...[...new Set(saved)].map((one) => exact(utf8(one)))];
+  const saved = ["\n", "\r\n"].flatMap((end) => [body, `${body}\n`].map((variant) => variant.replaceAll("\n", end)));
+  const whole = [exactDigest(data), ...[...new Set(saved)].map((variant) => exactDigest(utf8(variant)))];
   const isNumber = ANY_NUMBER.test(words);
-  if (!isNumber) whole.push(normal(body));
+  if (!isNumber) whole.push(normalDigest(body));
   const doubt = isNumber ? "number" : NEWER.test(body) ? "newer" : utf8(body).length > LONG_BYTES ? "long" : null;
   const found = body.includes("\n") ? listLines(body) : [];
-  const lines = new Map(found.slice(0, LINES_MAX).map(([line, number]) => [number, [exact(utf8(line)), normal(line)]]));
+  const lines = new Map(
+    found.slice(0, LINES_MAX).map(([line, number]) => [number, [exactDigest(utf8(line)), normalDigest(line)]]),
+  );
   const isRow = /^\{ ?"/.test(words) && words.endsWith("}");
-  return gather(whole, lines, { isCut: found.length > LINES_MAX, isRow, doubt });
+  return collectDigests(whole, lines, { isCut: found.length > LINES_MAX, isRow, doubt });
 }
 
-/** Return the normal form of a text as Unicode 14 has it, whichever later version the browser knows. */
+/** Normalise a text by Unicode 14, even if the browser implements a later version. */
 export function normalise(text: string): string {
   const parts = text.replaceAll("\ufeff", "").split(NEWER);
-  const words = plain(parts.map((part, place) => (place % 2 ? part : part.normalize("NFC"))).join(""));
+  const words = collapseWhitespace(parts.map((part, place) => (place % 2 ? part : part.normalize("NFC"))).join(""));
   if (/^(?:true|false)$/i.test(words)) return words.toLowerCase();
   if (words.length > 40 || !JSON_NUMBER.test(words)) return words;
   if (words.length <= 20 && words !== "-0" && /^-?\d+$/.test(words)) return words;
   return Number.isFinite(Number(words)) ? String(Number(words)) : words;
 }
 
-function gather(whole: Asked[], lines: AskedText["lines"], facts: Partial<AskedText>): AskedText {
+function collectDigests(whole: LevelDigest[], lines: TextDigests["lines"], facts: Partial<TextDigests>): TextDigests {
   const digests = new Set([...whole, ...[...lines.values()].flat()]);
   return { whole, lines, digests, isText: true, isCut: false, isRow: false, doubt: null, ...facts };
 }
 
-function exact(data: Uint8Array): Asked {
+function exactDigest(data: Uint8Array): LevelDigest {
   return `exact ${digestRecord("bytes", data)}`;
 }
 
-function normal(text: string): Asked {
+function normalDigest(text: string): LevelDigest {
   return `normal ${digestRecord("normal", utf8(JSON.stringify(normalise(text))))}`;
 }
 
@@ -92,11 +94,11 @@ function digestRecord(kind: string, content: Uint8Array): string {
   return toHex(sha256(utf8(`glasslog/record/v1\0${kind}\0`), content));
 }
 
-function plain(text: string): string {
+function collapseWhitespace(text: string): string {
   return text.replaceAll("\ufeff", "").replace(SPACE, " ").replace(/^ | $/g, "");
 }
 
-function withoutLastEnds(text: string): string {
+function trimTrailingNewlines(text: string): string {
   let end = text.length;
   while (text[end - 1] === "\n") end--;
   return text.slice(0, end);
@@ -112,12 +114,12 @@ function decode(data: Uint8Array): string | null {
   }
 }
 
-/** Return the different lines that are not blank, each with its first number; one more than are asked for. */
+/** Return the distinct non-blank lines with their first line numbers, up to one more than a question includes. */
 function listLines(body: string): [string, number][] {
   const found = new Map<string, number>();
   for (const [place, line] of body.split("\n").entries()) {
     if (found.size > LINES_MAX) break;
-    if (line && !found.has(line) && plain(line)) found.set(line, place + 1);
+    if (line && !found.has(line) && collapseWhitespace(line)) found.set(line, place + 1);
   }
   return [...found];
 }

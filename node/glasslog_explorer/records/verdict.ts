@@ -1,23 +1,23 @@
 /** Decide what an answer proves about a text in a dataset, identically to Python (specs/datasets.md, D1, D22). */
 
-import { type Said, say } from "../sentences.ts";
-import { type Dataset, describeReach, explain, isSame, type Reach } from "./dataset.ts";
+import { type Sentence, say } from "../sentences.ts";
+import { type Dataset, describeScope, explainScope, isSameDigest, type LookupScope } from "./dataset.ts";
 import type { Answer } from "./question-files.ts";
-import { type Asked, type AskedText, LINES_MAX } from "./text.ts";
+import { type LevelDigest, LINES_MAX, type TextDigests } from "./text.ts";
 
-/** `says` has the level at which the outcome holds: never show `outcome` without it. */
-export interface Judged {
+/** `says` gives the level at which the outcome applies: never show `outcome` without it. */
+export interface Decision {
   outcome: "in" | "not-in" | "undecided";
-  says: Said;
-  more: Said[];
+  says: Sentence;
+  more: Sentence[];
 }
 
 type Proofs = Answer["proofs"];
 
-/** Return what an answer shows by this statement, whose records root is the answer's. */
-export function judge(answer: Answer, text: AskedText | null, dataset: Dataset): Judged {
-  const hasForms = isSame(answer.normalRoot, dataset.normalRoot);
-  const proofs = new Map([...answer.proofs].filter(([asked]) => hasForms || isExact(asked)));
+/** Return what an answer proves under this attestation, whose records root equals the answer's. */
+export function decide(answer: Answer, text: TextDigests | null, dataset: Dataset): Decision {
+  const hasForms = isSameDigest(answer.normalRoot, dataset.normalRoot);
+  const proofs = new Map([...answer.proofs].filter(([digest]) => hasForms || isExact(digest)));
   const [first] = proofs.values();
   if (first && dataset.records !== null && String(dataset.records) !== String(first.total)) {
     return undecided(say("site.text.open.count", { stated: dataset.records, proved: first.total }));
@@ -26,19 +26,19 @@ export function judge(answer: Answer, text: AskedText | null, dataset: Dataset):
     const found = [...proofs.values()].filter(({ isIn }) => isIn).length;
     return undecided(say("site.text.open.no-text", { count: proofs.size, found }));
   }
-  return judgePresence(text, proofs) ?? judgeAbsence(text, proofs, dataset.reach, answer.isTextless);
+  return decidePresence(text, proofs) ?? decideAbsence(text, proofs, dataset.reach, answer.isTextless);
 }
 
-export function undecided(says: Said, more: Said[] = []): Judged {
+export function undecided(says: Sentence, more: Sentence[] = []): Decision {
   return { outcome: "undecided", says, more };
 }
 
-export function describeCut(text: AskedText): Said[] {
+export function describeTruncation(text: TextDigests): Sentence[] {
   return text.isCut ? [say("site.text.cut", { count: LINES_MAX })] : [];
 }
 
-function judgePresence(text: AskedText, proofs: Proofs): Judged | null {
-  const isIn = (asked: Asked) => proofs.get(asked)?.isIn;
+function decidePresence(text: TextDigests, proofs: Proofs): Decision | null {
+  const isIn = (digest: LevelDigest) => proofs.get(digest)?.isIn;
   const more = [say("site.text.in.means")];
   const whole = text.whole.filter(isIn);
   if (whole.length) {
@@ -50,38 +50,41 @@ function judgePresence(text: AskedText, proofs: Proofs): Judged | null {
   if (found.length === text.lines.size && !text.isCut) {
     return { outcome: "in", says: say("site.text.in.lines", { count: found.length }), more };
   }
-  return undecided(say("site.text.open.lines", { found: found.length, lines: { list: found } }), describeCut(text));
+  return undecided(
+    say("site.text.open.lines", { found: found.length, lines: { list: found } }),
+    describeTruncation(text),
+  );
 }
 
-function judgeAbsence(text: AskedText, proofs: Proofs, reach: Reach, isTextless: boolean): Judged {
+function decideAbsence(text: TextDigests, proofs: Proofs, reach: LookupScope, isTextless: boolean): Decision {
   const { doubt } = text;
   const doubts = doubt && reach.normal ? [say(`site.text.exact.${doubt}`)] : [];
   const isNormal = reach.normal && doubt === null;
-  const why = findHindrance(text, reach, isTextless);
-  if (why) return undecided(why);
+  const reason = findCaveat(text, reach, isTextless);
+  if (reason) return undecided(reason);
   if (!isNormal && !reach.exact) return undecided(say("site.text.open.field", { field: reach.field }), doubts);
-  const needed = [...text.digests].filter((asked) => (isExact(asked) ? reach.exact : reach.normal));
-  const missing = needed.filter((asked) => !proofs.has(asked)).length;
+  const needed = [...text.digests].filter((digest) => (isExact(digest) ? reach.exact : reach.normal));
+  const missing = needed.filter((digest) => !proofs.has(digest)).length;
   if (missing) return undecided(say("site.text.open.unanswered", { missing, count: needed.length }));
   const means = [...(reach.isInferred ? [say("site.text.out.inferred")] : []), say("site.text.out.means")];
   if (!text.isText)
     return { outcome: "not-in", says: say("site.text.out.file"), more: [say("site.text.binary"), ...means] };
   const lines = text.lines.size ? [say("site.text.out.lines", { count: text.lines.size })] : [];
-  const says = say(isNormal ? "site.text.out.normal" : "site.text.out.exact", { unit: describeReach(reach) });
-  return { outcome: "not-in", says, more: [...lines, ...describeCut(text), ...doubts, ...means] };
+  const says = say(isNormal ? "site.text.out.normal" : "site.text.out.exact", { unit: describeScope(reach) });
+  return { outcome: "not-in", says, more: [...lines, ...describeTruncation(text), ...doubts, ...means] };
 }
 
-/** Return why the text could be in the dataset, whatever exclusions there are. */
-function findHindrance(text: AskedText, reach: Reach, isTextless: boolean): Said | undefined {
-  if (reach.unit === "rows" || reach.unit === "partly") return describeReach(reach);
+/** Return why the text could be in the dataset despite the non-inclusion proofs. */
+function findCaveat(text: TextDigests, reach: LookupScope, isTextless: boolean): Sentence | undefined {
+  if (reach.unit === "rows" || reach.unit === "partly") return describeScope(reach);
   if (!text.isText && reach.unit !== "file") return say("site.text.binary");
-  const why = explain(reach, text.isText);
-  if (why) return why;
+  const reason = explainScope(reach, text.isText);
+  if (reason) return reason;
   if (isTextless) return say("site.text.open.textless");
   if (text.isRow && reach.unit === "field") return say("site.text.open.row", { field: reach.field });
-  return reach.unit === "line" ? describeCut(text)[0] : undefined;
+  return reach.unit === "line" ? describeTruncation(text)[0] : undefined;
 }
 
-function isExact(asked: Asked): boolean {
-  return asked.startsWith("exact");
+function isExact(digest: LevelDigest): boolean {
+  return digest.startsWith("exact");
 }

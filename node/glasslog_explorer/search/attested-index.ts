@@ -8,28 +8,28 @@ import { HASH_BYTES } from "../verifier/merkle.ts";
 import { Refusal } from "../verifier/refusal.ts";
 import { bundleOf } from "../verifier/tree.ts";
 import type { Bundle, Bundles } from "./bundles.ts";
-import { type Head, type IndexFolder, lacks, listPath, type Range, SMALL } from "./index-files.ts";
+import { type Head, type IndexFolder, listPath, missingFile, type Range, SMALL } from "./index-files.ts";
 import type { Question } from "./keys.ts";
 
 const STATEMENTS: Question = { wanted: [{ roles: ["type"], value: "urn:glasslog:predicate:search-index:v1" }] };
 /** The number of the head's hints that are followed below the directly read leaves, or f + 1 if that is more. */
 const FAR_HINTS_MAX = 4;
 
-/** A validator's verified statement of a list. `ranges` is null if the served list is another. */
-export interface Voucher {
+/** A validator's verified attestation of an index list. `ranges` is null if the served list differs. */
+export interface IndexAttestation {
   author: string;
   index: number;
   size: number;
   ranges: Range[] | null;
 }
 
-/** The statements that agree with the lists in use, and those that contradict it. */
-export interface Vouchers {
-  agreeing: Voucher[];
-  disputing: Voucher[];
+/** The attestations that agree with the lists in use, and those that contradict them. */
+export interface IndexAttestations {
+  agreeing: IndexAttestation[];
+  disputing: IndexAttestation[];
 }
 
-export class Vouching {
+export class IndexAttestationReader {
   readonly #log: Log;
   readonly #folder: IndexFolder;
   readonly #bundles: Bundles;
@@ -37,7 +37,7 @@ export class Vouching {
   readonly #tail: number;
   /** How many validators may be dishonest: f. */
   readonly #faulty: number;
-  readonly #searched = new Cache<number, Voucher[]>(1);
+  readonly #searched = new Cache<number, IndexAttestation[]>(1);
 
   constructor(log: Log, folder: IndexFolder, bundles: Bundles) {
     this.#log = log;
@@ -47,8 +47,8 @@ export class Vouching {
     this.#faulty = Math.floor((log.validators.length - 1) / 3);
   }
 
-  /** Return the validators' statements that stand where the head says. */
-  async follow(hints: Head["hints"]): Promise<Voucher[]> {
+  /** Return the validators' attestations at the positions that the index head gives. */
+  async follow(hints: Head["hints"]): Promise<IndexAttestation[]> {
     const named = hints.filter(({ author }) => this.#isValidator(author));
     const near = named.filter(({ index }) => this.#tail <= index && index < this.#log.size);
     const far = named.filter(({ index }) => index < this.#tail).slice(0, Math.max(FAR_HINTS_MAX, this.#faulty + 1));
@@ -56,35 +56,40 @@ export class Vouching {
       [...near, ...far].map(async ({ index, size }) => {
         this.#folder.list(size).catch(() => {}); // prefetch while the attestation is verified
         const bundle = await this.#bundles.get(bundleOf(index));
-        return this.#spoken(bundle).some(([, at]) => at === index) ? this.#verify(index, true) : null;
+        return this.#readAttestation(bundle).some(([, at]) => at === index) ? this.#verify(index, true) : null;
       }),
     );
-    return found.filter((one) => one !== null);
+    return found.filter((attestation) => attestation !== null);
   }
 
-  /** Return each validator's last statement among the last leaves, which no server can hide. */
-  search(newest: number): Promise<Voucher[]> {
+  /** Return each validator's last attestation among the newest leaves, which no server can hide. */
+  search(newest: number): Promise<IndexAttestation[]> {
     return this.#searched.get(newest, () => this.#search(newest));
   }
 
-  async #search(newest: number): Promise<Voucher[]> {
-    const last = new Map((await this.#bundles.from(this.#tail)).flatMap((bundle) => this.#spoken(bundle)));
+  async #search(newest: number): Promise<IndexAttestation[]> {
+    const last = new Map((await this.#bundles.from(this.#tail)).flatMap((bundle) => this.#readAttestation(bundle)));
     const found = await Promise.all([...last.values()].map((index) => this.#verify(index, false, newest)));
-    return found.filter((one) => one !== null);
+    return found.filter((attestation) => attestation !== null);
   }
 
   /** Return the leading ranges of a list that more than f validators attested: at least one of them is honest. */
-  attested(ranges: readonly Range[], vouchers: readonly Voucher[]): Range[] {
-    return ranges.filter((_, at) => listAttesters(ranges.slice(0, at + 1), vouchers).length > this.#faulty);
+  attested(ranges: readonly Range[], attestations: readonly IndexAttestation[]): Range[] {
+    return ranges.filter((_, at) => listAttesters(ranges.slice(0, at + 1), attestations).length > this.#faulty);
   }
 
   /**
    * Classify attestations by whether they agree with the lists in use. Throw if one disputes them and at most f agree.
    */
-  judge(stated: readonly Range[], unstated: readonly Range[], vouchers: readonly Voucher[]): Vouchers {
-    const disputes = ({ ranges }: Voucher) => ranges === null || differ(ranges, stated) || differ(ranges, unstated);
-    const disputing = lastOfEach(vouchers.filter(disputes));
-    const agreeing = vouchers.filter((one) => !disputes(one));
+  judge(
+    stated: readonly Range[],
+    unstated: readonly Range[],
+    attestations: readonly IndexAttestation[],
+  ): IndexAttestations {
+    const disputes = ({ ranges }: IndexAttestation) =>
+      ranges === null || differ(ranges, stated) || differ(ranges, unstated);
+    const disputing = lastOfEach(attestations.filter(disputes));
+    const agreeing = attestations.filter((attestation) => !disputes(attestation));
     const [first] = disputing;
     if (first && listAttesters(stated, agreeing).length <= this.#faulty) {
       const fact = `the search index differs from the one that ${first.author} attested in entry ${first.index}`;
@@ -93,8 +98,8 @@ export class Vouching {
     return { agreeing, disputing };
   }
 
-  /** Return the author and the log index of each statement that a validator made of an index. */
-  #spoken(bundle: Bundle): [string, number][] {
+  /** Return the author and the log index of each index attestation by a validator. */
+  #readAttestation(bundle: Bundle): [string, number][] {
     return bundle
       .hits(STATEMENTS)
       .map(({ index, terms }): [string, number] => [terms.author?.[0] ?? "", index])
@@ -105,36 +110,44 @@ export class Vouching {
     return this.#log.validators.some(({ name }) => name === author);
   }
 
-  /** Return null for a statement of no list there can be, and for one that the copy need not have. */
-  async #verify(index: number, isHinted: boolean, newest = index): Promise<Voucher | null> {
+  /** Return null for an attestation of an impossible list, or of a list that the copy need not have. */
+  async #verify(index: number, isHinted: boolean, newest = index): Promise<IndexAttestation | null> {
     const { author, statement } = (await this.#log.entry(index)) ?? {};
     const [size, digest] = [statement?.predicate.size, statement?.subjects[0]?.digest.sha256];
     if (!statement || author?.role !== "validator" || !(digest instanceof Uint8Array)) return null;
     if (typeof size !== "number" || isFloat(statement.predicate, "size") || digest.length !== HASH_BYTES) return null;
     if (size < 0 || size % SMALL || size > Math.min(index, newest)) return null;
     const list = await this.#folder.list(size);
-    if (list === null) return isHinted ? lacks(listPath(size)) : null;
+    if (list === null) return isHinted ? missingFile(listPath(size)) : null;
     const ranges = equal(sha256(list), digest) ? await this.#folder.ranges(size) : null;
     return { author: author.name, index, size, ranges };
   }
 }
 
-/** Return whether two lists say different things of a range that both have. */
-export function differ(one: readonly Range[], other: readonly Range[]): boolean {
-  return one.some((range, at) => {
+/** Return whether two lists disagree about a range that both contain. */
+export function differ(ranges: readonly Range[], other: readonly Range[]): boolean {
+  return ranges.some((range, at) => {
     const same = other[at];
     if (same?.start !== range.start || same.end !== range.end) return false;
     return !equal(same.root, range.root) || same.sealed !== range.sealed || same.signed !== range.signed;
   });
 }
 
-/** Return each validator's last statement of a list that begins with these ranges. */
-export function listAttesters(ranges: readonly Range[], vouchers: readonly Voucher[]): Voucher[] {
+/** Return each validator's last attestation of a list that begins with these ranges. */
+export function listAttesters(ranges: readonly Range[], attestations: readonly IndexAttestation[]): IndexAttestation[] {
   const begins = (list: readonly Range[]) =>
     ranges.every(({ end }, at) => list[at]?.end === end) && !differ(ranges, list);
-  return ranges.length ? lastOfEach(vouchers.filter((voucher) => voucher.ranges && begins(voucher.ranges))) : [];
+  return ranges.length
+    ? lastOfEach(attestations.filter((attestation) => attestation.ranges && begins(attestation.ranges)))
+    : [];
 }
 
-function lastOfEach(vouchers: Voucher[]): Voucher[] {
-  return [...new Map(vouchers.sort((one, other) => one.index - other.index).map((one) => [one.author, one])).values()];
+function lastOfEach(attestations: IndexAttestation[]): IndexAttestation[] {
+  return [
+    ...new Map(
+      attestations
+        .sort((attestation, other) => attestation.index - other.index)
+        .map((attestation) => [attestation.author, attestation]),
+    ).values(),
+  ];
 }

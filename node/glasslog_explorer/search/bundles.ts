@@ -6,7 +6,7 @@ import { type Kind, kindOf } from "../verifier/leaves.ts";
 import type { Log } from "../verifier/log.ts";
 import { Refusal } from "../verifier/refusal.ts";
 import { range, WIDTH } from "../verifier/tree.ts";
-import { fits, isDigest, type Question, type Terms, termsOf, type Wanted } from "./keys.ts";
+import { isDigest, matchesQuestion, type QueryTerm, type Question, type Terms, termsOf } from "./keys.ts";
 
 /** The number of bundles that are requested concurrently. */
 export const WAVE = 8;
@@ -20,7 +20,7 @@ export class Bundle {
   readonly signed: number;
   readonly #first: number;
   readonly #leaves: readonly Uint8Array[];
-  /** All its bytes, a character each. */
+  /** The bundle's bytes as a string, one character per byte. */
   readonly #text: string;
   #terms: Terms[] | undefined;
 
@@ -34,23 +34,25 @@ export class Bundle {
     this.signed = count("signed");
   }
 
-  /** What each leaf is found by. */
+  /** The search terms of each leaf. */
   get terms(): Terms[] {
     this.#terms ??= this.#leaves.map(termsOf);
     return this.#terms;
   }
 
-  /** Return the leaves that fit, in the order of the log. Most bundles are ruled out without being decoded. */
+  /** Return the matching leaves in log order. Most bundles are ruled out without being decoded. */
   hits(question: Question): { index: number; terms: Terms }[] {
-    if (!this.#has(utf8(question.type ?? "")) || !question.wanted.every((one) => this.#mayHave(one))) return [];
-    return this.terms.flatMap((terms, at) => (fits(terms, question) ? [{ index: this.#first + at, terms }] : []));
+    if (!this.#has(utf8(question.type ?? "")) || !question.wanted.every((term) => this.#mayHave(term))) return [];
+    return this.terms.flatMap((terms, at) =>
+      matchesQuestion(terms, question) ? [{ index: this.#first + at, terms }] : [],
+    );
   }
 
   /** IDs and words are computed. Every other value appears literally in its leaf, a digest possibly in hex (J3). */
-  #mayHave(wanted: Wanted): boolean {
-    const { roles, value } = wanted;
+  #mayHave(term: QueryTerm): boolean {
+    const { roles, value } = term;
     if (roles.includes("id") || roles.includes("word")) return true;
-    if (!isDigest(wanted)) return this.#has(utf8(value));
+    if (!isDigest(term)) return this.#has(utf8(value));
     return this.#has(fromHex(value)) || new RegExp(value.slice(0, 64), "i").test(this.#text);
   }
 
@@ -71,17 +73,17 @@ export class Bundles {
     return this.#kept.get(bundle, async () => new Bundle(bundle, await this.#log.leaves(bundle)));
   }
 
-  /** Return the numbers of the bundles from the one that begins with this leaf to the log's last. */
+  /** Return the numbers of the bundles from the one that begins with this leaf to the end of the log. */
   numbers(start: number): number[] {
     return range(start / WIDTH, Math.ceil(this.#log.size / WIDTH));
   }
 
-  /** Read all these. */
+  /** Load these bundles. */
   async from(start: number): Promise<Bundle[]> {
     const [numbers, read] = [this.numbers(start), [] as Bundle[]];
     while (numbers.length) {
       if (read.reduce((sum, { bytes }) => sum + bytes, 0) > BYTES_MAX) throw tooManyBytes();
-      read.push(...(await Promise.all(numbers.splice(0, WAVE).map((one) => this.get(one)))));
+      read.push(...(await Promise.all(numbers.splice(0, WAVE).map((number) => this.get(number)))));
     }
     return read;
   }

@@ -7,7 +7,7 @@ import { HASH_BYTES, isIncluded, leafHash, splitHashes } from "../verifier/merkl
 import { about, Refusal } from "../verifier/refusal.ts";
 import { WIDTH } from "../verifier/tree.ts";
 import type { Source } from "../verifier/types.ts";
-import { keyOf, ROLES, type Role, type Wanted } from "./keys.ts";
+import { keyOf, type QueryTerm, ROLES, type Role } from "./keys.ts";
 
 export const SMALL = 4096;
 const LARGE = 65_536;
@@ -19,7 +19,7 @@ const SHARD_BYTES_KEPT = 2 ** 25;
 const LISTS_KEPT = 256;
 const ROW_BYTES_MIN = 14;
 
-/** The leaves from `start` up to, and without, `end`. */
+/** The leaves from `start` (inclusive) to `end` (exclusive). */
 export interface Range {
   start: number;
   end: number;
@@ -35,7 +35,7 @@ export interface Head {
   hints: { author: string; index: number; size: number }[];
 }
 
-/** So many leaves have a key in this role, in these entry bundles of the log. */
+/** The number of leaves that have a key in this role, and the entry bundles that contain them. */
 export interface Row {
   role: Role;
   count: number;
@@ -70,12 +70,12 @@ export class IndexFolder {
   }
 
   async ranges(size: number): Promise<Range[]> {
-    const data = (await this.list(size)) ?? lacks(listPath(size));
+    const data = (await this.list(size)) ?? missingFile(listPath(size));
     return about(listPath(size), () => readList(data, size));
   }
 
-  /** Return the rows of a range for what is wanted, of statements of one type if it is given. */
-  async rows(range: Range, { roles, value }: Wanted, type?: string): Promise<Row[]> {
+  /** Return a range's rows for a query term, optionally restricted to one predicate type. */
+  async rows(range: Range, { roles, value }: QueryTerm, type?: string): Promise<Row[]> {
     const key = keyOf(roles[0] ?? "subject", value);
     const tag = type === undefined ? null : keyOf("type", type).subarray(0, 4);
     const leaves = range.end - range.start;
@@ -100,7 +100,7 @@ export class IndexFolder {
   }
 
   async #readShard(path: string, shard: number, range: Range): Promise<Uint8Array> {
-    const data = (await this.#source.read(path, SHARD_BYTES_MAX)) ?? lacks(path);
+    const data = (await this.#source.read(path, SHARD_BYTES_MAX)) ?? missingFile(path);
     const shards = (range.end - range.start) / 64;
     const begins = Math.round(Math.log2(shards)) * HASH_BYTES;
     if (data.length < begins) throw new Refusal("unreadable", "a shard of the search index is truncated", path);
@@ -112,7 +112,7 @@ export class IndexFolder {
   }
 }
 
-export function lacks(path: string): never {
+export function missingFile(path: string): never {
   throw new Refusal("missing", "the copy lacks a file of its search index", path);
 }
 
@@ -121,13 +121,13 @@ function readHead(data: Uint8Array): Head {
     const read = fields.uint("read");
     for (const name of ["last-hash", "epoch", "validators"]) fields.item(name);
     const hints = fields.list("statements", 128, (list) =>
-      list.array("statement", (one) => {
-        const hint = { author: one.name("author"), index: one.uint("index"), size: one.uint("size") };
-        one.hash("digest");
+      list.array("statement", (fields) => {
+        const hint = { author: fields.name("author"), index: fields.uint("index"), size: fields.uint("size") };
+        fields.hash("digest");
         return hint;
       }),
     );
-    return { size: read - (read % SMALL), hints: hints.sort((one, other) => other.size - one.size) };
+    return { size: read - (read % SMALL), hints: hints.sort((hint, other) => other.size - hint.size) };
   });
 }
 
@@ -136,10 +136,10 @@ function readList(data: Uint8Array, size: number): Range[] {
     const listed = fields.uint("size");
     let end = 0;
     const ranges = fields.list("ranges", LIST_BYTES_MAX, (list) =>
-      list.array("range", (one) => {
+      list.array("range", (fields) => {
         const start = end;
         end += size - start >= LARGE ? LARGE : SMALL;
-        return { start, end, root: one.hash("root"), sealed: one.uint("sealed"), signed: one.uint("signed") };
+        return { start, end, root: fields.hash("root"), sealed: fields.uint("sealed"), signed: fields.uint("signed") };
       }),
     );
     if (listed !== size || end !== size) throw new Refusal("unreadable", `the list is not for ${size} leaves`);

@@ -3,12 +3,18 @@
 import type { Log } from "../verifier/log.ts";
 import { WIDTH } from "../verifier/tree.ts";
 import type { Signposts } from "../verifier/types.ts";
-import { differ, listAttesters, type Voucher, type Vouchers, Vouching } from "./attested-index.ts";
+import {
+  differ,
+  type IndexAttestation,
+  IndexAttestationReader,
+  type IndexAttestations,
+  listAttesters,
+} from "./attested-index.ts";
 import { Bundles } from "./bundles.ts";
 import { type Head, IndexFolder, type Range, SMALL } from "./index-files.ts";
 import { questionOf, type Role } from "./keys.ts";
-import { type Ground, Walk } from "./query.ts";
-import type { Coverage, Finder, Found, Paging, Query } from "./types.ts";
+import { QueryRunner, type SearchScope } from "./query.ts";
+import type { Coverage, Finder, Paging, Query, SearchResult } from "./types.ts";
 
 export { digestBytes } from "./keys.ts";
 
@@ -23,35 +29,35 @@ const COUNTED_AT_ONCE = 32;
 export async function openFinder(log: Log): Promise<Finder> {
   const [folder, bundles] = [new IndexFolder(log.source), new Bundles(log)];
   const heading = log.size < SMALL ? null : folder.head();
-  // Every search needs these. The list goes first, for a browser asks only six things at a time.
+  // Every search needs these files. The list goes first, because browsers make only six requests at a time.
   const tail = log.size - (log.size % SMALL);
   const early = [
     tail && folder.list(tail),
-    ...bundles.numbers(tail).map(async (one) => (await bundles.get(one)).terms),
+    ...bundles.numbers(tail).map(async (number) => (await bundles.get(number)).terms),
   ];
   void Promise.allSettled(early);
   const head = await heading;
-  const vouching = new Vouching(log, folder, bundles);
+  const reader = new IndexAttestationReader(log, folder, bundles);
   if (head?.size) log.signposts = signpostsOf(folder, head);
-  const hinted = await vouching.follow(head?.hints ?? []);
+  const hinted = await reader.follow(head?.hints ?? []);
   const largest = hinted.reduce(
-    (most: Range[], { ranges }) => (ranges && endOf(ranges) > endOf(most) ? ranges : most),
+    (limit: Range[], { ranges }) => (ranges && endOf(ranges) > endOf(limit) ? ranges : limit),
     [],
   );
   const judge = async (unstated: readonly Range[]) =>
-    vouching.judge(largest, unstated, head ? [...hinted, ...(await vouching.search(head.size))] : []);
+    reader.judge(largest, unstated, head ? [...hinted, ...(await reader.search(head.size))] : []);
   if (hinted.some(({ ranges }) => !ranges || differ(ranges, largest))) await judge([]);
-  const stated = vouching.attested(largest, hinted);
+  const stated = reader.attested(largest, hinted);
   const unstated = head && log.size - endOf(stated) > UNSTATED_LEAVES_READ ? await folder.ranges(head.size) : [];
   const further = unstated.filter(({ end }) => endOf(stated) < end && end <= log.size);
   return new IndexFinder(log, folder, bundles, { stated, further, judge: () => judge(unstated) });
 }
 
-/** The ranges that more than f validators attested, those behind them, and what all statements say of the first. */
+/** The ranges that more than f validators attested, the later ranges, and the attestations of the former. */
 interface Lists {
   stated: readonly Range[];
   further: readonly Range[];
-  judge(): Promise<Vouchers>;
+  judge(): Promise<IndexAttestations>;
 }
 
 class IndexFinder implements Finder {
@@ -59,8 +65,8 @@ class IndexFinder implements Finder {
   readonly #folder: IndexFolder;
   readonly #bundles: Bundles;
   readonly #lists: Lists;
-  readonly #ground: Ground;
-  /** Ranges that have each indexed leaf once: the first unstated one may contain stated ones. */
+  readonly #scope: SearchScope;
+  /** Cover each indexed leaf exactly once: the first unattested range may contain attested ones. */
   readonly #counted: readonly Range[];
 
   constructor(log: Log, folder: IndexFolder, bundles: Bundles, lists: Lists) {
@@ -70,7 +76,7 @@ class IndexFinder implements Finder {
     this.#bundles = bundles;
     this.#lists = lists;
     this.#counted = [...stated.filter(({ start }) => start < (further[0]?.start ?? log.size)), ...further];
-    this.#ground = {
+    this.#scope = {
       parts: [
         ...stated.map((range) => ({ range, from: range.start })),
         ...further.map((range) => ({ range, from: Math.max(range.start, endOf(stated)) })),
@@ -79,12 +85,15 @@ class IndexFinder implements Finder {
     };
   }
 
-  async find(query: Query, paging: Paging): Promise<Found> {
+  async find(query: Query, paging: Paging): Promise<SearchResult> {
     const question = questionOf(query);
     if (!question) return { entries: [], hasMore: false };
-    const { indexes, hasMore } = await new Walk(this.#folder, this.#bundles, question, paging).run(this.#ground);
-    const [entries] = await Promise.all([Promise.all(indexes.map((one) => this.#log.entry(one))), this.#lists.judge()]);
-    return { entries: entries.filter((one) => one !== null), hasMore };
+    const { indexes, hasMore } = await new QueryRunner(this.#folder, this.#bundles, question, paging).run(this.#scope);
+    const [entries] = await Promise.all([
+      Promise.all(indexes.map((index) => this.#log.entry(index))),
+      this.#lists.judge(),
+    ]);
+    return { entries: entries.filter((entry) => entry !== null), hasMore };
   }
 
   async count(query: Query & { by: "author" | "type" }): Promise<{ statements: number; sealed: number }> {
@@ -93,13 +102,13 @@ class IndexFinder implements Finder {
       counts[role === "sealer" ? "sealed" : "statements"] += count;
     };
     const question = questionOf(query);
-    const wanted = question?.wanted[0];
-    if (!wanted) return counts;
+    const term = question?.wanted[0];
+    if (!term) return counts;
     for (const left = [...this.#counted]; left.length; ) {
-      const asked = left.splice(0, COUNTED_AT_ONCE).map((range) => this.#folder.rows(range, wanted, question.type));
-      for (const { role, count } of (await Promise.all(asked)).flat()) add(role, count);
+      const requests = left.splice(0, COUNTED_AT_ONCE).map((range) => this.#folder.rows(range, term, question.type));
+      for (const { role, count } of (await Promise.all(requests)).flat()) add(role, count);
     }
-    for (const bundle of await this.#bundles.from(this.#ground.read)) {
+    for (const bundle of await this.#bundles.from(this.#scope.read)) {
       for (const { terms } of bundle.hits(question)) add(terms.sealer ? "sealer" : "author", 1);
     }
     await this.#lists.judge();
@@ -107,10 +116,11 @@ class IndexFinder implements Finder {
   }
 
   async coverage(): Promise<Coverage> {
-    const { read } = this.#ground;
+    const { read } = this.#scope;
     const [{ agreeing, disputing }, whole] = await Promise.all([this.#lists.judge(), this.#bundles.from(read)]);
-    const named = (vouchers: Voucher[]) => vouchers.map(({ author, index }) => ({ author, index }));
-    const total = (kind: "sealed" | "signed") => [...this.#counted, ...whole].reduce((sum, one) => sum + one[kind], 0);
+    const named = (attestations: IndexAttestation[]) => attestations.map(({ author, index }) => ({ author, index }));
+    const total = (kind: "sealed" | "signed") =>
+      [...this.#counted, ...whole].reduce((sum, counted) => sum + counted[kind], 0);
     return {
       stated: endOf(this.#lists.stated),
       statedBy: named(listAttesters(this.#lists.stated, agreeing)),
@@ -132,11 +142,15 @@ function endOf(ranges: readonly Range[]): number {
 function signpostsOf(folder: IndexFolder, head: Head): Signposts {
   const nearest: Signposts["nearest"] = async (kind, bundle, step) => {
     let next = bundle + step;
-    for (let asked = 0; asked < SIGNPOST_RANGES_MAX && 0 < next && next * WIDTH < head.size; asked++) {
+    for (
+      let requestCount = 0;
+      requestCount < SIGNPOST_RANGES_MAX && 0 < next && next * WIDTH < head.size;
+      requestCount++
+    ) {
       const range = (await folder.ranges(head.size)).find(({ end }) => next * WIDTH < end);
       if (!range) break;
       const rows = await folder.rows(range, { roles: ["closing"], value: kind });
-      const ahead = rows[0]?.bundles.filter((one) => (one - next) * step >= 0) ?? [];
+      const ahead = rows[0]?.bundles.filter((bundle) => (bundle - next) * step >= 0) ?? [];
       if (ahead.length) return step > 0 ? Math.min(...ahead) : Math.max(...ahead);
       next = step > 0 ? range.end / WIDTH : Math.max(0, range.start / WIDTH - 1);
     }

@@ -23,18 +23,18 @@ const KINDS = {
 export type Role = keyof typeof KINDS;
 export const ROLES = Object.keys(KINDS) as Role[];
 
-/** What a leaf has in each role. Digests are in hexadecimal. */
+/** A leaf's search terms by role. Digests are in hexadecimal. */
 export type Terms = Readonly<Partial<Record<Role, readonly string[]>>>;
 
 /** A value that a leaf must have, in any of these roles, which are of one kind. */
-export interface Wanted {
+export interface QueryTerm {
   roles: readonly Role[];
   value: string;
 }
 
-/** A leaf fits if it has all that is `wanted`, and is a statement of this `type` if there is one. */
+/** A leaf matches if it has every term in `wanted`, and has this predicate `type` if one is given. */
 export interface Question {
-  wanted: readonly Wanted[];
+  wanted: readonly QueryTerm[];
   type?: string | undefined;
 }
 
@@ -42,23 +42,23 @@ export function keyOf(role: Role, value: string): Uint8Array {
   return sha256(utf8(`${KINDS[role]}\0`), KINDS[role] === "digest" ? fromHex(value) : utf8(value));
 }
 
-export function isDigest({ roles }: Wanted): boolean {
+export function isDigest({ roles }: QueryTerm): boolean {
   return roles.some((role) => KINDS[role] === "digest");
 }
 
-/** Return the bytes by which a value of a statement's `digest` is found. */
+/** Return the search key bytes for a value of a statement's `digest` field. */
 export function digestBytes(digest: Uint8Array | string): Uint8Array {
   if (typeof digest !== "string") return digest;
   return /^([0-9a-fA-F]{2})+$/.test(digest) ? fromHex(digest) : utf8(digest);
 }
 
-/** Return what a query asks; null if nothing can fit it. The words of a name come longest first. */
+/** Compile a query; null if nothing can match it. The words of a name are sorted longest first. */
 export function questionOf(query: Query): Question | null {
-  const wanted = wantedBy(query);
-  return wanted.length && wanted.every(({ roles }) => roles.length) ? { wanted, type: query.type } : null;
+  const required = termsOfQuery(query);
+  return required.length && required.every(({ roles }) => roles.length) ? { wanted: required, type: query.type } : null;
 }
 
-function wantedBy(query: Query): Wanted[] {
+function termsOfQuery(query: Query): QueryTerm[] {
   switch (query.by) {
     case "digest":
       return [{ roles: query.as, value: toHex(query.digest) }];
@@ -68,12 +68,12 @@ function wantedBy(query: Query): Wanted[] {
       return [{ roles: ["type"], value: query.type }];
     case "name":
       return wordsOfQuery(query.text)
-        .sort((one, other) => other.length - one.length)
+        .sort((word, other) => other.length - word.length)
         .map((value) => ({ roles: ["word"], value }));
   }
 }
 
-export function fits(terms: Terms, { wanted, type }: Question): boolean {
+export function matchesQuestion(terms: Terms, { wanted, type }: Question): boolean {
   if (type !== undefined && terms.type?.[0] !== type) return false;
   return wanted.every(({ roles, value }) => roles.some((role) => terms[role]?.includes(value)));
 }
@@ -109,7 +109,7 @@ function mentionsIn(value: Value): string[] {
 }
 
 function digestsIn(digests: Value | undefined): string[] {
-  return Object.values(isMap(digests) ? digests : {}).flatMap((one) =>
-    (typeof one === "string" || one instanceof Uint8Array) && one.length ? [toHex(digestBytes(one))] : [],
+  return Object.values(isMap(digests) ? digests : {}).flatMap((value) =>
+    (typeof value === "string" || value instanceof Uint8Array) && value.length ? [toHex(digestBytes(value))] : [],
   );
 }

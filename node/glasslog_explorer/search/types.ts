@@ -2,11 +2,11 @@
 
 import type { Entry } from "../verifier/types.ts";
 
-/** `type` narrows a query to statements of one predicate's type. */
+/** `type` restricts a query to one predicate type. */
 export type Query =
   /** A digest of any algorithm: of a subject, anywhere in a predicate, or as an id. A sealed entry's is its commitment. */
   | { by: "digest"; digest: Uint8Array; as: readonly ("subject" | "mention" | "id")[]; type?: string }
-  /** Statements that have all words of this text among the words of their names. */
+  /** Attestations whose names contain every word of this text. */
   | { by: "name"; text: string; type?: string }
   | { by: "author"; author: string; type?: string }
   | { by: "type"; type: string };
@@ -14,14 +14,14 @@ export type Query =
 export interface Paging {
   /** The most entries to return. */
   most: number;
-  /** From the newest down; else in the order of the log. */
+  /** Sort newest first instead of in log order. */
   newestFirst?: boolean;
-  /** Go on behind the entry with this log index. */
+  /** Continue after the entry with this log index. */
   after?: number;
 }
 
-export interface Found {
-  /** Each is verified, and was seen to fit the query. */
+export interface SearchResult {
+  /** Each entry is verified, and was checked against the query. */
   entries: Entry[];
   /** There are further hits; or the page is short, since a limit ended the search before its end. */
   hasMore: boolean;
@@ -32,11 +32,11 @@ export interface Coverage {
   /** Leaves below `stated` are searched by an index that more than f validators attested, each in the entry at `index`. */
   stated: number;
   statedBy: { author: string; index: number }[];
-  /** Validators who stated another index. It is used all the same, since more stated it than may be faulty. */
+  /** Validators who attested another index. This index is still used, since more than f validators attested it. */
   disputedBy?: { author: string; index: number }[];
   /** Leaves from `stated` to `indexed` are searched by an index that at most f validators attested. */
   indexed: number;
-  /** Leaves from `indexed` to `read` are not searched at all; those from `read` to `size` are read whole. */
+  /** Leaves from `indexed` to `read` are not searched; those from `read` to `size` are scanned directly. */
   read: number;
   size: number;
   /** Entries that cannot be searched: sealed ones, and third parties' signed statements. */
@@ -45,7 +45,7 @@ export interface Coverage {
 }
 
 export interface Finder {
-  find(query: Query, paging: Paging): Promise<Found>;
+  find(query: Query, paging: Paging): Promise<SearchResult>;
   /** Return how many entries the index has for an author or a type, without reading them. */
   count(query: Query & { by: "author" | "type" }): Promise<{ statements: number; sealed: number }>;
   coverage(): Promise<Coverage>;

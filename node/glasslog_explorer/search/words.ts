@@ -1,6 +1,6 @@
 /** Tokenize names and queries (specs/search.md, J4). Characters are classified by code point, so all browsers agree. */
 
-/** What U+00C0 to U+017F become. */
+/** The ASCII folding of U+00C0 to U+017F. */
 const LATIN =
   "aaaaaaæceeeeiiiiðnooooo ouuuuyþßaaaaaaæceeeeiiiiðnooooo ouuuuyþyaaaaaaccccccccddddeeeeeeeeeegggg" +
   "gggghhhhiiiiiiiiiiĳĳjjkkĸllllllllllnnnnnnŉŋŋooooooœœrrrrrrssssssssttttttuuuuuuuuuuuuwwyyyzzzzzzs";
@@ -28,21 +28,24 @@ const RUN = new RegExp(`([${UNSPACED}]+)|[0-9]+|[^0-9${SEPARATORS}${UNSPACED}]+`
 /** Return the words by which a name is found. */
 export function wordsOfName(name: string): string[] {
   const plain = narrow(name);
-  return cut(`${plain} ${plain.replace(/([a-z])(?=[A-Z])/g, "$1 ")}`, (letters) => [...letters, ...pairs(letters)]);
+  return splitWords(`${plain} ${plain.replace(/([a-z])(?=[A-Z])/g, "$1 ")}`, (letters) => [
+    ...letters,
+    ...pairs(letters),
+  ]);
 }
 
-/** Return the words that a name must have to fit this text. */
+/** Return the words that a name must contain to match this text. */
 export function wordsOfQuery(text: string): string[] {
-  return cut(narrow(text), (letters) => (letters.length > 1 ? pairs(letters) : letters));
+  return splitWords(narrow(text), (letters) => (letters.length > 1 ? pairs(letters) : letters));
 }
 
 function narrow(text: string): string {
   return text
     .replace(DROPPED, "")
-    .replace(/[\uff01-\uff5e]/g, (one) => String.fromCharCode(one.charCodeAt(0) - 0xfee0));
+    .replace(/[\uff01-\uff5e]/g, (character) => String.fromCharCode(character.charCodeAt(0) - 0xfee0));
 }
 
-function cut(text: string, cutUnspaced: (letters: string[]) => string[]): string[] {
+function splitWords(text: string, cutUnspaced: (letters: string[]) => string[]): string[] {
   const runs = text.replace(/[A-Z\u00c0-\u017f\u0386-\u0451]/g, fold).matchAll(RUN);
   return [...new Set([...runs].flatMap(([run, unspaced]) => (unspaced ? cutUnspaced([...unspaced]) : [run])))];
 }

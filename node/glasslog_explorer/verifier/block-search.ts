@@ -6,21 +6,21 @@ import { asRefusal, attempt, exact, Refusal } from "./refusal.ts";
 import { bundleOf, type Tree, WIDTH } from "./tree.ts";
 import type { Signposts } from "./types.ts";
 
-/** Of one height: its entries, a header for each, and its end (L8). */
+/** The most leaves in one height: its entries, a header for each, and its end marker (L8). */
 const HEIGHT_LEAVES_MAX = 2 * 65_536 + 1;
 const AT_ONCE_MAX = 16;
 
 export const NEIGHBOURS: Signposts = { nearest: async (_kind, bundle, step) => bundle + step };
 
-export interface Placed {
+export interface LocatedLeaf {
   index: number;
   leaf: Uint8Array;
 }
 
-/** `before` is the end of the height before, null in the first one. */
+/** `before` is the previous height's end marker; null in the first height. */
 export interface Height {
-  ending: Placed & LeafOf<"ending">;
-  before: Placed | null;
+  ending: LocatedLeaf & LeafOf<"ending">;
+  before: LocatedLeaf | null;
 }
 
 /** Return the first leaf of one of these kinds from `from` to `to`, in the bundles that `next` leads through. */
@@ -29,7 +29,7 @@ export async function seek(
   kinds: readonly Kind[],
   [from, to]: readonly [number, number],
   next = async (bundle: number): Promise<number> => bundle + Math.sign(to - from),
-): Promise<Placed | null> {
+): Promise<LocatedLeaf | null> {
   const [low, high] = [Math.max(0, Math.min(from, to)), Math.min(tree.size - 1, Math.max(from, to))];
   const fits = (index: number, leaf: Uint8Array) =>
     low <= index && index <= high && kinds.some((kind) => kind === kindOf(leaf));
@@ -40,7 +40,7 @@ export async function seek(
   };
   let bundle = bundleOf(from);
   let found = await look(bundle);
-  // The longer nothing is found, the more bundles are asked for at once.
+  // The longer the search takes, the more bundles are requested concurrently.
   for (let seen = 0; found === undefined && bundle !== last; ) {
     const looks: ReturnType<typeof look>[] = [];
     while (looks.length < Math.min(Math.ceil(seen / 2) || 1, AT_ONCE_MAX) && bundle !== last) {
@@ -48,22 +48,22 @@ export async function seek(
       const leadsOn = Number.isInteger(hinted) && (hinted - bundle) * step > 0;
       bundle = leadsOn ? bundle + step * Math.min(Math.abs(hinted - bundle), Math.abs(last - bundle)) : bundle + step;
       looks.push(look(bundle));
-      looks.at(-1)?.catch(() => {}); // one behind the hit is not waited for
+      looks.at(-1)?.catch(() => {}); // requests beyond the hit are not awaited
     }
     seen += looks.length;
-    for (const one of looks) found ??= await one;
+    for (const request of looks) found ??= await request;
   }
   return found ?? null;
 }
 
-/** A signpost that cannot be read says nothing. */
+/** Ignore a signpost that cannot be read. */
 function follow(signposts: Signposts, kind: "header" | "ending", step: 1 | -1): (bundle: number) => Promise<number> {
   return (bundle) => signposts.nearest(kind, bundle, step).catch((error) => asRefusal(error) && bundle + step);
 }
 
-/** Return the header whose block has the entry at `index`. Its count says so, wherever the signposts led. */
-export async function findHeader(tree: Tree, index: number, signposts: Signposts): Promise<Placed & Header> {
-  const next = signposts === NEIGHBOURS ? halve(tree, index) : follow(signposts, "header", 1);
+/** Return the header of the block that contains the entry at `index`, confirmed by the header's entry count. */
+export async function findHeader(tree: Tree, index: number, signposts: Signposts): Promise<LocatedLeaf & Header> {
+  const next = signposts === NEIGHBOURS ? bisect(tree, index) : follow(signposts, "header", 1);
   for (const way of [next, undefined]) {
     const found = await seek(tree, ["header"], [index, index + BLOCK_ENTRIES_MAX], way);
     const header = found && readHeader(found.leaf);
@@ -78,7 +78,7 @@ export async function findHeader(tree: Tree, index: number, signposts: Signposts
  * Find the block without signposts. Within a block, an entry's log index minus its sequence number is constant, and no
  * later entry of the author has the same difference. So binary search finds the last bundle that starts in the block.
  */
-function halve(tree: Tree, index: number): (bundle: number) => Promise<number> {
+function bisect(tree: Tree, index: number): (bundle: number) => Promise<number> {
   const mark = async (at: number) => {
     const bytes = await tree.leaf(at);
     const leaf = attempt(() => readLeaf(bytes));
@@ -95,7 +95,7 @@ function halve(tree: Tree, index: number): (bundle: number) => Promise<number> {
   };
 }
 
-/** Return the ends on either side of a leaf. They are of neighbouring heights, so no signpost led past one. */
+/** Return the end markers around a leaf. Their heights must be consecutive, so that no signpost skipped one. */
 export async function findHeight(tree: Tree, index: number, signposts: Signposts): Promise<Height> {
   for (const way of new Set([signposts, NEIGHBOURS])) {
     const [after, before] = await Promise.all([

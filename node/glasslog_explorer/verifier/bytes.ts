@@ -10,29 +10,29 @@ export function toHex(bytes: Uint8Array): string {
   return bytesToHex(bytes);
 }
 
-/** Return the bytes of hexadecimal in either case. Throws on anything else: test a reader's input first. */
+/** Decode hexadecimal in either case. Throws on anything else, so validate user input first. */
 export function fromHex(text: string): Uint8Array {
   return hexToBytes(text);
 }
 
-export function equal(one: Uint8Array, other: Uint8Array): boolean {
-  return one.length === other.length && compare(one, other) === 0;
+export function equal(left: Uint8Array, right: Uint8Array): boolean {
+  return left.length === right.length && compare(left, right) === 0;
 }
 
-/** Order bytewise, as `sort` wants it. */
-export function compare(one: Uint8Array, other: Uint8Array): number {
-  const shared = Math.min(one.length, other.length);
+/** Compare bytewise, for `sort`. */
+export function compare(left: Uint8Array, right: Uint8Array): number {
+  const shared = Math.min(left.length, right.length);
   for (let at = 0; at < shared; at++) {
-    if (one[at] !== other[at]) return (one[at] ?? 0) - (other[at] ?? 0);
+    if (left[at] !== right[at]) return (left[at] ?? 0) - (right[at] ?? 0);
   }
-  return one.length - other.length;
+  return left.length - right.length;
 }
 
 export function concat(...parts: Uint8Array[]): Uint8Array<ArrayBuffer> {
   return join(parts);
 }
 
-/** As `concat`, for more parts than a call can have. */
+/** Like `concat`, for more parts than a call can have arguments. */
 export function join(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   const whole = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
   let at = 0;
@@ -62,7 +62,7 @@ export function base64(bytes: Uint8Array): string {
   return btoa(text);
 }
 
-/** Return the bytes of padded base64 in its only spelling (RFC 4648, section 4), else null. */
+/** Decode canonical padded base64 (RFC 4648, section 4); null for anything else. */
 export function fromBase64(text: string): Uint8Array | null {
   try {
     const plain = atob(text);
@@ -85,7 +85,7 @@ export function uint64(value: number | bigint): Uint8Array {
   return bytes;
 }
 
-/** Return the number that these bytes are, the highest first. */
+/** Decode a big-endian unsigned integer. */
 export function toBigInt(bytes: Uint8Array): bigint {
   return bytes.reduce((sum, byte) => (sum << 8n) | BigInt(byte), 0n);
 }

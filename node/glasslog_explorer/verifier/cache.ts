@@ -3,12 +3,12 @@
 /** Concurrent callers share one computation. Failures and the least recently used entries are evicted. */
 export class Cache<Key, Kept> {
   readonly #kept = new Map<Key, { made: Promise<Kept>; weight: number }>();
-  readonly #most: number;
+  readonly #capacity: number;
   readonly #weigh: (kept: Kept) => number;
   #weight = 0;
 
-  constructor(most: number, weigh: (kept: Kept) => number = () => 1) {
-    this.#most = most;
+  constructor(limit: number, weigh: (kept: Kept) => number = () => 1) {
+    this.#capacity = limit;
     this.#weigh = weigh;
   }
 
@@ -36,12 +36,12 @@ export class Cache<Key, Kept> {
 
   /** Copy another cache's entries. Later additions are not shared. */
   adopt(other: Cache<Key, Kept>): void {
-    for (const [key, { made, weight }] of [...other.#kept]) if (weight) this.get(key, () => made);
+    for (const [key, { made: computed, weight }] of [...other.#kept]) if (weight) this.get(key, () => computed);
   }
 
   #trim(): void {
     for (const [key, { weight }] of this.#kept) {
-      if (this.#weight <= this.#most) return;
+      if (this.#weight <= this.#capacity) return;
       if (weight) this.#kept.delete(key);
       this.#weight -= weight;
     }

@@ -9,7 +9,7 @@ const LOOSE_ITEMS_MAX = 4096;
 const SHORTEST = [24, 2 ** 8, 2 ** 16, 2 ** 32];
 
 /** A float. In an `Item`, a `number` is always an integer. */
-export class Float {
+class Float {
   readonly value: number;
 
   constructor(value: number) {
@@ -28,7 +28,7 @@ export class Tagged {
 }
 
 export type Key = number | bigint | string | Uint8Array;
-/** All that CBOR may hold here. A `Value` is the part of it that JSON has too. */
+/** Any supported CBOR item. `Value` is the subset that JSON can represent. */
 export type Item = null | boolean | Key | Float | Tagged | Item[] | Map<Key, Item>;
 export type Encodable = Value | Item | readonly Encodable[] | Map<Key, Encodable>;
 
@@ -41,12 +41,12 @@ export interface Limits {
   tag?: number;
 }
 
-/** Return the value that these bytes are the one encoding of. Its maps have text keys, and it has no tag. */
+/** Decode deterministic CBOR whose maps have text keys, and which has no tags. */
 export function decode(data: Uint8Array, limits: Limits = {}): Value {
   return toValue(decodeItem(data, limits));
 }
 
-/** As `decode`, for formats with other keys, or a tag. */
+/** Like `decode`, for formats with other keys or a tag. */
 export function decodeItem(data: Uint8Array, limits: Limits = {}): Item {
   return new Reader(data, limits, true).whole();
 }
@@ -64,7 +64,7 @@ export function readItem(data: Uint8Array, at: number, isLoose = false): [Item, 
 
 const WHOLE_FLOATS = new WeakMap<object, Set<string | number>>();
 
-/** Return whether this member of a decoded map or array was written as a float: JavaScript cannot tell 1.0 from 1. */
+/** Return whether an element of a decoded map or array was encoded as a float: JavaScript has 1.0 === 1. */
 export function isFloat(holder: ValueMap | readonly Value[], key: string | number): boolean {
   const value = (holder as Record<string | number, Value>)[key];
   return typeof value === "number" && (!Number.isSafeInteger(value) || (WHOLE_FLOATS.get(holder)?.has(key) ?? false));
@@ -190,7 +190,7 @@ function narrow(integer: bigint): number | bigint {
   return Number.isSafeInteger(Number(integer)) ? Number(integer) : integer;
 }
 
-/** Return the one encoding. A `number` is an integer if it is a safe one, unless `decode` read it as a float. */
+/** Encode deterministically. A safe integer is encoded as an integer, unless `decode` read it as a float. */
 export function encode(value: Encodable): Uint8Array {
   if (value === null) return Uint8Array.of(0xf6);
   if (typeof value === "boolean") return Uint8Array.of(value ? 0xf5 : 0xf4);
@@ -205,12 +205,12 @@ export function encode(value: Encodable): Uint8Array {
     return join([head(typeof value === "string" ? 3 : 2, bytes.length), bytes]);
   }
   const floats = WHOLE_FLOATS.get(value);
-  const member = (one: Encodable, key: Key) =>
-    typeof one === "number" && floats?.has(key as string) ? encodeFloat(one) : encode(one);
+  const member = (item: Encodable, key: Key) =>
+    typeof item === "number" && floats?.has(key as string) ? encodeFloat(item) : encode(item);
   if (Array.isArray(value)) return join([head(4, value.length), ...value.map(member)]);
   const pairs: [Key, Encodable][] = value instanceof Map ? [...value] : Object.entries(value);
-  const written = pairs.map(([key, one]) => [encode(key), member(one, key)] as const);
-  return join([head(5, pairs.length), ...written.sort((one, other) => compare(one[0], other[0])).flat()]);
+  const written = pairs.map(([key, item]) => [encode(key), member(item, key)] as const);
+  return join([head(5, pairs.length), ...written.sort((pair, other) => compare(pair[0], other[0])).flat()]);
 }
 
 function head(major: number, argument: number | bigint): Uint8Array {
@@ -237,7 +237,7 @@ function fromHalf(bits: number): number {
   return (bits >> 15 ? -size : size) / (1 << 24);
 }
 
-/** Return the 16 bits that hold this value exactly, null if none do. */
+/** Return the half-precision bits that represent this value exactly; null if there are none. */
 function toHalf(value: number): number | null {
   let [steps, exponent] = [Math.abs(value) * (1 << 24), 0];
   for (; steps >= 2048 && exponent < 30; exponent++) steps /= 2;

@@ -2,11 +2,12 @@
  * Read validators' declarations that they follow the clock rule, which give dates a lower bound (specs/times.md, O5).
  */
 
-import type { Placed } from "./block-search.ts";
+import type { LocatedLeaf } from "./block-search.ts";
 import { equal } from "./bytes.ts";
 import { isFloat, isMap } from "./cbor.ts";
 import { kindOf, readLeafOf } from "./leaves.ts";
 import { attempt, Refusal } from "./refusal.ts";
+import { areDigests } from "./statement.ts";
 import type { Value, ValueMap } from "./types.ts";
 
 const RULES = "urn:glasslog:predicate:validator-rules:v1";
@@ -15,14 +16,14 @@ const REASONS = ["error", "superseded", "rights", "consent-revoked", "safety", "
 /** A validator that declares and withdraws the rule this often no longer counts as following it. */
 const CHANGES_MAX = 256;
 
-/** That an author votes by the clock rule, by the statement of this id; or that it withdraws that statement. */
+/** An author's declaration, with this attestation ID, that it follows the clock rule; or its withdrawal. */
 export interface Vote {
   author: string;
   id: Uint8Array;
   follows: boolean;
 }
 
-/** Return what a leaf says of its author's votes: nothing, unless its predicate is as specs/statements/ declares it. */
+/** Parse a leaf as a clock rule declaration or withdrawal, if its predicate matches specs/statements/. */
 export function readVote(leaf: Uint8Array): Vote | null {
   const entry = kindOf(leaf) === "statement" ? attempt(() => readLeafOf("statement", leaf)) : null;
   if (entry === null || entry instanceof Refusal) return null;
@@ -52,25 +53,26 @@ function isWithdrawal({ target, reason, since, supersededBy, description }: Valu
 function isResource(value: Value | undefined): boolean {
   if (!isMap(value)) return false;
   const { name, uri, digest, mediaType, downloadLocation, annotations } = value;
-  const digests = isMap(digest) ? Object.entries(digest) : [];
-  const isDigest = (one: Value) => (typeof one === "string" || one instanceof Uint8Array) && one.length > 0;
   return (
-    [name, uri, digest].some((one) => one !== undefined) &&
-    [name, mediaType].every((one) => mayBeText(one, 255)) &&
-    [uri, downloadLocation].every((one) => mayBeText(one, 2000, /^[A-Za-z][A-Za-z0-9+.-]*:[!-~]+$/)) &&
-    (digest === undefined || (digests.length > 0 && digests.every(([algorithm, one]) => algorithm && isDigest(one)))) &&
+    [name, uri, digest].some((value) => value !== undefined) &&
+    [name, mediaType].every((value) => mayBeText(value, 255)) &&
+    [uri, downloadLocation].every((value) => mayBeText(value, 2000, /^[A-Za-z][A-Za-z0-9+.-]*:[!-~]+$/)) &&
+    (digest === undefined || (isMap(digest) && areDigests(Object.entries(digest)))) &&
     (annotations === undefined || isMap(annotations))
   );
 }
 
-function mayBeText(value: Value | undefined, most: number, form = /./s): boolean {
-  return value === undefined || (typeof value === "string" && [...value].length <= most && form.test(value));
+function mayBeText(value: Value | undefined, limit: number, form = /./s): boolean {
+  return value === undefined || (typeof value === "string" && [...value].length <= limit && form.test(value));
 }
 
-/** Return the leaves by which validators follow the clock rule after all these votes, in the order of the log. */
-export function standing(votes: readonly (Placed & Vote)[], validators: readonly string[]): Placed[] {
+/** Return the leaves of the declarations that remain in force after all these votes, in log order. */
+export function activeDeclarations(
+  votes: readonly (LocatedLeaf & Vote)[],
+  validators: readonly string[],
+): LocatedLeaf[] {
   const changes = new Map(validators.map((name) => [name, 0]));
-  const stands = new Map<string, Placed & Vote>();
+  const stands = new Map<string, LocatedLeaf & Vote>();
   for (const vote of votes) {
     const [count, last] = [changes.get(vote.author) ?? CHANGES_MAX, stands.get(vote.author)];
     if (count === CHANGES_MAX || (last !== undefined && equal(last.id, vote.id)) === vote.follows) continue;

@@ -7,12 +7,12 @@ import { MEMBERS_MAX, readMembers, validatorsOf } from "./members.ts";
 import { isIncluded, leafHash } from "./merkle.ts";
 import { Refusal } from "./refusal.ts";
 import { NOTE_BYTES_MAX } from "./signed-note.ts";
-import { type Head, judgeNote, readValidators, type Validators } from "./validators.ts";
+import { type Head, readValidators, type Validators, verifyNote } from "./validators.ts";
 
 export const HANDOVER_BYTES_MAX = 2 * NOTE_BYTES_MAX + MEMBERS_MAX * 2048;
 
 /** `closing` is empty where a repair ended the epoch, and too few of its validators had kept their state (Y11). */
-export interface HandOver {
+export interface EpochTransition {
   closing: Uint8Array;
   opening: Uint8Array;
   ending: Uint8Array;
@@ -20,8 +20,8 @@ export interface HandOver {
   members: Uint8Array[];
 }
 
-export function readHandOver(data: Uint8Array): HandOver {
-  return Fields.of(data, "a hand-over", HANDOVER_BYTES_MAX, "glasslog/handover/v1").all((fields) => ({
+export function readTransition(data: Uint8Array): EpochTransition {
+  return Fields.of(data, "an epoch transition proof", HANDOVER_BYTES_MAX, "glasslog/handover/v1").all((fields) => ({
     closing: fields.bytes("closing note", NOTE_BYTES_MAX),
     opening: fields.bytes("opening note", NOTE_BYTES_MAX),
     ending: fields.bytes("end", LEAF_BYTES_MAX),
@@ -30,13 +30,16 @@ export function readHandOver(data: Uint8Array): HandOver {
   }));
 }
 
-/** Return the checkpoint at which these validators ended their epoch, and who signs from there on. */
-export function follow(given: HandOver, before: Validators): { closing: Head; epoch: number; validators: Validators } {
+/** Return the checkpoint at which these validators ended their epoch, and the next epoch's validators. */
+export function follow(
+  given: EpochTransition,
+  before: Validators,
+): { closing: Head; epoch: number; validators: Validators } {
   const ending = readLeafOf("ending", given.ending);
   if (!given.closing.length) {
     throw new Refusal("epoch", `a repair ended epoch ${ending.epoch}, and its validators did not sign the transition`);
   }
-  const closing = judgeNote(given.closing, before);
+  const closing = verifyNote(given.closing, before);
   if (!isIncluded(closing.size - 1, closing.size, leafHash(given.ending), given.path, closing.root)) {
     throw new Refusal(
       "altered",
@@ -45,7 +48,7 @@ export function follow(given: HandOver, before: Validators): { closing: Head; ep
   }
   const epoch = ending.epoch + 1;
   const validators = validatorsOf(before, readMembers(given.members, epoch, ending.members));
-  const opening = judgeNote(given.opening, validators);
+  const opening = verifyNote(given.opening, validators);
   if (opening.size !== closing.size || !equal(opening.root, closing.root)) {
     throw new Refusal(
       "epoch",
@@ -60,6 +63,6 @@ export function followHandOver(
   handOver: Uint8Array,
   policy: string,
 ): { policy: string; epoch: number; size: number; root: Uint8Array } {
-  const { closing, epoch, validators } = follow(readHandOver(handOver), readValidators(policy));
+  const { closing, epoch, validators } = follow(readTransition(handOver), readValidators(policy));
   return { policy: validators.policy, epoch, size: closing.size, root: closing.root };
 }

@@ -3,10 +3,10 @@
 import { seek } from "./block-search.ts";
 import { sha256 } from "./bytes.ts";
 import { Cache } from "./cache.ts";
-import { HANDOVER_BYTES_MAX, type HandOver, readHandOver } from "./epoch-transition.ts";
+import { type EpochTransition, HANDOVER_BYTES_MAX, readTransition } from "./epoch-transition.ts";
 import { BLOCK_ENTRIES_MAX, readHeader } from "./header.ts";
 import { kindOf, type LeafOf, readLeafOf } from "./leaves.ts";
-import { type Admitted, MEMBERS_MAX, readMembers, validatorsOf } from "./members.ts";
+import { type EpochMember, MEMBERS_MAX, readMembers, validatorsOf } from "./members.ts";
 import { about, asRefusal, exact, Refusal } from "./refusal.ts";
 import { readCheckpoint, readNote } from "./signed-note.ts";
 import type { Tree } from "./tree.ts";
@@ -21,14 +21,14 @@ export interface Epoch {
   /** The index of its first membership leaf, and all these leaves. */
   first: number;
   leaves: Uint8Array[];
-  members: Admitted[];
+  members: EpochMember[];
   validators: Validators;
 }
 
 export class Epochs {
   readonly #tree: Tree;
   readonly #epochs = new Cache<number, Epoch>(KEPT_MAX);
-  readonly #handOvers = new Cache<number, (HandOver & { file: string }) | null>(KEPT_MAX);
+  readonly #transitions = new Cache<number, (EpochTransition & { file: string }) | null>(KEPT_MAX);
 
   constructor(tree: Tree) {
     this.#tree = tree;
@@ -43,7 +43,7 @@ export class Epochs {
     return { ...readLeafOf("genesis", leaf), hash: sha256(leaf) };
   }
 
-  /** Return the number of the newest epoch: that of the last height, or the next one where that height is a change. */
+  /** Return the newest epoch's number: that of the last height, or the next if that height is a reconfiguration. */
   async newest(): Promise<number> {
     const { size } = this.#tree;
     const last = await this.#tree.leaf(size - 1);
@@ -54,10 +54,10 @@ export class Epochs {
   }
 
   get(number: number): Promise<Epoch> {
-    return this.#epochs.get(number, () => (number === 1 ? this.#founded() : this.#find(number)));
+    return this.#epochs.get(number, () => (number === 1 ? this.#initial() : this.#find(number)));
   }
 
-  /** Return an epoch, which has to be the one that a leaf's height ended in. */
+  /** Return an epoch by its number, which must be that of a leaf's height. */
   async around(index: number, number: number): Promise<Epoch> {
     const newest = await this.newest();
     if (number >= 1 && number <= newest) {
@@ -75,18 +75,18 @@ export class Epochs {
     return next?.begins === size ? [next, epoch] : [epoch];
   }
 
-  /** Return what the copy has as the transition proof that ends an epoch, at a mirror's path or a node's (P10). */
-  handOver(ends: number): Promise<(HandOver & { file: string }) | null> {
-    return this.#handOvers.get(ends, async () => {
+  /** Fetch the transition proof that ends an epoch, from a mirror's path or a node's (P10). */
+  handOver(ends: number): Promise<(EpochTransition & { file: string }) | null> {
+    return this.#transitions.get(ends, async () => {
       for (const file of [`handover/${ends}`, `v1/handovers/${ends}`]) {
         const data = await this.#tree.source.read(file, HANDOVER_BYTES_MAX);
-        if (data !== null) return { ...about(file, () => readHandOver(data)), file };
+        if (data !== null) return { ...about(file, () => readTransition(data)), file };
       }
       return null;
     });
   }
 
-  async #founded(): Promise<Epoch> {
+  async #initial(): Promise<Epoch> {
     const genesis = await this.genesis();
     const leaves = await this.#memberLeaves(1, 1);
     const members = readMembers(leaves, 1, genesis.members);
@@ -95,10 +95,10 @@ export class Epochs {
 
   /** A transition proof is only a hint about where to look. Without a correct one, binary search finds the position. */
   async #find(number: number): Promise<Epoch> {
-    const told = await this.handOver(number - 1)
+    const hint = await this.handOver(number - 1)
       .then((given) => given && readCheckpoint(readNote(given.opening).text).size)
       .catch((error) => asRefusal(error) && null);
-    const hinted = told !== null && told > 1 && told <= this.#tree.size && (await this.#begunAt(told, number));
+    const hinted = hint !== null && hint > 1 && hint <= this.#tree.size && (await this.#begunAt(hint, number));
     if (hinted) return hinted;
     let [before, begins] = [0, this.#tree.size];
     while (begins - before > 1) {
@@ -110,7 +110,7 @@ export class Epochs {
     return found;
   }
 
-  /** Return the epoch if the change that begins it is the last height below this size. */
+  /** Return the epoch if the reconfiguration that begins it is the last height below this size. */
   async #begunAt(begins: number, number: number): Promise<Epoch | null> {
     const last = await this.#tree.leaf(begins - 1);
     const ending = kindOf(last) === "ending" ? readLeafOf("ending", last) : null;
@@ -122,7 +122,7 @@ export class Epochs {
     return { number, begins, first, leaves, members, validators: validatorsOf(await this.genesis(), members) };
   }
 
-  /** Return the membership leaves that follow one another from an index on, in one direction. */
+  /** Return the consecutive membership leaves from an index on, in one direction. */
   async #memberLeaves(from: number, step: 1 | -1): Promise<Uint8Array[]> {
     const leaves: Uint8Array[] = [];
     for (let at = from; at < this.#tree.size && leaves.length <= MEMBERS_MAX; at += step) {

@@ -22,9 +22,9 @@ export class Fields {
     this.#what = what;
   }
 
-  /** Read the array that the bytes are, behind the text that it has to begin with. */
-  static of(data: Uint8Array, what: string, most: number, domain?: string): Fields {
-    if (data.length > most) throw new Refusal("unreadable", `${what} has more than ${most} bytes`);
+  /** Decode an array whose first field must be the given label. */
+  static of(data: Uint8Array, what: string, limit: number, domain?: string): Fields {
+    if (data.length > limit) throw new Refusal("unreadable", `${what} has more than ${limit} bytes`);
     const fields = new Fields(decodeItem(data, { items: 1024 + Math.floor(data.length / 8) }), what);
     if (domain !== undefined && fields.item("first field") !== domain) fields.#refuse("first field", domain);
     return fields;
@@ -46,15 +46,15 @@ export class Fields {
     return holds ? BigInt(item) : this.#refuse(name, "an unsigned integer");
   }
 
-  /** From 2^53 on this is only the nearest number: pass it through `exact` before counting on it. */
+  /** Inexact from 2^53 on: pass the result through `exact` before relying on it. */
   uint(name: string): number {
     return Number(this.big(name));
   }
 
-  bytes(name: string, most: number, least = 0): Uint8Array {
+  bytes(name: string, limit: number, least = 0): Uint8Array {
     const item = this.item(name);
-    const holds = item instanceof Uint8Array && least <= item.length && item.length <= most;
-    return holds ? item : this.#refuse(name, `${least === most ? "" : "at most "}${most} bytes`);
+    const holds = item instanceof Uint8Array && least <= item.length && item.length <= limit;
+    return holds ? item : this.#refuse(name, `${least === limit ? "" : "at most "}${limit} bytes`);
   }
 
   hash(name: string): Uint8Array {
@@ -66,9 +66,9 @@ export class Fields {
     return bytes.length % HASH_BYTES ? this.#refuse("path", "whole hashes") : splitHashes(bytes);
   }
 
-  text(name: string, most: number, form?: RegExp): string {
+  text(name: string, limit: number, form?: RegExp): string {
     const item = this.item(name);
-    const holds = typeof item === "string" && utf8(item).length <= most && (form?.test(item) ?? true);
+    const holds = typeof item === "string" && utf8(item).length <= limit && (form?.test(item) ?? true);
     return holds ? item : this.#refuse(name, "a valid text");
   }
 
@@ -77,35 +77,35 @@ export class Fields {
     return typeof item === "string" && isName(item) ? item : this.#refuse(name, "a name");
   }
 
-  /** Return what `read` makes of the array in the next field, which it has to read to its end. */
+  /** Parse the array in the next field with `read`, which must consume all of it. */
   array<T>(name: string, read: (fields: Fields) => T): T {
     return new Fields(this.item(name), name).all(read);
   }
 
-  /** Return the members of the array in the next field: `read` takes one each time. */
-  list<T>(name: string, most: number, read: (fields: Fields) => T): T[] {
+  /** Parse each element of the array in the next field with `read`. */
+  list<T>(name: string, limit: number, read: (fields: Fields) => T): T[] {
     return this.array(name, (list) =>
-      list.left > most
-        ? this.#refuse(name, `at most ${most} items`)
+      list.left > limit
+        ? this.#refuse(name, `at most ${limit} items`)
         : Array.from({ length: list.left }, () => read(list)),
     );
   }
 
-  /** Return null for a null, else what `read` takes. */
+  /** Parse the next field with `read`, unless it is null. */
   optional<T>(read: () => T): T | null {
     if (this.#items[this.#at] !== null) return read();
     this.#at += 1;
     return null;
   }
 
-  /** Return what `read` makes of the fields that are left. It may leave none. */
+  /** Parse the remaining fields with `read`, which must consume all of them. */
   all<T>(read: (fields: Fields) => T): T {
     const found = read(this);
     if (this.left) throw new Refusal("unreadable", `${this.#what} has ${this.left} fields too many`);
     return found;
   }
 
-  #refuse(name: string, wanted: string): never {
-    throw new Refusal("unreadable", `the ${name} of ${this.#what} is not ${wanted}`);
+  #refuse(name: string, expected: string): never {
+    throw new Refusal("unreadable", `the ${name} of ${this.#what} is not ${expected}`);
   }
 }

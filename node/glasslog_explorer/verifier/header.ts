@@ -8,11 +8,11 @@ import { encode, type Key } from "./cbor.ts";
 import { Fields } from "./fields.ts";
 import { HEADER_BYTES_MAX, type Leaf, type LeafOf, readLeaf, readLeafOf, readSigned } from "./leaves.ts";
 import { exact, Refusal } from "./refusal.ts";
-import { holdsEd25519 } from "./signatures.ts";
+import { verifyEd25519 } from "./signatures.ts";
 
 export const BLOCK_ENTRIES_MAX = 4096;
 const MEDIA_TYPE = "application/vnd.glasslog.block+cbor";
-/** The one protected header of version 1 of the rules, and that of version 2. */
+/** The only valid protected header under each of the rules versions 1 and 2. */
 const PROTECTED = [-8, -19].map((algorithm) => encode(new Map<Key, Key>().set(1, algorithm).set(16, MEDIA_TYPE)));
 
 export interface Header {
@@ -21,7 +21,7 @@ export interface Header {
   /** The number of the block among its author's, from 1, and SHA-256 of the header before it. */
   block: number;
   previous: Uint8Array;
-  /** The number of its first entry, and how many it has: they stand right before the header. */
+  /** The sequence number of the block's first entry, and its entry count. The entries directly precede the header. */
   first: number;
   count: number;
   root: Uint8Array;
@@ -35,7 +35,7 @@ export interface Header {
   signature: Uint8Array;
 }
 
-/** Return what a header leaf says. Its signature is not checked here. */
+/** Parse a header leaf without verifying its signature. */
 export function readHeader(leaf: Uint8Array): Header {
   const { protected: kept, payload, signature } = readSigned(readLeafOf("header", leaf).sign1);
   const version = PROTECTED.findIndex((known) => equal(known, kept)) + 1;
@@ -66,12 +66,12 @@ export function verifyHeader(header: Header, genesis: Uint8Array, admitted: Leaf
   if (header.epoch !== exact(epoch) || (header.version === 1) !== (epoch === 1)) {
     throw new Refusal("signature", `${what} is not signed for epoch ${epoch}`);
   }
-  if (member.name !== header.author || !keys.author || !holdsEd25519(keys.author, header.signed, header.signature)) {
+  if (member.name !== header.author || !keys.author || !verifyEd25519(keys.author, header.signed, header.signature)) {
     throw new Refusal("signature", `${what} is not signed by its author's key`);
   }
 }
 
-/** Return the entry that stands at a position in a header's block: it has to bear that author and number. */
+/** Parse the entry at a position in a header's block, checking its author and sequence number. */
 export function readEntry(
   leaf: Uint8Array,
   header: Header,

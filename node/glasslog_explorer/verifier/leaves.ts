@@ -18,7 +18,7 @@ export type Keys = Record<
   Uint8Array | null
 >;
 
-/** A third party's COSE_Sign1. `headers` is what `protected` says; `payload` is null if it is detached. */
+/** A third party's COSE_Sign1. `headers` is `protected`, decoded; `payload` is null if it is detached. */
 export interface SignedStatement {
   protected: Uint8Array;
   headers: Map<Key, Item>;
@@ -26,7 +26,7 @@ export interface SignedStatement {
   signature: Uint8Array;
 }
 
-/** Times are milliseconds since 1970. `readHeader` reads a header, and so tells who entered a signed statement. */
+/** Times are milliseconds since 1970. `readHeader` parses a header, which names a signed statement's submitter. */
 export type Leaf =
   | { kind: "statement"; author: string; number: number; statement: Statement }
   | { kind: "sealed"; author: string; number: number; commitment: Uint8Array }
@@ -40,7 +40,7 @@ export type Leaf =
 export type Kind = Leaf["kind"];
 export type LeafOf<K extends Kind> = Extract<Leaf, { kind: K }>;
 
-/** Return a leaf's kind by its first two bytes, null if it has none. This is quick: the rest is not looked at. */
+/** Return a leaf's kind from its first two bytes, without parsing the rest; null if it is unknown. */
 export function kindOf(leaf: Uint8Array): Kind | null {
   if (leaf[0] === 0xc0 + COSE_SIGN1) return "signed";
   return ((leaf[0] ?? 0) >> 5 === 4 && KINDS[leaf[1] ?? -1]) || null;
@@ -51,7 +51,7 @@ export function isEntry(kind: Kind | null): kind is "statement" | "sealed" | "si
   return kind === "statement" || kind === "sealed" || kind === "signed";
 }
 
-/** Return the leaf that these bytes are, by a version of the rules. */
+/** Parse a leaf under a version of the rules. */
 export function readLeaf(leaf: Uint8Array, version = 2): Leaf {
   const kind = kindOf(leaf);
   if (kind === null || leaf.length > LEAF_BYTES_MAX) throw new Refusal("unreadable", "not a leaf of any known kind");
@@ -76,7 +76,7 @@ export function readLeaf(leaf: Uint8Array, version = 2): Leaf {
   });
 }
 
-/** As `readLeaf`, where only one kind may stand. */
+/** Like `readLeaf`, where only one kind is allowed. */
 export function readLeafOf<K extends Kind>(kind: K, leaf: Uint8Array): LeafOf<K> {
   if (kindOf(leaf) !== kind) throw new Refusal("unreadable", `expected a leaf of kind ${kind}, but found another kind`);
   return readLeaf(leaf) as LeafOf<K>;
@@ -126,7 +126,7 @@ function readMember(fields: Fields): { member: Member; keys: Keys } {
   const quota = Math.max(fields.uint("quota-entries"), fields.uint("quota-bytes"));
   const fits =
     network !== null &&
-    [vote, log, cosign, postQuantum].every((one) => (one !== null) === (role === "validator")) &&
+    [vote, log, cosign, postQuantum].every((key) => (key !== null) === (role === "validator")) &&
     (role === "validator" || (author !== null) === (role === "author"));
   if (role === undefined || !fits || quota >= 2 ** 32) {
     throw new Refusal("unreadable", `the role, keys and quotas of ${name} are inconsistent`);

@@ -1,10 +1,10 @@
 /** The light client for one copy of a log. It returns only data proven under a root that a quorum signed (U3 to U6). */
 
-import { findHeader, findHeight, type Height, NEIGHBOURS, type Placed } from "./block-search.ts";
+import { findHeader, findHeight, type Height, type LocatedLeaf, NEIGHBOURS } from "./block-search.ts";
 import { writeBundle } from "./bundle.ts";
 import { equal } from "./bytes.ts";
 import { Cache } from "./cache.ts";
-import { Dating } from "./dates.ts";
+import { DateProofReader } from "./dates.ts";
 import { type Epoch, Epochs } from "./epochs.ts";
 import { type Header, readEntry, verifyHeader } from "./header.ts";
 import { isEntry, kindOf, readLeafOf } from "./leaves.ts";
@@ -18,13 +18,13 @@ import {
   checkNotOlder,
   checkSeen,
   fork,
-  judgeEarlier,
-  judgeOwn,
-  type Served,
   trust,
+  type UnverifiedCopy,
+  verifyEarlier,
+  verifyOwnEpoch,
 } from "./trust.ts";
 import type { Cosigner, Entry, EntryDate, Member, Signposts, Source, Trust } from "./types.ts";
-import { type Head, judgeNote, readValidators, type Validators } from "./validators.ts";
+import { type Head, readValidators, type Validators, verifyNote } from "./validators.ts";
 
 const BLOCKS_KEPT_MAX = 1024;
 
@@ -37,7 +37,7 @@ export interface Comparison {
   cosigners: Cosigner[];
 }
 
-/** The names under a witnessed checkpoint of this history (N4). */
+/** The witnesses' names on a witnessed checkpoint of this log (N4). */
 export interface Witnessed {
   size: number;
   names: string[];
@@ -45,11 +45,11 @@ export interface Witnessed {
   isVerified: false;
 }
 
-/** A block whose header its author signed, over the leaves that stand before it. */
+/** A block of entries, with the header that its author signed over them. */
 interface Block {
-  header: Placed & Header;
+  header: LocatedLeaf & Header;
   epoch: Epoch;
-  author: Placed & { member: Member };
+  author: LocatedLeaf & { member: Member };
 }
 
 export class Log {
@@ -62,7 +62,7 @@ export class Log {
   readonly root: Uint8Array;
   readonly note: Uint8Array;
   readonly cosigners: Cosigner[];
-  /** The epoch whose validators signed, and their policy. It is a later one than was given if the network changed. */
+  /** The signing validators' epoch and trust policy. After a reconfiguration this is newer than the given policy. */
   readonly epoch: number;
   readonly policy: string;
   readonly quorum: number;
@@ -70,17 +70,17 @@ export class Log {
   /** Hints only: a wrong one costs time. */
   signposts: Signposts = NEIGHBOURS;
 
-  readonly #served: Served;
+  readonly #served: UnverifiedCopy;
   readonly #head: Head;
   readonly #epoch: Epoch;
-  readonly #dating: Dating;
+  readonly #dates: DateProofReader;
   readonly #blocks = new Cache<number, Block>(BLOCKS_KEPT_MAX);
 
-  private constructor(served: Served, head: Head, epoch: Epoch, genesis: Uint8Array) {
+  private constructor(served: UnverifiedCopy, head: Head, epoch: Epoch, genesis: Uint8Array) {
     this.#served = served;
     this.#head = head;
     this.#epoch = epoch;
-    this.#dating = new Dating(served.tree);
+    this.#dates = new DateProofReader(served.tree);
     this.source = served.tree.source;
     this.origin = head.origin;
     this.network = epoch.validators.network;
@@ -101,26 +101,31 @@ export class Log {
     return Log.#open(serve(source, await readPublished(source)), given, genesis, seen);
   }
 
-  static async #open(served: Served, given: Validators, named?: Uint8Array, seen?: Uint8Array | Log): Promise<Log> {
+  static async #open(
+    served: UnverifiedCopy,
+    given: Validators,
+    named?: Uint8Array,
+    seen?: Uint8Array | Log,
+  ): Promise<Log> {
     const signed = await trust(served, given, named).catch((error) => {
-      // A copy that went back to before a change is signed by validators of the past.
+      // A copy that was rolled back to before a reconfiguration is signed by past validators.
       const isPast = seen !== undefined && asRefusal(error).reason === "epoch";
       if (isPast) checkNotOlder(served, given.origin, seen instanceof Log ? seen.note : seen);
       throw error;
     });
-    const goOn = (note: Uint8Array) => checkSeen(served, signed.head, note, [signed.validators, given]);
+    const loadMore = (note: Uint8Array) => checkSeen(served, signed.head, note, [signed.validators, given]);
     if (seen instanceof Log) {
-      await goOn(seen.note);
+      await loadMore(seen.note);
       served.tree.adopt(seen.#served.tree);
       served.epochs.adopt(seen.#served.epochs);
     }
     const genesis = await checkGenesis(served, given, named);
-    const { head, epoch } = await judgeOwn(served, signed);
-    if (seen instanceof Uint8Array) await goOn(seen);
+    const { head, epoch } = await verifyOwnEpoch(served, signed);
+    if (seen instanceof Uint8Array) await loadMore(seen);
     return new Log(served, head, epoch, genesis);
   }
 
-  /** Return the log at the copy's newest checkpoint, which has to go on from this one. What was read is kept. */
+  /** Return the log at the copy's newest checkpoint, which must extend this one. Cached data is kept. */
   async refresh(): Promise<Log> {
     const published = await readPublished(this.source);
     const isSame = published.size === this.size && equal(published.root, this.root);
@@ -140,12 +145,12 @@ export class Log {
       await checkSeen(served, head, this.note, [this.#epoch.validators, validators]);
       return { relation: "ahead", size: head.size, cosigners: head.cosigners };
     }
-    const head = await judgeEarlier(this.#served, published.note, [this.#epoch.validators]);
+    const head = await verifyEarlier(this.#served, published.note, [this.#epoch.validators]);
     if (!(await this.#served.tree.beginsWith(head))) throw fork(this.#head, head);
     return { relation: head.size === this.size ? "same" : "behind", size: head.size, cosigners: head.cosigners };
   }
 
-  /** Return who is named under the copy's witnessed checkpoint; null if it has none that this log begins with. */
+  /** Return the names on the copy's witnessed checkpoint; null if it has none that this log extends. */
   async witnesses(): Promise<Witnessed | null> {
     const file = "witnessed/checkpoint";
     const note = await this.source.read(file, NOTE_BYTES_MAX);
@@ -154,7 +159,7 @@ export class Log {
     const witnessed = about(file, () => readCheckpoint(text));
     if (witnessed.origin !== this.origin || witnessed.size > this.size) return null;
     if (!(await this.#served.tree.beginsWith(witnessed))) {
-      const head = attempt(() => judgeNote(note, this.#epoch.validators, true));
+      const head = attempt(() => verifyNote(note, this.#epoch.validators, true));
       if (head instanceof Refusal) return null;
       throw fork(this.#head, head);
     }
@@ -177,7 +182,7 @@ export class Log {
     return this.#served.tree.leaf(index);
   }
 
-  /** Return an entry once its author's signature holds (L6); null if the leaf is no author's entry. */
+  /** Return an entry after verifying its author's signature (L6); null for any other kind of leaf. */
   async entry(index: number): Promise<Entry | null> {
     const leaf = await this.leaf(index);
     if (!isEntry(kindOf(leaf))) return null;
@@ -209,10 +214,10 @@ export class Log {
     ]);
     const newest = await epochs.get(await epochs.newest());
     const least = Math.max(ending.index, newest.begins) + 1;
-    const { size, note } = (rules.length ? null : await this.#dating.keptNote(least, this.#epoch.validators)) ?? this;
-    const prove = async (one: Placed) => ({ ...one, path: await tree.path(one.index, size) });
+    const { size, note } = (rules.length ? null : await this.#dates.keptNote(least, this.#epoch.validators)) ?? this;
+    const prove = async (tensor: LocatedLeaf) => ({ ...tensor, path: await tree.path(tensor.index, size) });
     const start = header.index - header.count;
-    const [genesis, member, own, signed, end, endBefore, said, hashes] = await Promise.all([
+    const [genesis, member, own, signed, end, endBefore, declarations, hashes] = await Promise.all([
       tree.leaf(0).then((leaf) => prove({ index: 0, leaf })),
       prove(author),
       prove(entry),
@@ -228,7 +233,7 @@ export class Log {
       author: member,
       entry: { ...own, position: index - start, inBlock: inclusionPath(index - start, hashes) },
       header: signed,
-      date: { ending: end, before: endBefore, rules: said },
+      date: { ending: end, before: endBefore, rules: declarations },
       note,
     });
   }
@@ -253,14 +258,14 @@ export class Log {
     });
   }
 
-  async #height(index: number): Promise<Height & { rules: Placed[] }> {
+  async #height(index: number): Promise<Height & { rules: LocatedLeaf[] }> {
     const { tree, epochs } = this.#served;
     const [height] = await Promise.all([
       tree.leaf(index).then(() => findHeight(tree, index, this.signposts)),
-      this.#dating.list(),
+      this.#dates.list(),
     ]);
     const { validators } = await epochs.around(height.ending.index, height.ending.epoch);
-    return { ...height, rules: await this.#dating.rules(height.before ? height.before.index + 1 : 0, validators) };
+    return { ...height, rules: await this.#dates.rules(height.before ? height.before.index + 1 : 0, validators) };
   }
 }
 
@@ -270,7 +275,7 @@ async function readPublished(source: Source): Promise<Checkpoint & { note: Uint8
   return { ...about(CHECKPOINT, () => readCheckpoint(readNote(note).text)), note };
 }
 
-function serve(source: Source, published: Checkpoint & { note: Uint8Array }): Served {
+function serve(source: Source, published: Checkpoint & { note: Uint8Array }): UnverifiedCopy {
   const tree = new Tree(source, published);
   return { note: published.note, tree, epochs: new Epochs(tree) };
 }

@@ -10,19 +10,21 @@ export const MEMBERS_MAX = 4096;
 export const VALIDATORS_MAX = 64;
 const VALIDATORS_MIN = 4;
 
-export type Admitted = LeafOf<"membership">;
+export type EpochMember = LeafOf<"membership">;
 
 /** Return the members of an epoch, whose leaves have to be those that `hash`, a membership-hash, commits to. */
-export function readMembers(leaves: readonly Uint8Array[], epoch: number, hash: Uint8Array): Admitted[] {
+export function readMembers(leaves: readonly Uint8Array[], epoch: number, hash: Uint8Array): EpochMember[] {
   if (!equal(root(leaves.map(leafHash)), hash)) {
     throw new Refusal("altered", `the members of epoch ${epoch} are not those that the log commits to`);
   }
   const members = leaves.map((leaf) => readLeafOf("membership", leaf));
   const places = members.flatMap(({ member }) => (member.role === "validator" ? member.jurisdiction : []));
-  const keys = members.flatMap((one) => Object.values(one.keys).flatMap((key) => (key ? toHex(key) : [])));
+  const keys = members.flatMap((member) => Object.values(member.keys).flatMap((key) => (key ? toHex(key) : [])));
   const holds =
     members.length <= MEMBERS_MAX &&
-    members.every((one, at) => one.epoch === exact(epoch) && one.member.name > (members[at - 1]?.member.name ?? "")) &&
+    members.every(
+      (member, at) => member.epoch === exact(epoch) && member.member.name > (members[at - 1]?.member.name ?? ""),
+    ) &&
     new Set(keys).size === keys.length &&
     VALIDATORS_MIN <= places.length &&
     places.length <= VALIDATORS_MAX &&
@@ -31,7 +33,7 @@ export function readMembers(leaves: readonly Uint8Array[], epoch: number, hash: 
   return members;
 }
 
-export function validatorsOf(log: { origin: string; network: string }, members: readonly Admitted[]): Validators {
+export function validatorsOf(log: { origin: string; network: string }, members: readonly EpochMember[]): Validators {
   const voting = members.filter(({ member }) => member.role === "validator");
   const raw = voting.map(({ member, keys }) => [member, keys.log, keys.cosign, keys.postQuantum] as const);
   return makeValidators(log.origin, log.network, raw);

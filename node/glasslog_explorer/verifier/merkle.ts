@@ -6,7 +6,7 @@ export const HASH_BYTES = 32;
 export const PATH_HASHES_MAX = 63;
 const [LEAF, NODE] = [Uint8Array.of(0), Uint8Array.of(1)];
 
-/** The leaves from `start` up to, and without, `end`. */
+/** The leaves from `start` (inclusive) to `end` (exclusive). */
 export type Span = readonly [start: number, end: number];
 
 export function leafHash(leaf: Uint8Array): Uint8Array {
@@ -30,7 +30,7 @@ export function root(hashes: readonly Uint8Array[], [start, end]: Span = [0, has
   return nodeHash(root(hashes, [start, middle]), root(hashes, [middle, end]));
 }
 
-/** Return how many of two or more leaves lie left of their root: the largest power of two below their number. */
+/** Return the size of the left subtree: the largest power of two below the number of leaves (two or more). */
 export function leftSize(size: number): number {
   let left = 1;
   while (left * 2 < size) left *= 2;
@@ -48,7 +48,7 @@ export function pathSpans(index: number, size: number): Span[] {
   return spans;
 }
 
-/** Return the path of one among these leaves' hashes. */
+/** Return the inclusion path of one leaf among these leaf hashes. */
 export function inclusionPath(index: number, hashes: readonly Uint8Array[]): Uint8Array[] {
   return pathSpans(index, hashes.length).map((span) => root(hashes, span));
 }

@@ -2,7 +2,7 @@
  * Verify a proof bundle offline: its parts against each other, its checkpoint against a trust policy (L11, L13; U6).
  */
 
-import { type Bundle, type DateProof, type Proved, readBundle } from "./bundle.ts";
+import { type Bundle, type DateProof, type ProvedLeaf, readBundle } from "./bundle.ts";
 import { equal, sha256 } from "./bytes.ts";
 import { readVote } from "./clock-rule.ts";
 import { readEntry, readHeader, verifyHeader } from "./header.ts";
@@ -12,14 +12,14 @@ import { isIncluded, leafHash } from "./merkle.ts";
 import { type Opened, open, readOpenings } from "./openings.ts";
 import { attempt, exact, Refusal } from "./refusal.ts";
 import type { Cosigner, Entry, EntryDate, Member, Trust } from "./types.ts";
-import { countLines, type Head, judgeNote, readValidators, type Validators } from "./validators.ts";
+import { countLines, type Head, readValidators, type Validators, verifyNote } from "./validators.ts";
 
-/** What a bundle shows. It does not show that the statement is true, or that nothing later withdraws it (U9). */
+/** A verified bundle. It does not prove that the attestation is true, or that it was not withdrawn later (U9). */
 export interface Verified extends Entry {
   origin: string;
   network: string;
   genesis: Uint8Array;
-  /** The bundle's own checkpoint. `Log.open` takes `note` as one that was seen, and so shows that it is of a history. */
+  /** The bundle's checkpoint. Pass `note` to `Log.open` as `seen` to verify that a log extends it. */
   size: number;
   root: Uint8Array;
   note: Uint8Array;
@@ -29,7 +29,7 @@ export interface Verified extends Entry {
   /** The entry's number among its author's, and that of its block. */
   number: number;
   block: number;
-  /** Milliseconds since 1970: the author's own word, and a time that is no earlier than an honest validator's. */
+  /** Milliseconds since 1970: the author's self-reported time, and a time no earlier than an honest validator's. */
   authorTime: number;
   noLaterThan: number;
   /** Null in a bundle of version 1. */
@@ -44,12 +44,15 @@ export function verifyBundle(data: Uint8Array, trust: Trust, openings?: Uint8Arr
   const bundle = readBundle(data);
   const genesis = sha256(bundle.genesis.leaf);
   const isForeign = trust.genesis !== undefined && !equal(trust.genesis, genesis);
-  const head = judgeCheckpoint(bundle.note, validators, isForeign);
-  const { origin, network } = readLeafOf("genesis", place(head, { ...bundle.genesis, index: 0 }, "the genesis"));
+  const head = verifyCheckpoint(bundle.note, validators, isForeign);
+  const { origin, network } = readLeafOf(
+    "genesis",
+    verifyInclusion(head, { ...bundle.genesis, index: 0 }, "the genesis"),
+  );
   if (isForeign || origin !== head.origin) refuseNetwork();
-  const admitted = readLeafOf("membership", place(head, bundle.author, "the author's membership"));
+  const admitted = readLeafOf("membership", verifyInclusion(head, bundle.author, "the author's membership"));
   const { index, position, leaf, inBlock } = bundle.entry;
-  place(head, bundle.entry, "the entry");
+  verifyInclusion(head, bundle.entry, "the entry");
   const header = readHeader(bundle.header.leaf);
   verifyHeader(header, genesis, admitted);
   if (position > index || !isIncluded(position, header.count, leafHash(leaf), inBlock, header.root)) {
@@ -57,7 +60,7 @@ export function verifyBundle(data: Uint8Array, trust: Trust, openings?: Uint8Arr
   }
   if (bundle.author.index > index) throw new Refusal("signature", "the author was admitted only after the entry");
   const block = [index - position, index - position + header.count] as const;
-  place(head, { ...bundle.header, index: block[1] }, "the block header");
+  verifyInclusion(head, { ...bundle.header, index: block[1] }, "the block header");
   const entry = readEntry(leaf, header, position);
   const shown = [bundle.opening && [bundle.opening], openings && readOpenings(openings)].flatMap((some) => {
     if (some && entry.kind !== "sealed")
@@ -66,7 +69,7 @@ export function verifyBundle(data: Uint8Array, trust: Trust, openings?: Uint8Arr
   });
   const { size, root, note, cosigners } = head;
   const { quorum, signers } = validators;
-  const times = cosigners.map(({ time }) => time).sort((one, other) => one - other);
+  const times = cosigners.map(({ time }) => time).sort((time, other) => time - other);
   return {
     ...{ origin, network, genesis, size, root, note, cosigners, quorum, index, leaf },
     validators: signers.map(({ member }) => member),
@@ -83,8 +86,8 @@ export function verifyBundle(data: Uint8Array, trust: Trust, openings?: Uint8Arr
 }
 
 /** If the checkpoint is signed by keys that the trust policy does not know, add the likely cause to the error. */
-function judgeCheckpoint(note: Uint8Array, validators: Validators, isForeign: boolean): Head {
-  const head = attempt(() => judgeNote(note, validators));
+function verifyCheckpoint(note: Uint8Array, validators: Validators, isForeign: boolean): Head {
+  const head = attempt(() => verifyNote(note, validators));
   if (!(head instanceof Refusal)) return head;
   const mayBeOthers = head.reason === "quorum" || head.reason === "unreadable";
   if (!mayBeOthers || countLines(note, validators).unknown < 2) throw head;
@@ -99,8 +102,8 @@ function refuseNetwork(): never {
   throw new Refusal("other-network", "the bundle is of another network");
 }
 
-/** Return a leaf once its path leads to the checkpoint's root. */
-function place(head: Head, { index, leaf, path }: Proved, what: string): Uint8Array {
+/** Return a leaf after verifying its inclusion path against the checkpoint's root. */
+function verifyInclusion(head: Head, { index, leaf, path }: ProvedLeaf, what: string): Uint8Array {
   if (isIncluded(index, head.size, leafHash(leaf), path, head.root)) return leaf;
   throw new Refusal("altered", `${what} does not lead to the checkpoint's root as leaf ${index}`);
 }
@@ -115,8 +118,10 @@ function verifyDate(
   const refuse = (fault: string): never => {
     throw new Refusal("altered", `the proof of the date is invalid: ${fault}`);
   };
-  const end = readLeafOf("ending", place(head, ending, "the end of the height"));
-  const earlier = before ? readLeafOf("ending", place(head, before, "the end of the height before")).height : 0;
+  const end = readLeafOf("ending", verifyInclusion(head, ending, "the end of the height"));
+  const earlier = before
+    ? readLeafOf("ending", verifyInclusion(head, before, "the end of the height before")).height
+    : 0;
   const begins = before ? before.index + 1 : 0;
   if (exact(end.height) !== earlier + 1 || first < begins || ending.index <= last) {
     refuse("its two ends are not those of the entry's height");
@@ -124,7 +129,7 @@ function verifyDate(
   const voting = members.length ? validatorsOf(signing, readMembers(members, end.epoch, end.members)) : signing;
   const silent = new Set(voting.signers.map(({ member }) => member.name));
   for (const [at, rule] of rules.entries()) {
-    const vote = readVote(place(head, rule, "an attestation of voting rules"));
+    const vote = readVote(verifyInclusion(head, rule, "an attestation of voting rules"));
     if (!vote?.follows || !silent.delete(vote.author))
       refuse(`leaf ${rule.index} is not a declaration by another validator`);
     if (rule.index >= (rules[at + 1]?.index ?? begins)) refuse(`leaf ${rule.index} is out of order, or too late`);

@@ -24,13 +24,15 @@ export interface FieldOpening {
 
 export type Opening = { salt: Uint8Array; statement: Uint8Array } | FieldOpening;
 
-/** What openings show of a sealed entry. */
+/** The revealed content of a sealed entry. */
 export interface Opened {
-  /** By their JSON pointers. None where the statement was sealed whole. Only what JSON cannot hold is an `Item`. */
+  /**
+   * The fields by JSON pointer; empty if the statement was sealed whole. An `Item` only where JSON has no such value.
+   */
   fields: Map<string, Value | Item>;
-  /** Nothing is hidden any more. Until then, a hidden field may have the name of an open one (X5). */
+  /** Every field is revealed. Until then, a hidden field may have the name of a revealed one (X5). */
   isComplete: boolean;
-  /** Null unless all is open and makes a statement. */
+  /** Null unless all fields are revealed and form a statement. */
   statement: Statement | null;
 }
 
@@ -48,7 +50,7 @@ export function readOpenings(data: Uint8Array): Opening[] {
   return Array.from({ length: file.left }, () => file.array("opening", readOpening));
 }
 
-/** Return what openings show, if they are of what this entry of this network commits to. */
+/** Verify openings against the commitment of this entry in this network, and return the revealed content. */
 export function open(openings: readonly Opening[], entry: LeafOf<"sealed">, genesis: Uint8Array): Opened {
   const { salt, content, opened } = combine(openings);
   const committed = sha256(encode(["glasslog/seal/v1", genesis, entry.author, exact(entry.number), salt, content]));
@@ -56,7 +58,7 @@ export function open(openings: readonly Opening[], entry: LeafOf<"sealed">, gene
   return opened;
 }
 
-/** Return what openings of one entry show together, and the salt and content root that its commitment has to cover. */
+/** Combine the openings of one entry, and return the salt and content root that its commitment must cover. */
 export function combine(openings: readonly Opening[]): { salt: Uint8Array; content: Uint8Array; opened: Opened } {
   const [first] = openings;
   if (first === undefined) throw new Refusal("unreadable", "there is no opening");
@@ -68,13 +70,18 @@ export function combine(openings: readonly Opening[]): { salt: Uint8Array; conte
   }
   const items = new Map<string, Item>();
   const places = new Set<number>();
-  for (const one of openings) {
-    if ("statement" in one || !equal(one.salt, salt) || one.count !== first.count || !equal(one.root, first.root)) {
+  for (const opening of openings) {
+    if (
+      "statement" in opening ||
+      !equal(opening.salt, salt) ||
+      opening.count !== first.count ||
+      !equal(opening.root, first.root)
+    ) {
       refuseMixed();
     }
-    const [name, item] = openField(one);
-    if (items.has(name) || places.has(one.place)) throw new Refusal("unreadable", "a field is opened twice");
-    places.add(one.place);
+    const [name, item] = openField(opening);
+    if (items.has(name) || places.has(opening.place)) throw new Refusal("unreadable", "a field is opened twice");
+    places.add(opening.place);
     if (!name.startsWith("padding:") || item !== null) items.set(name, item);
   }
   const isComplete = places.size === first.count;
@@ -115,12 +122,12 @@ function joinFields(fields: ReadonlyMap<string, Item>): Statement {
       return (Array.isArray(item) && item.length) || (item instanceof Map && item.size) ? refuse() : item;
     }
     const below = new Map<string, [string[], Item][]>();
-    for (const [[name = refuse(), ...rest], one] of pairs) {
-      below.get(name)?.push([rest, one]) ?? below.set(name, [[rest, one]]);
+    for (const [[name = refuse(), ...rest], item] of pairs) {
+      below.get(name)?.push([rest, item]) ?? below.set(name, [[rest, item]]);
     }
     const listed = Array.from({ length: below.size }, (_, place) => below.get(String(place)));
-    if (listed.every((one) => one !== undefined)) return listed.map(build);
-    return new Map<Key, Item>([...below].map(([name, one]) => [name, build(one)]));
+    if (listed.every((field) => field !== undefined)) return listed.map(build);
+    return new Map<Key, Item>([...below].map(([name, field]) => [name, build(field)]));
   };
   const pairs = [...fields].map(([pointer, item]): [string[], Item] => {
     const [before, ...names] = pointer.split("/");

@@ -7,14 +7,14 @@ import { Refusal } from "./refusal.ts";
 import {
   COSIGN,
   hasControl,
-  holdsLine,
-  type Line,
   LOG,
-  type Note,
   POST_QUANTUM,
   readCheckpoint,
   readKey,
+  type SignatureLine,
+  type SignedNote,
   type VerifierKey,
+  verifySignatureLine,
 } from "./signed-note.ts";
 
 const POLICY_BYTES_MAX = 1 << 20;
@@ -66,14 +66,14 @@ function refuse(fault: string): never {
   throw new Refusal("unreadable", `not a policy: ${fault}`);
 }
 
-/** Return the lines of a checkpoint that are by these keys. Each of them has to hold, and others are passed over. */
-export function verifyLines(note: Note, keys: readonly VerifierKey[]): Map<VerifierKey, Line> {
+/** Return a checkpoint's signatures by these keys. Each must verify; signatures by other keys are ignored. */
+export function verifyLines(note: SignedNote, keys: readonly VerifierKey[]): Map<VerifierKey, SignatureLine> {
   const known = new Map(keys.map((key) => [key.label, key]));
-  const verified = new Map<VerifierKey, Line>();
+  const verified = new Map<VerifierKey, SignatureLine>();
   for (const line of note.lines) {
     const key = known.get(line.label);
     if (key === undefined) continue;
-    if (!holdsLine(key, note.text, line.signature)) {
+    if (!verifySignatureLine(key, note.text, line.signature)) {
       throw new Refusal("signature", `the checkpoint's signature by the key ${key.label} is invalid`);
     }
     verified.set(key, line);
@@ -82,7 +82,7 @@ export function verifyLines(note: Note, keys: readonly VerifierKey[]): Map<Verif
 }
 
 /** Check a checkpoint as C2SP says: one of the policy's logs signed it, and its quorum cosigned. */
-export function satisfy(note: Note, policy: Policy): void {
+export function satisfy(note: SignedNote, policy: Policy): void {
   const { origin } = readCheckpoint(note.text);
   const verified = verifyLines(note, [...policy.logs, ...policy.witnesses.values()]);
   const signed = new Set(["none"]);

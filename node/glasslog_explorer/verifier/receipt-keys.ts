@@ -5,7 +5,7 @@ import { concat, equal, fromBase64, sha256, toHex } from "./bytes.ts";
 import { decodeItem, encode, type Item, type Key } from "./cbor.ts";
 import { isName } from "./fields.ts";
 import { Refusal } from "./refusal.ts";
-import { holdsEd25519 } from "./signatures.ts";
+import { verifyEd25519 } from "./signatures.ts";
 
 const KEYS_BYTES_MAX = 1 << 20;
 const [ES256, EDDSA] = [-7, -8];
@@ -36,8 +36,10 @@ export function readReceiptKeys(text: string): Map<string, ReceiptKey> {
 function readCoseKey(item: Item): [kid: string, key: Omit<ReceiptKey, "owner">] {
   if (!(item instanceof Map)) refuse("a key is not a map");
   const coordinate = (label: number) => {
-    const one = item.get(label);
-    return one instanceof Uint8Array && one.length === 32 ? one : refuse("a key is neither of P-256 nor of Ed25519");
+    const candidate = item.get(label);
+    return candidate instanceof Uint8Array && candidate.length === 32
+      ? candidate
+      : refuse("a key is neither of P-256 nor of Ed25519");
   };
   const [x, y] = [coordinate(X), item.has(Y) ? coordinate(Y) : null];
   const own = new Map<Key, Item>()
@@ -49,10 +51,10 @@ function readCoseKey(item: Item): [kid: string, key: Omit<ReceiptKey, "owner">] 
   if (item.has(KID)) own.set(KID, kid);
   if (item.has(ALG)) own.set(ALG, algorithm);
   if (!equal(encode(own), encode(item))) refuse("a key's curve, ID or algorithm does not match the key");
-  if (!y) return [toHex(kid), { algorithm, holds: (message, signature) => holdsEd25519(x, message, signature) }];
+  if (!y) return [toHex(kid), { algorithm, holds: (message, signature) => verifyEd25519(x, message, signature) }];
   const point = concat(Uint8Array.of(4), x, y);
   if (!p256.utils.isValidPublicKey(point, false)) refuse("a key is not on its curve");
-  // COSE takes both forms of an ECDSA signature.
+  // COSE accepts both high-S and low-S ECDSA signatures.
   const holds: ReceiptKey["holds"] = (message, signature) => p256.verify(signature, message, point, { lowS: false });
   return [toHex(kid), { algorithm, holds }];
 }

@@ -35,13 +35,13 @@ export interface ReceiptTrust {
   keys: string;
 }
 
-/** The checkpoint and the place on which the receipts of these validators agree. */
+/** The checkpoint and the log index on which these validators' receipts agree. */
 export interface Receipted extends Checkpoint {
   index: number;
   validators: string[];
 }
 
-/** Return what a receipt holds. Only its form is judged (R1). */
+/** Parse a receipt without verifying it (R1). */
 export function readReceipt(data: Uint8Array): Receipt {
   const item = data.length <= RECEIPT_BYTES_MAX ? decodeItem(data, { tag: COSE_SIGN1 }) : null;
   return new Fields(item instanceof Tagged ? item.item : null, "a receipt").all((fields) => {
@@ -54,7 +54,7 @@ export function readReceipt(data: Uint8Array): Receipt {
   });
 }
 
-/** Return the members of a map that has these labels and no others, in their order. */
+/** Return the values of a map that has exactly these labels, in their order. */
 function labelled(item: Item, ...labels: Key[]): Fields {
   if (!(item instanceof Map) || item.size !== labels.length || !labels.every((label) => item.has(label))) {
     refuse(`a header has other labels than ${labels.join(", ")}`);
@@ -93,7 +93,7 @@ function refuse(fault: string): never {
 }
 
 /**
- * Verify one validator's word (R3): that a leaf is in its log, or that its log goes on from an older checkpoint.
+ * Verify one validator's receipt (R3): that a leaf is in its log, or that its log extends an older checkpoint.
  * `index` is that of the leaf, and null for a checkpoint.
  */
 export function verifyReceipt(
@@ -124,24 +124,27 @@ function verify(receipt: Receipt, of: Uint8Array | Checkpoint, keys: ReadonlyMap
   return { ...checkpoint, validator: key.owner, index: isLeaf ? second : null };
 }
 
-/** Verify that a quorum's receipts put a leaf at one place of one checkpoint (R5). Others count for nothing. */
+/** Verify that a quorum's receipts agree on a leaf's index and checkpoint (R5). Other receipts are ignored. */
 export function verifyReceipts(receipts: readonly Uint8Array[], leaf: Uint8Array, trust: ReceiptTrust): Receipted {
   const [{ origin, signers, quorum }, keys] = [readValidators(trust.policy), readReceiptKeys(trust.keys)];
   const agreed = new Map<string, Receipted>();
   for (const data of receipts) {
-    const said = attempt(() => verify(readReceipt(data), leaf, keys));
-    if (said instanceof Refusal || said.origin !== origin || said.index === null) continue;
-    const { size, root, index, validator } = said;
+    const result = attempt(() => verify(readReceipt(data), leaf, keys));
+    if (result instanceof Refusal || result.origin !== origin || result.index === null) continue;
+    const { size, root, index, validator } = result;
     if (!signers.some(({ member }) => member.name === validator)) continue;
     const what = `${size} ${toHex(root)} ${index}`;
     const validators = [...new Set(agreed.get(what)?.validators).add(validator)].sort();
     agreed.set(what, { origin, size, root, index, validators });
   }
-  const [most] = [...agreed.values()].sort(
-    (one, other) => other.validators.length - one.validators.length || other.size - one.size,
+  const [limit] = [...agreed.values()].sort(
+    (receipt, other) => other.validators.length - receipt.validators.length || other.size - receipt.size,
   );
-  if (most !== undefined && most.validators.length >= quorum) return most;
-  throw new Refusal("quorum", `receipts of ${most?.validators.length ?? 0} validators agree, and ${quorum} are needed`);
+  if (limit !== undefined && limit.validators.length >= quorum) return limit;
+  throw new Refusal(
+    "quorum",
+    `receipts of ${limit?.validators.length ?? 0} validators agree, and ${quorum} are needed`,
+  );
 }
 
 /** Return a signed statement as the log has it, and the receipts that came in its unprotected header. */
@@ -150,7 +153,7 @@ export function readTransparent(data: Uint8Array): { leaf: Uint8Array; receipts:
   let at = data.length <= TRANSPARENT_BYTES_MAX && data[0] === 0xc0 + COSE_SIGN1 && data[1] === 0x84 ? 2 : -1;
   while (at > 0 && parts.length < 4) [parts[parts.length], at] = readItem(data, at, true);
   const [kept, unprotected, payload = null, signature] = parts;
-  const isBytes = (one: Item | undefined) => one instanceof Uint8Array;
+  const isBytes = (item: Item | undefined) => item instanceof Uint8Array;
   if (
     at !== data.length ||
     !(unprotected instanceof Map) ||

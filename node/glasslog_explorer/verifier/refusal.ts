@@ -1,10 +1,10 @@
 /** The verifier's error type: the data either cannot be checked, or contradicts its signatures. */
 
-/** What went wrong, as far as a reader needs to tell it apart. The page has a sentence and a next step for each. */
+/** The reason for a refusal. The page has a sentence and a next step for each. */
 const STATES = {
   /** The copy does not answer, or answers with an error. */
   unreachable: "unable",
-  /** It answers that it has no such file. */
+  /** The copy reports that it has no such file. */
   missing: "unable",
   /** The file is cut short, too long, or of another kind, so that it contradicts nothing. */
   unreadable: "unable",
@@ -20,17 +20,17 @@ const STATES = {
   limit: "unable",
   /** Bytes do not lead to the root or digest that was signed. */
   altered: "contradicts",
-  /** A signature by a known key does not hold. */
+  /** A signature by a known key is invalid. */
   signature: "contradicts",
-  /** Quorums signed two checkpoints that are not of one history. */
+  /** Quorums signed two inconsistent checkpoints. */
   fork: "contradicts",
-  /** A file of the search index is not what its list, or an institute, says. */
+  /** A search index file differs from its list, or from an institute's attestation. */
   index: "contradicts",
 } as const;
 
 export type Reason = keyof typeof STATES;
 
-/** Every refusal of this library. `message` is the fact, in English; `file` the path in the copy that it is about. */
+/** The library's only error. `message` gives the cause in English; `file` is the affected path in the copy. */
 export class Refusal extends Error {
   readonly reason: Reason;
   readonly file: string | undefined;
@@ -52,13 +52,13 @@ export class Refusal extends Error {
   }
 }
 
-/** Return a size or a counter that JavaScript holds exactly. No log comes near 2^53. */
+/** Convert a size or counter to a number, refusing any that is inexact. No log comes near 2^53. */
 export function exact(count: number): number {
   if (!Number.isSafeInteger(count)) throw new Refusal("limit", "a size or a counter of 2^53 or more");
   return count;
 }
 
-/** Return what `work` returns, or the refusal that it ends in. */
+/** Return the result of `work`, or the refusal that it throws. */
 export function attempt<T>(work: () => T): T | Refusal {
   try {
     return work();
@@ -73,7 +73,7 @@ export function asRefusal(error: unknown): Refusal {
   throw error;
 }
 
-/** Return what `work` returns. If it refuses, the refusal names the file. */
+/** Return the result of `work`, adding the file's path to any refusal. */
 export function about<T>(file: string, work: () => T): T {
   const found = attempt(work);
   if (found instanceof Refusal) throw new Refusal(found.reason, found.message, file, found.notes);

@@ -7,7 +7,7 @@ import { ml_dsa44 } from "@noble/post-quantum/ml-dsa.js";
 import { concat, equal } from "./bytes.ts";
 
 /** libsodium's rule: S < L, A canonical, neither A nor R of small order, and R = [S]B - [k]A to the byte. */
-export function holdsEd25519(key: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean {
+export function verifyEd25519(key: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean {
   if (key.length !== 32 || signature.length !== 64) return false;
   const { Point } = ed25519;
   const [r, s] = [signature.subarray(0, 32), bytesToNumberLE(signature.subarray(32))];
@@ -24,7 +24,7 @@ export function holdsEd25519(key: Uint8Array, message: Uint8Array, signature: Ui
 }
 
 /** ML-DSA-44 (FIPS 204) with the empty context. */
-export function holdsMlDsa44(key: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean {
+export function verifyMlDsa44(key: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean {
   try {
     return ml_dsa44.verify(signature, message, key);
   } catch {

@@ -3,16 +3,16 @@
 import { base64, concat, equal, fromBase64, fromUtf8, sha256, toBigInt, toHex, uint64, utf8 } from "./bytes.ts";
 import { HASH_BYTES } from "./merkle.ts";
 import { Refusal } from "./refusal.ts";
-import { holdsEd25519, holdsMlDsa44 } from "./signatures.ts";
+import { verifyEd25519, verifyMlDsa44 } from "./signatures.ts";
 
 export const NOTE_BYTES_MAX = 1_000_000;
 const LINES_MAX = 100;
 const NAME_BYTES_MAX = 255;
-/** The types of key: a log's signature, a cosignature, and one that a quantum computer cannot forge. */
+/** The key types: a log's signature, a cosignature, and a post-quantum cosignature. */
 export const [LOG, COSIGN, POST_QUANTUM] = [1, 4, 6];
 const KEY_BYTES: Record<number, number> = { [LOG]: 32, [COSIGN]: 32, [POST_QUANTUM]: 1312 };
 
-/** `label` is the key's name and its id, by which a line names it. */
+/** `label` is the key's name and ID, by which a signature line identifies it. */
 export interface VerifierKey {
   name: string;
   label: string;
@@ -20,15 +20,15 @@ export interface VerifierKey {
   key: Uint8Array;
 }
 
-export interface Line {
+export interface SignatureLine {
   name: string;
   label: string;
   signature: Uint8Array;
 }
 
-export interface Note {
+export interface SignedNote {
   text: string;
-  lines: Line[];
+  lines: SignatureLine[];
 }
 
 export interface Checkpoint {
@@ -55,7 +55,7 @@ export function writeKey({ label, type, key }: VerifierKey): string {
   return `${label}+${base64(concat(Uint8Array.of(type), key))}`;
 }
 
-/** Return the key of `name+id+base64`, in its one spelling. */
+/** Parse a verifier key in the canonical form `name+id+base64`. */
 export function readKey(text: string): VerifierKey {
   const [name = "", , ...encoded] = text.split("+");
   const blob = fromBase64(encoded.join("+")) ?? new Uint8Array();
@@ -66,8 +66,8 @@ export function readKey(text: string): VerifierKey {
   return key;
 }
 
-/** Return a note's text and lines. Nothing is verified. */
-export function readNote(data: Uint8Array): Note {
+/** Split a signed note into its text and signature lines, without verifying them. */
+export function readNote(data: Uint8Array): SignedNote {
   const whole = (data.length <= NOTE_BYTES_MAX && fromUtf8(data)) || "";
   const blank = whole.lastIndexOf("\n\n");
   const lines = whole.slice(blank + 2).split("\n");
@@ -77,7 +77,7 @@ export function readNote(data: Uint8Array): Note {
   return { text: whole.slice(0, blank + 1), lines: lines.map(readLine) };
 }
 
-function readLine(line: string): Line {
+function readLine(line: string): SignatureLine {
   const [dash, name = "", encoded = "", ...more] = line.split(" ");
   const blob = fromBase64(encoded);
   if (dash !== "\u2014" || more.length || !isKeyName(name) || blob === null || blob.length <= 4) {
@@ -86,7 +86,7 @@ function readLine(line: string): Line {
   return { name, label: `${name}+${toHex(blob.subarray(0, 4))}`, signature: blob.subarray(4) };
 }
 
-/** Return what a note's text says. From 2^53 on, `size` is only the nearest number. */
+/** Parse a checkpoint's text. From 2^53 on, `size` is inexact. */
 export function readCheckpoint(text: string): Checkpoint {
   const [, origin = "", size = "", encoded = ""] = /^([^\n]+)\n(0|[1-9][0-9]{0,18})\n([^\n]+)\n$/.exec(text) ?? [];
   const root = fromBase64(encoded);
@@ -102,15 +102,15 @@ export function timeOf(signature: Uint8Array): bigint {
   return toBigInt(signature.subarray(0, 8));
 }
 
-/** Return whether a line holds for the text of a checkpoint (C2SP tlog-cosignature). */
-export function holdsLine({ name, type, key }: VerifierKey, text: string, signature: Uint8Array): boolean {
-  if (type === LOG) return holdsEd25519(key, utf8(text), signature);
+/** Return whether a signature line is valid for the text of a checkpoint (C2SP tlog-cosignature). */
+export function verifySignatureLine({ name, type, key }: VerifierKey, text: string, signature: Uint8Array): boolean {
+  if (type === LOG) return verifyEd25519(key, utf8(text), signature);
   const [time, raw] = [timeOf(signature), signature.subarray(8)];
   if (time >= 2n ** 63n) return false;
-  if (type === COSIGN) return holdsEd25519(key, utf8(`cosignature/v1\ntime ${time}\n${text}`), raw);
+  if (type === COSIGN) return verifyEd25519(key, utf8(`cosignature/v1\ntime ${time}\n${text}`), raw);
   const { origin, root } = readCheckpoint(text);
   const counted = (words: string) => concat(Uint8Array.of(utf8(words).length), utf8(words));
   const subtree = concat(uint64(0), uint64(BigInt(text.split("\n")[1] ?? 0)), root);
   const message = concat(utf8("subtree/v1\n\0"), counted(name), uint64(time), counted(origin), subtree);
-  return time > 0n && holdsMlDsa44(key, message, raw);
+  return time > 0n && verifyMlDsa44(key, message, raw);
 }

@@ -22,9 +22,9 @@ export interface WebLimits {
 const LIMITS: WebLimits = { silence: 15_000, patience: 300_000, pause: 500, inFlight: 24 };
 
 /** A transient failure. */
-class Passing extends Refusal {}
+class TransientError extends Refusal {}
 
-/** The copy below an absolute address. No cookie and no referrer goes there. */
+/** Return a source for the copy at an absolute URL. Requests send no cookie and no referrer. */
 export function webSource(url: string, limits: Partial<WebLimits> = {}): Source {
   const within = { ...LIMITS, ...limits };
   const base = url.replace(/\/*$/, "/");
@@ -32,13 +32,13 @@ export function webSource(url: string, limits: Partial<WebLimits> = {}): Source 
   let free = within.inFlight;
   return {
     name: url,
-    async read(path, most, isAfresh = false) {
+    async read(path, limit, bypassCache = false) {
       if (free-- <= 0) await new Promise<void>((go) => waiting.push(go));
-      const cache = isAfresh ? "reload" : path.startsWith("tile/") ? "default" : "no-cache";
-      const get = () => request(base, path, most, cache, within);
+      const cache = bypassCache ? "reload" : path.startsWith("tile/") ? "default" : "no-cache";
+      const get = () => request(base, path, limit, cache, within);
       try {
         return await get().catch(async (error) => {
-          if (!(error instanceof Passing)) throw error;
+          if (!(error instanceof TransientError)) throw error;
           await new Promise((go) => setTimeout(go, within.pause));
           return get();
         });
@@ -50,7 +50,7 @@ export function webSource(url: string, limits: Partial<WebLimits> = {}): Source 
   };
 }
 
-async function request(base: string, path: string, most: number, cache: RequestCache, within: WebLimits) {
+async function request(base: string, path: string, limit: number, cache: RequestCache, within: WebLimits) {
   const control = new AbortController();
   const { signal } = control;
   const deadline = setTimeout(() => control.abort(), within.patience);
@@ -69,10 +69,14 @@ async function request(base: string, path: string, most: number, cache: RequestC
       return null;
     }
     if (status !== 200) {
-      throw new (PASSING.includes(status) ? Passing : Refusal)("unreachable", `the server answers ${status}`, path);
+      throw new (PASSING.includes(status) ? TransientError : Refusal)(
+        "unreachable",
+        `the server answers ${status}`,
+        path,
+      );
     }
     hasBegun = true;
-    const data = await receive(answer, most, heard);
+    const data = await receive(answer, limit, heard);
     if (isWebPage(answer, data) && !path.endsWith(".html")) {
       if (OPTIONAL.test(path)) return null;
       throw new Refusal(
@@ -81,12 +85,12 @@ async function request(base: string, path: string, most: number, cache: RequestC
         path,
       );
     }
-    return data.length <= most ? requireUncompressed(path, data) : refuseLength(path, most);
+    return data.length <= limit ? requireUncompressed(path, data) : refuseLength(path, limit);
   } catch (error) {
     if (error instanceof Refusal) throw error;
     if (signal.aborted) throw new Refusal("unreachable", "the server takes too long to answer", path);
-    if (hasBegun) throw new Passing("unreadable", "the response was truncated", path);
-    throw new Passing("unreachable", "the server cannot be reached, or does not let this page read it", path);
+    if (hasBegun) throw new TransientError("unreadable", "the response was truncated", path);
+    throw new TransientError("unreachable", "the server cannot be reached, or does not let this page read it", path);
   } finally {
     clearTimeout(quiet);
     clearTimeout(deadline);
@@ -94,11 +98,11 @@ async function request(base: string, path: string, most: number, cache: RequestC
   }
 }
 
-/** Return the body as far as it is read: to its end, or to the first part that takes it beyond `most`. */
-async function receive(answer: Response, most: number, heard: () => void): Promise<Uint8Array> {
+/** Read a response body to its end, or to the first chunk that exceeds the size limit. */
+async function receive(answer: Response, limit: number, heard: () => void): Promise<Uint8Array> {
   const reader = answer.body?.getReader();
   const parts: Uint8Array[] = [];
-  for (let length = 0; reader !== undefined && length <= most; ) {
+  for (let length = 0; reader !== undefined && length <= limit; ) {
     heard();
     const { done, value } = await reader.read();
     if (done) break;
@@ -125,18 +129,18 @@ function requireUncompressed(path: string, data: Uint8Array): Uint8Array {
   throw new Refusal("unreadable", `the file is compressed with ${name}, and no Content-Encoding header says so`, path);
 }
 
-function refuseLength(path: string, most: number): never {
-  throw new Refusal("unreadable", `the file exceeds its limit of ${most} bytes`, path);
+function refuseLength(path: string, limit: number): never {
+  throw new Refusal("unreadable", `the file exceeds its limit of ${limit} bytes`, path);
 }
 
-/** A copy that a reader chose as a folder: its files by their paths in the copy, such as `tile/entries/000`. */
+/** Return a source for a local folder's files, keyed by their paths in the copy, such as `tile/entries/000`. */
 export function filesSource(name: string, files: ReadonlyMap<string, Blob>): Source {
   return {
     name,
-    async read(path, most) {
+    async read(path, limit) {
       const file = files.get(path);
       if (file === undefined) return null;
-      if (file.size > most) refuseLength(path, most);
+      if (file.size > limit) refuseLength(path, limit);
       const data = await file.arrayBuffer().catch(() => {
         throw new Refusal("unreachable", "the file was changed or removed since it was chosen", path);
       });

@@ -12,7 +12,7 @@ const SUBJECTS_MAX = 64;
 const TYPE = "https://in-toto.io/Statement/v1";
 const MEMBERS = ["_type", "subject", "predicateType", "predicate"];
 
-/** Return the statement that these bytes are, by a version of the rules. Version 2 takes all that version 1 takes. */
+/** Parse a statement under a version of the rules. Version 2 accepts everything that version 1 accepts. */
 export function readStatement(data: Uint8Array, version = 2): Statement {
   if (data.length > STATEMENT_BYTES_MAX) refuse(`it has more than ${STATEMENT_BYTES_MAX} bytes`);
   const value = decode(data, { depth: DEPTH_MAX - 1 });
@@ -26,7 +26,13 @@ export function readStatement(data: Uint8Array, version = 2): Statement {
     refuse(`it does not have 1 to ${SUBJECTS_MAX} subjects`);
   }
   checkStrings(value, false);
-  return { id: sha256(data), type, subjects: subject.map((one) => readSubject(one, version)), predicate, value };
+  return { id: sha256(data), type, subjects: subject.map((value) => readSubject(value, version)), predicate, value };
+}
+
+/** Return whether these are the fields of a valid digest set: at least one, with no empty name or value. */
+export function areDigests(digests: readonly [string, Value][]): boolean {
+  const isDigest = (value: Value) => (typeof value === "string" || value instanceof Uint8Array) && value.length > 0;
+  return digests.length > 0 && digests.every(([algorithm, value]) => algorithm !== "" && isDigest(value));
 }
 
 function readSubject(subject: Value, version: number): Subject {
@@ -34,22 +40,20 @@ function readSubject(subject: Value, version: number): Subject {
   const { name = "", digest } = subject;
   if (typeof name !== "string" || (version === 1 && !name)) refuse("a subject has no name");
   const digests = isMap(digest) ? Object.entries(digest) : [];
-  const isDigest = (one: Value) => (typeof one === "string" || one instanceof Uint8Array) && one.length > 0;
-  if (!digests.length || !digests.every(([algorithm, one]) => algorithm && isDigest(one))) {
-    refuse("a subject has no digest");
-  }
+  if (!areDigests(digests)) refuse("a subject has no digest");
   return { name, digest: digest as Subject["digest"] };
 }
 
-/** Bytes stand exactly where JSON has hexadecimal in a map named `digest`. */
+/** Byte strings are allowed exactly where JSON has hexadecimal in a map named `digest`. */
 function checkStrings(value: Value, isDigest: boolean): void {
   if (value instanceof Uint8Array) refuse("it has bytes outside a digest");
-  if (Array.isArray(value)) for (const one of value) checkStrings(one, false);
+  if (Array.isArray(value)) for (const candidate of value) checkStrings(candidate, false);
   if (!isMap(value)) return;
-  for (const [name, one] of Object.entries(value)) {
-    if (isDigest && one instanceof Uint8Array && one.length) continue;
-    if (isDigest && typeof one === "string" && /^([0-9a-f]{2})+$/.test(one)) refuse("a digest is text, not bytes");
-    checkStrings(one, name === "digest");
+  for (const [name, candidate] of Object.entries(value)) {
+    if (isDigest && candidate instanceof Uint8Array && candidate.length) continue;
+    if (isDigest && typeof candidate === "string" && /^([0-9a-f]{2})+$/.test(candidate))
+      refuse("a digest is text, not bytes");
+    checkStrings(candidate, name === "digest");
   }
 }
 

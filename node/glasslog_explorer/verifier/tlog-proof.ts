@@ -11,7 +11,7 @@ import { type Checkpoint, NOTE_BYTES_MAX, readCheckpoint, readNote } from "./sig
 const PROOF_BYTES_MAX = NOTE_BYTES_MAX + (128 << 10);
 const FORM = /^c2sp\.org\/tlog-proof@v1(?:\nextra ([^\n]+))?\nindex (0|[1-9][0-9]{0,18})(\n.*)?$/s;
 
-/** Return what a proof holds. Only its form above the checkpoint is judged, and its extra data is passed over. */
+/** Parse a proof up to its checkpoint without verifying it, ignoring its extra data. */
 export function readTlogProof(data: Uint8Array): { index: number; path: Uint8Array[]; note: Uint8Array } {
   const blank = data.length > PROOF_BYTES_MAX ? -1 : data.findIndex((byte, at) => byte === 10 && data[at + 1] === 10);
   const [, extra, index, lines = ""] = FORM.exec(fromUtf8(data.subarray(0, Math.max(blank, 0))) ?? "") ?? [];

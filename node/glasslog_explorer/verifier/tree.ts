@@ -27,11 +27,11 @@ export function tilePath(level: Level, index: number, width = WIDTH): string {
   return `tile/${level}/${digits.replace(/\d{3}(?=\d)/g, "x$&/")}${width < WIDTH ? `.p/${width}` : ""}`;
 }
 
-/** Return the leaves of an entry bundle, null if it ends inside one or has more than `most`. */
-export function splitEntries(data: Uint8Array, most = WIDTH): Uint8Array[] | null {
+/** Split an entry bundle into leaves; null if it is truncated or has too many. */
+export function splitEntries(data: Uint8Array, limit = WIDTH): Uint8Array[] | null {
   const leaves: Uint8Array[] = [];
   let at = 0;
-  while (at + 2 <= data.length && leaves.length < most) {
+  while (at + 2 <= data.length && leaves.length < limit) {
     const end = at + 2 + (data[at] ?? 0) * 256 + (data[at + 1] ?? 0);
     leaves.push(data.subarray(at + 2, end));
     at = end;
@@ -62,7 +62,7 @@ export class Tree {
     this.root = checkpoint.root;
   }
 
-  /** Take over what was proved under an earlier root, of a tree that this one was shown to begin with. */
+  /** Adopt the data verified under an earlier root, which this tree was proven to extend. */
   adopt(earlier: Tree): void {
     this.#full.adopt(earlier.#full);
   }
@@ -96,7 +96,7 @@ export class Tree {
     return Promise.all(pathSpans(index, size).map((span) => this.hash(span)));
   }
 
-  /** Return whether this tree begins with one that is no larger. */
+  /** Return whether this tree extends a tree of the same or a smaller size. */
   async beginsWith(earlier: { size: number; root: Uint8Array }): Promise<boolean> {
     return equal(earlier.size === this.size ? this.root : await this.hash([0, earlier.size]), earlier.root);
   }
@@ -118,7 +118,7 @@ export class Tree {
       const [above, tile] = await Promise.all([this.#hashes(height + 1, bundleOf(index)), this.#read(level, index)]);
       const holds = ({ hashes }: Tile) => equal(root(hashes), above[index % WIDTH] ?? new Uint8Array());
       if (holds(tile)) return tile;
-      // The browser may have kept the file of another log that was once served there: that is no fault of this one.
+      // The browser may have cached a file of another log that was once served at this URL, so retry uncached.
       const again = await this.#read(level, index, WIDTH, true);
       if (holds(again)) return again;
       throw new Refusal("altered", "the file is not what the checkpoint's root commits to", tilePath(level, index));
@@ -137,35 +137,37 @@ export class Tree {
     const holds = async (edge: Tile[]) =>
       equal(await fold([0, this.size], async (level) => edge[level]?.hashes ?? []), this.root);
     let edge: Tile[] = [];
-    for (const isAfresh of [false, true]) {
+    for (const bypassCache of [false, true]) {
       edge = await Promise.all(
-        partials.map(({ level, index, width }) => (width ? this.#read(level, index, width, isAfresh) : NOTHING)),
+        partials.map(({ level, index, width }) => (width ? this.#read(level, index, width, bypassCache) : NOTHING)),
       );
       if (await holds(edge)) return edge;
     }
-    // Only the root vouches for these files, and for all at once. The leaves' own tile may tell which one it is.
+    // Only the root authenticates these files, and only together. The leaves' own tile may identify the faulty one.
     const { index, width } = this.#partial(0);
     const tile = width ? await this.#read(0, index, width).catch((error) => asRefusal(error) && NOTHING) : NOTHING;
-    const paths = partials.flatMap((one) => (one.width ? tilePath(one.level, one.index, one.width) : []));
+    const paths = partials.flatMap((partial) =>
+      partial.width ? tilePath(partial.level, partial.index, partial.width) : [],
+    );
     const suspects = (await holds([tile, ...edge.slice(1)])) ? paths.slice(0, 1) : paths;
     const fact = `the newest files do not lead to the checkpoint's root: ${suspects.join(", ")}`;
     throw new Refusal("altered", fact, suspects.length === 1 ? suspects[0] : undefined);
   }
 
-  async #read(level: Level, index: number, width = WIDTH, isAfresh = false): Promise<Tile> {
+  async #read(level: Level, index: number, width = WIDTH, bypassCache = false): Promise<Tile> {
     for (const served of new Set([width, WIDTH])) {
       const path = tilePath(level, index, served);
-      const most = served * (level === "entries" ? 2 + LEAF_BYTES_MAX : HASH_BYTES);
-      const data = await this.source.read(path, most, isAfresh);
+      const limit = served * (level === "entries" ? 2 + LEAF_BYTES_MAX : HASH_BYTES);
+      const data = await this.source.read(path, limit, bypassCache);
       if (data === null) continue;
-      const items = level === "entries" ? splitEntries(data) : data.length === most ? splitHashes(data) : null;
+      const items = level === "entries" ? splitEntries(data) : data.length === limit ? splitHashes(data) : null;
       if (items?.length !== served) {
-        if (!isAfresh) return this.#read(level, index, width, true);
+        if (!bypassCache) return this.#read(level, index, width, true);
         throw new Refusal("unreadable", "the file is truncated, too long, or of another kind", path);
       }
-      const wanted = items.slice(0, width);
-      if (level === "entries") return { hashes: wanted.map(leafHash), leaves: wanted, bytes: data.length };
-      return { hashes: wanted, leaves: [], bytes: data.length };
+      const expected = items.slice(0, width);
+      if (level === "entries") return { hashes: expected.map(leafHash), leaves: expected, bytes: data.length };
+      return { hashes: expected, leaves: [], bytes: data.length };
     }
     throw new Refusal("missing", "the copy does not have this file", tilePath(level, index, width));
   }
@@ -173,7 +175,7 @@ export class Tree {
 
 const NOTHING: Tile = { hashes: [], leaves: [], bytes: 0 };
 
-/** Return the root of a span, from the highest tiles that hold its parts. All of them are asked for at once. */
+/** Return the root of a span from the highest tiles that cover it, fetching them concurrently. */
 async function fold(
   [start, end]: Span,
   tile: (level: number, index: number) => Promise<Uint8Array[]>,
@@ -184,7 +186,7 @@ async function fold(
   if (count > 1 && count !== 2 * left) {
     return nodeHash(...(await Promise.all([fold([start, start + left], tile), fold([start + left, end], tile)])));
   }
-  const level = range(0, 7).findLast((one) => WIDTH ** one <= count) ?? 0;
+  const level = range(0, 7).findLast((level) => WIDTH ** level <= count) ?? 0;
   const first = start / WIDTH ** level;
   return root(await tile(level, bundleOf(first)), [first % WIDTH, (first % WIDTH) + count / WIDTH ** level]);
 }

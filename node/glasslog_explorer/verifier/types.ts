@@ -27,7 +27,7 @@ export interface Member {
   jurisdiction: string;
 }
 
-/** An entry that stands under a quorum's root, and under its author's signature. */
+/** An entry that is verified against a quorum's root and its author's signature. */
 export interface Entry {
   index: number;
   author: Member;
@@ -43,13 +43,13 @@ export interface EntryDate {
   isBounded: boolean;
 }
 
-/** A validator whose cosignature holds; `time` in milliseconds since 1970. */
+/** A validator whose cosignature is valid; `time` is in milliseconds since 1970. */
 export interface Cosigner extends Member {
   time: number;
   isPostQuantum: boolean;
 }
 
-/** Where trust begins (U1): the text of a policy, and the genesis-hash of the network. */
+/** The trust anchor (U1): the text of a trust policy, and the network's genesis hash. */
 export interface Trust {
   policy: string;
   genesis?: Uint8Array;
@@ -57,16 +57,16 @@ export interface Trust {
 
 /** The source of a copy's files. Nothing that it returns is trusted. */
 export interface Source {
-  /** Its address, or what else a reader knows it by. */
+  /** The copy's URL, or another name that the reader recognises. */
   readonly name: string;
   /**
-   * Return a file of at most `most` bytes, or null if the copy reports it missing; otherwise throw a `Refusal`.
-   * `isAfresh` bypasses all caches, for use after a cached file failed verification.
+   * Return a file of at most `limit` bytes, or null if the copy reports it missing; otherwise throw a `Refusal`.
+   * `bypassCache` bypasses all caches, for use after a cached file failed verification.
    */
-  read(path: string, most: number, isAfresh?: boolean): Promise<Uint8Array | null>;
+  read(path: string, limit: number, bypassCache?: boolean): Promise<Uint8Array | null>;
 }
 
-/** Says where to look for the leaves that close a block or a height. What is found there is verified. */
+/** Hints for finding the leaves that end a block or a height. The leaves found are always verified. */
 export interface Signposts {
   /** Return the nearest entry bundle after (step 1) or before (-1) this one that may have such a leaf. */
   nearest(kind: "header" | "ending", bundle: number, step: 1 | -1): Promise<number>;

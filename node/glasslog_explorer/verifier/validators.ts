@@ -18,7 +18,7 @@ import type { Cosigner, Member } from "./types.ts";
 
 export interface Signer {
   member: Member;
-  /** In the order of their lines. */
+  /** In the order of their signature lines. */
   keys: readonly [log: VerifierKey, cosign: VerifierKey, postQuantum: VerifierKey];
 }
 
@@ -57,24 +57,24 @@ export function makeValidators(
   const group = ({ member }: Signer) => `${member.name}@${member.jurisdiction}`;
   const lines = [
     ...signers.map(({ keys }) => `log ${writeKey(keys[0])}`),
-    ...signers.flatMap((one) => [
-      `witness ${group(one)}/ed ${writeKey(one.keys[1])}`,
-      `witness ${group(one)}/pq ${writeKey(one.keys[2])}`,
+    ...signers.flatMap((signer) => [
+      `witness ${group(signer)}/ed ${writeKey(signer.keys[1])}`,
+      `witness ${group(signer)}/pq ${writeKey(signer.keys[2])}`,
     ]),
-    ...signers.map((one) => `group ${group(one)} any ${group(one)}/ed ${group(one)}/pq`),
+    ...signers.map((signer) => `group ${group(signer)} any ${group(signer)}/ed ${group(signer)}/pq`),
     `group bft ${quorum === 1 ? "any" : quorum} ${signers.map(group).join(" ")}`,
     "quorum bft\n",
   ];
   return { origin, network, signers, quorum, policy: lines.join("\n") };
 }
 
-/** Return the validators of a policy file. But for comments and addresses it has to be as glasslog writes it (N7). */
+/** Parse a trust policy's validators. Apart from comments and URLs, it must be as glasslog writes it (N7). */
 export function readValidators(file: string): Validators {
   const text = file.replace(/^\ufeff/, "").replaceAll("\r\n", "\n");
   const { logs, witnesses, groups } = readPolicy(text);
   const raw = [...groups.keys()].slice(0, -1).map((group, at) => {
     const [, name = "", jurisdiction = ""] = /^([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)@([A-Z]{2,8})$/.exec(group) ?? [];
-    const keys = [logs[at], witnesses.get(`${group}/ed`), witnesses.get(`${group}/pq`)].map((one) => one?.key);
+    const keys = [logs[at], witnesses.get(`${group}/ed`), witnesses.get(`${group}/pq`)].map((key) => key?.key);
     return [{ name, role: "validator", jurisdiction }, ...keys] as const;
   });
   const network = [...witnesses.values()][0]?.name.replace(/^[^/]*\//, "") ?? "";
@@ -98,8 +98,8 @@ export function countLines(note: Uint8Array, { signers }: Validators): { known: 
   return { known, unknown: lines.length - known };
 }
 
-/** Return the checkpoint in a note that has the lines of a quorum of these validators, in order, and no other line. */
-export function judgeNote(note: Uint8Array, validators: Validators, mayHaveOthers = false): Head {
+/** Verify that a signed checkpoint has the signatures of a quorum of these validators, in order, and no others. */
+export function verifyNote(note: Uint8Array, validators: Validators, mayHaveOthers = false): Head {
   const { origin, signers, quorum } = validators;
   const read = readNote(note);
   const checkpoint = readCheckpoint(read.text);

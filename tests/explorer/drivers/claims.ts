@@ -1,17 +1,17 @@
-/** Tells what the pages would of mirrors, with each sentence as English text. Also reads and grades predicates. */
+/** Print the pages' content for mirrors, with sentences rendered in English. Also parse and grade predicates. */
 
 import { readFileSync } from "node:fs";
-import { findPart } from "../../../node/glasslog_explorer/claims/attribution.ts";
+import { findArtifact } from "../../../node/glasslog_explorer/claims/attribution.ts";
 import type { GradedFinding } from "../../../node/glasslog_explorer/claims/declarations.ts";
-import { workOut } from "../../../node/glasslog_explorer/claims/grading.ts";
+import { regrade } from "../../../node/glasslog_explorer/claims/grading.ts";
 import * as claims from "../../../node/glasslog_explorer/claims/index.ts";
 import { Claims } from "../../../node/glasslog_explorer/claims/claim-lookup.ts";
 import { trace } from "../../../node/glasslog_explorer/claims/lineage.ts";
 import { type Kind, readPredicate } from "../../../node/glasslog_explorer/claims/predicate-parser.ts";
-import { describeFinding, describeWorth } from "../../../node/glasslog_explorer/claims/finding-text.ts";
+import { describeFinding, describeGradeBasis } from "../../../node/glasslog_explorer/claims/finding-text.ts";
 import { openFinder } from "../../../node/glasslog_explorer/search/index.ts";
 import type { Finder } from "../../../node/glasslog_explorer/search/types.ts";
-import { type Filling, Language } from "../../../node/glasslog_explorer/sentences.ts";
+import { type SentenceValue, Language } from "../../../node/glasslog_explorer/sentences.ts";
 import { fromHex, toHex } from "../../../node/glasslog_explorer/verifier/bytes.ts";
 import { decode } from "../../../node/glasslog_explorer/verifier/cbor.ts";
 import { Log } from "../../../node/glasslog_explorer/verifier/log.ts";
@@ -24,7 +24,7 @@ type Question =
   | [what: "identify", digests: string[]]
   | [what: "entry" | "alerts", number: number];
 
-interface Asked {
+interface Request {
   logs?: { folder: string; policy: string; genesis: string; questions: Question[] }[];
   /** Predicates as CBOR in hexadecimal. */
   read?: [Kind, string][];
@@ -34,16 +34,16 @@ interface Asked {
 const CATALOGUE = new URL("../../../protocol/glasslog/sentences/en.json", import.meta.url);
 const ENGLISH = new Language("en", JSON.parse(readFileSync(CATALOGUE, "utf8")));
 
-/** Days and times are written as the commands write them. A place that is left empty is a fault. */
-function asCommands(filling: Filling): Filling {
+/** Dates and times are formatted as the commands format them. An unfilled placeholder is an error. */
+function formatLikeCommands(filling: SentenceValue): SentenceValue {
   if (typeof filling !== "object" || "place" in filling) return filling;
   if ("time" in filling) {
     const time = new Date(filling.time).toISOString();
     return filling.clock ? time.replace(".000", "") : time.slice(0, 10);
   }
-  if ("list" in filling) return { ...filling, list: filling.list.map(asCommands) };
-  if ("sentences" in filling) return { sentences: filling.sentences.map(asCommands) as typeof filling.sentences };
-  const values = Object.fromEntries(Object.entries(filling.values).map(([name, one]) => [name, asCommands(one)]));
+  if ("list" in filling) return { ...filling, list: filling.list.map(formatLikeCommands) };
+  if ("sentences" in filling) return { sentences: filling.sentences.map(formatLikeCommands) as typeof filling.sentences };
+  const values = Object.fromEntries(Object.entries(filling.values).map(([name, value]) => [name, formatLikeCommands(value)]));
   const get = (given: typeof values, name: string) => {
     if (given[name] === undefined) throw new Error(`${filling.name} is given no ${name}`);
     return given[name];
@@ -56,8 +56,8 @@ function show(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(show);
   if (typeof value !== "object" || value === null) return value;
   if ("leaf" in value && "index" in value) return value.index;
-  if ("name" in value && "values" in value) return ENGLISH.text(asCommands(value as Filling));
-  return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, show(one)]));
+  if ("name" in value && "values" in value) return ENGLISH.text(formatLikeCommands(value as SentenceValue));
+  return Object.fromEntries(Object.entries(value).map(([name, value]) => [name, show(value)]));
 }
 
 /** Return what tests/explorer/attribution_vectors.json expects of a model, and the page that is made of it. */
@@ -66,7 +66,7 @@ async function attribute(log: Log, finder: Finder, of: string) {
   const page = await claims.describeModel(finder, fromHex(digest), log, publisher);
   if (page === null || "publisher" in page) return { page };
   const ledger = new Claims(finder);
-  const { edges, named } = await trace(ledger, await findPart(ledger, "model", fromHex(digest), publisher));
+  const { edges, named } = await trace(ledger, await findArtifact(ledger, "model", fromHex(digest), publisher));
   const references = edges
     .filter(({ kind }) => kind !== "run")
     .map(({ by, basis, source, authors, called }) => {
@@ -76,7 +76,7 @@ async function attribute(log: Log, finder: Finder, of: string) {
   return { page, references, named: named.map(({ by, called }) => [by.index, called]) };
 }
 
-async function tell(log: Log, finder: Finder, [what, of]: Question): Promise<unknown> {
+async function describePages(log: Log, finder: Finder, [what, of]: Question): Promise<unknown> {
   switch (what) {
     case "model":
     case "dataset": {
@@ -99,7 +99,7 @@ async function tell(log: Log, finder: Finder, [what, of]: Question): Promise<unk
 }
 
 /** Each answer comes with how many look-ups it took, and how many entries these gave. */
-async function answer({ folder, policy, genesis, questions }: NonNullable<Asked["logs"]>[number]) {
+async function answer({ folder, policy, genesis, questions }: NonNullable<Request["logs"]>[number]) {
   const log = await Log.open(folderSource(folder), { policy, genesis: fromHex(genesis) });
   const finder = await openFinder(log);
   const answers = questions.map(async (question) => {
@@ -114,7 +114,7 @@ async function answer({ folder, policy, genesis, questions }: NonNullable<Asked[
         return found;
       },
     };
-    return { told: show(await tell(log, counting, question)), ...cost };
+    return { told: show(await describePages(log, counting, question)), ...cost };
   });
   return Promise.all(answers);
 }
@@ -124,16 +124,16 @@ function read(kind: Kind, cbor: string) {
 }
 
 function grade(cbor: string) {
-  const said = read("finding:v2", cbor) as GradedFinding;
-  const borne = workOut(said);
-  return show({ grade: borne.grade, brief: describeFinding(said, "A", borne, "S"), facts: describeWorth(said, borne) });
+  const predicate = read("finding:v2", cbor) as GradedFinding;
+  const supported = regrade(predicate);
+  return show({ grade: supported.grade, brief: describeFinding(predicate, "A", supported, "S"), facts: describeGradeBasis(predicate, supported) });
 }
 
-const asked: Asked = JSON.parse(readFileSync(0, "utf8"));
+const request: Request = JSON.parse(readFileSync(0, "utf8"));
 console.log(
   JSON.stringify({
-    logs: await Promise.all((asked.logs ?? []).map(answer)),
-    read: asked.read?.map(([kind, cbor]) => read(kind, cbor) !== null),
-    grade: asked.grade?.map(grade),
+    logs: await Promise.all((request.logs ?? []).map(answer)),
+    read: request.read?.map(([kind, cbor]) => read(kind, cbor) !== null),
+    grade: request.grade?.map(grade),
   }),
 );

@@ -3,15 +3,15 @@
 import { openAsBlob, readFileSync, rmSync } from "node:fs";
 import { basename } from "node:path";
 import { LIMITS } from "../../../node/glasslog_explorer/files/fingerprint-search.ts";
-import { Formulas } from "../../../node/glasslog_explorer/files/formula-matrices.ts";
+import { FormulaDetector } from "../../../node/glasslog_explorer/files/formula-matrices.ts";
 import {
   compareFingerprints,
   describeComparison,
-  measure,
+  computeDigests,
   computeFingerprint,
 } from "../../../node/glasslog_explorer/files/index.ts";
-import { readLogged } from "../../../node/glasslog_explorer/files/logged-fingerprints.ts";
-import { Matching } from "../../../node/glasslog_explorer/files/matrix-matching.ts";
+import { readLoggedFingerprint } from "../../../node/glasslog_explorer/files/logged-fingerprints.ts";
+import { MatrixMatcher } from "../../../node/glasslog_explorer/files/matrix-matching.ts";
 import { PACKINGS, Rows } from "../../../node/glasslog_explorer/files/dtypes.ts";
 import type { Coverage, Finder } from "../../../node/glasslog_explorer/search/types.ts";
 import { Language } from "../../../node/glasslog_explorer/sentences.ts";
@@ -55,7 +55,7 @@ function listEntries({ log = [] }: Question): Entry[] {
 }
 
 function listMatrices(question: Question) {
-  return listEntries(question).flatMap((entry) => readLogged(entry)?.matrices ?? []);
+  return listEntries(question).flatMap((entry) => readLoggedFingerprint(entry)?.matrices ?? []);
 }
 
 function makeFinder(question: Question): Finder {
@@ -71,7 +71,7 @@ function makeFinder(question: Question): Finder {
   };
 }
 
-/** Node.js does not clone a blob that lies in a file, as browsers do. */
+/** Unlike browsers, Node.js cannot clone a file-backed blob. */
 async function take(question: Question) {
   const { matrices, notes } = await computeFingerprint(await open(question), () => {});
   return { matrices: matrices.map(({ data, ...rest }) => ({ ...structuredClone(rest), data })), notes };
@@ -81,7 +81,7 @@ const ANSWERS = {
   async measure(question: Question) {
     Object.defineProperty(globalThis, "crypto", { value: question.plain ? undefined : WEB_CRYPTO });
     const progress: [number, number][] = [];
-    const measured = await measure(await open(question), (done, all) => {
+    const measured = await computeDigests(await open(question), (done, all) => {
       if (progress.push([done, all]) === question.gone?.[1]) rmSync(question.gone[0]);
     });
     return { ...structuredClone(measured), progress };
@@ -98,18 +98,18 @@ const ANSWERS = {
   signs: take,
 
   async formulas(question: Question) {
-    const [formulas, given] = [new Formulas(() => undefined), [] as boolean[]];
-    for (const one of listMatrices(question)) given.push(await formulas.give(one));
+    const [formulas, given] = [new FormulaDetector(() => undefined), [] as boolean[]];
+    for (const matrix of listMatrices(question)) given.push(await formulas.give(matrix));
     return given;
   },
 
   /** The best z, the tries and the verdict of each matrix of each fingerprint. */
   async match(question: Question) {
     const logged = listMatrices(question);
-    const matching = new Matching((await take(question)).matrices, logged);
+    const matching = new MatrixMatcher((await take(question)).matrices, logged);
     await matching.compareInPlace(() => undefined);
     await matching.compareMoved(() => undefined);
-    return logged.map((one) => matching.of(one)).map(({ best, tries, holds }) => [best, tries, holds]);
+    return logged.map((matrix) => matching.of(matrix)).map(({ best, tries, holds }) => [best, tries, holds]);
   },
 
   async visit(question: Question) {
@@ -132,7 +132,7 @@ const ANSWERS = {
 };
 
 /** Bytes as hexadecimal, and a sentence as its name and its English. */
-function spell(_: string, value: unknown): unknown {
+function toJson(_: string, value: unknown): unknown {
   if (value instanceof Uint8Array) return toHex(value);
   const isSaid = typeof value === "object" && value !== null && "name" in value && "values" in value;
   return isSaid ? [value.name, ENGLISH.text(value as never)] : value;
@@ -142,4 +142,4 @@ const answers = [];
 for (const question of JSON.parse(readFileSync(0, "utf8")) as Question[]) {
   answers.push(await ANSWERS[question.do](question));
 }
-console.log(JSON.stringify(answers, spell));
+console.log(JSON.stringify(answers, toJson));

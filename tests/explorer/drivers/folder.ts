@@ -11,13 +11,13 @@ export function folderSource(folder: string): Source & { reads: [path: string, b
   return {
     name: folder,
     reads,
-    async read(path, most) {
+    async read(path, limit) {
       const data = await readFile(join(folder, path)).catch((error) => {
         if (error.code === "ENOENT") return null;
         throw error;
       });
       reads.push([path, data?.length ?? 0]);
-      if (data !== null && data.length > most) throw new Refusal("unreadable", `more than ${most} bytes`, path);
+      if (data !== null && data.length > limit) throw new Refusal("unreadable", `more than ${limit} bytes`, path);
       return data && new Uint8Array(data);
     },
   };

@@ -1,4 +1,4 @@
-/** Says of each input what the verifier reads in it, or that it refuses. `explorer/python_verifier.py` does so in Python. */
+/** Print the verifier's result or refusal for each input, as `explorer/python_verifier.py` does in Python. */
 
 import { json } from "node:stream/consumers";
 import { readBundle } from "../../../node/glasslog_explorer/verifier/bundle.ts";
@@ -14,29 +14,29 @@ import { combine, readOpenings } from "../../../node/glasslog_explorer/verifier/
 import { readPolicy, satisfy } from "../../../node/glasslog_explorer/verifier/policy.ts";
 import { readReceiptKeys } from "../../../node/glasslog_explorer/verifier/receipt-keys.ts";
 import { readReceipt, readTransparent } from "../../../node/glasslog_explorer/verifier/receipts.ts";
-import { holdsEd25519, holdsMlDsa44 } from "../../../node/glasslog_explorer/verifier/signatures.ts";
+import { verifyEd25519, verifyMlDsa44 } from "../../../node/glasslog_explorer/verifier/signatures.ts";
 import { readStatement } from "../../../node/glasslog_explorer/verifier/statement.ts";
 import { readTlogProof } from "../../../node/glasslog_explorer/verifier/tlog-proof.ts";
 import { splitEntries, tilePath } from "../../../node/glasslog_explorer/verifier/tree.ts";
-import { judgeNote, readValidators } from "../../../node/glasslog_explorer/verifier/validators.ts";
+import { verifyNote, readValidators } from "../../../node/glasslog_explorer/verifier/validators.ts";
 import { readVote } from "../../../node/glasslog_explorer/verifier/clock-rule.ts";
 import { plain, settle } from "./plain.ts";
 
 type Bytes = Uint8Array;
 
-function holds<T>(found: T | null | false): T {
-  if (!found) throw new library.Refusal("altered", "it does not hold");
+function isValid<T>(found: T | null | false): T {
+  if (!found) throw new library.Refusal("altered", "verification failed");
   return found;
 }
 
 function block(leaf: Bytes, entries: Bytes, founding: Bytes[]) {
   const header = readHeader(leaf);
   const [genesis = leaf, ...members] = founding;
-  const admitted = members.map((one) => readLeafOf("membership", one));
-  verifyHeader(header, sha256(genesis), holds(admitted.find(({ member }) => member.name === header.author) ?? null));
-  const leaves = holds(splitEntries(entries, Infinity));
-  holds(leaves.length === header.count && equal(merkle.root(leaves.map(merkle.leafHash)), header.root));
-  return leaves.map((one, position) => readEntry(one, header, position)).length;
+  const admitted = members.map((bytes) => readLeafOf("membership", bytes));
+  verifyHeader(header, sha256(genesis), isValid(admitted.find(({ member }) => member.name === header.author) ?? null));
+  const leaves = isValid(splitEntries(entries, Infinity));
+  isValid(leaves.length === header.count && equal(merkle.root(leaves.map(merkle.leafHash)), header.root));
+  return leaves.map((leaf, position) => readEntry(leaf, header, position)).length;
 }
 
 const FORMATS: Record<string, (...given: never[]) => unknown> = {
@@ -51,24 +51,24 @@ const FORMATS: Record<string, (...given: never[]) => unknown> = {
   signed: readSigned,
   header: readHeader,
   block,
-  entries: (data: Bytes) => holds(splitEntries(data, Infinity)),
+  entries: (data: Bytes) => isValid(splitEntries(data, Infinity)),
   "tile-path": tilePath,
   founding: ([first = new Uint8Array(), ...members]: Bytes[]) => {
     const genesis = readLeafOf("genesis", first);
     return validatorsOf(genesis, readMembers(members, 1, genesis.members)).policy;
   },
-  inclusion: (...given: Parameters<typeof merkle.isIncluded>) => holds(merkle.isIncluded(...given)),
+  inclusion: (...given: Parameters<typeof merkle.isIncluded>) => isValid(merkle.isIncluded(...given)),
   consistency: (size: number, newer: number, root: Bytes, proof: Bytes[], top: Bytes) =>
-    holds(merkle.isConsistent({ size, root }, { size: newer, root: top }, proof)),
-  ed25519: (...given: [Bytes, Bytes, Bytes]) => holds(holdsEd25519(...given)),
-  mldsa44: (...given: [Bytes, Bytes, Bytes]) => holds(holdsMlDsa44(...given)),
+    isValid(merkle.isConsistent({ size, root }, { size: newer, root: top }, proof)),
+  ed25519: (...given: [Bytes, Bytes, Bytes]) => isValid(verifyEd25519(...given)),
+  mldsa44: (...given: [Bytes, Bytes, Bytes]) => isValid(verifyMlDsa44(...given)),
   key: readKey,
   note: readNote,
   checkpoint: (data: Bytes) => readCheckpoint(readNote(data).text),
   policy: readPolicy,
   validators: (text: string) => readValidators(text).policy,
   satisfied: (data: Bytes, policy: string) => satisfy(readNote(data), readPolicy(policy)),
-  finalized: (data: Bytes, policy: string) => judgeNote(data, readValidators(policy)),
+  finalized: (data: Bytes, policy: string) => verifyNote(data, readValidators(policy)),
   "hand-over": library.followHandOver,
   "tlog-proof-form": readTlogProof,
   "tlog-proof": library.verifyTlogProof,
@@ -87,12 +87,12 @@ const FORMATS: Record<string, (...given: never[]) => unknown> = {
   transparent: (data: Bytes, policy: string, keys: string) => library.verifyTransparent(data, { policy, keys }),
 };
 
-/** Bytes and texts stand once, in `table`. An argument names one as `{at}`. */
+/** Bytes and texts are stored once, in `table`. An argument refers to one as `{at}`. */
 const { table, cases } = (await json(process.stdin)) as {
   table: ({ bytes: string } | string)[];
   cases: [format: string, ...given: unknown[]][];
 };
-const kept = table.map((one) => (typeof one === "string" ? one : fromHex(one.bytes)));
+const kept = table.map((argument) => (typeof argument === "string" ? argument : fromHex(argument.bytes)));
 const take = (given: unknown): unknown =>
   Array.isArray(given) ? given.map(take) : given instanceof Object && "at" in given ? kept[Number(given.at)] : given;
 

@@ -1,4 +1,4 @@
-/** Asks for texts and checks answers as the page does, and tells what it would say in English. */
+/** Write questions and verify answers as the page does, and print the results in English. */
 
 import { readFileSync } from "node:fs";
 import {
@@ -21,15 +21,15 @@ import { folderSource } from "./folder.ts";
 /** Typed, or the bytes of a file. */
 type Text = string | { hex: string };
 /** Authors, each with a statement in hexadecimal. */
-type Stated = [string, string][];
-type Case =
+type Attestation = [string, string][];
+type TestCase =
   | { do: "digest"; text: Text }
   | { do: "points"; around: string[] }
-  | { do: "ask"; text: Text; stated: Stated }
+  | { do: "ask"; text: Text; stated: Attestation }
   | {
       do: "check" | "change";
       text: Text | null;
-      stated: Stated;
+      stated: Attestation;
       answer: string;
       mirror?: { folder: string; policy: string };
     };
@@ -40,7 +40,7 @@ function readText(text: Text): string | Uint8Array {
   return typeof text === "string" ? text : fromHex(text.hex);
 }
 
-function readEntries(stated: Stated): Entry[] {
+function readEntries(stated: Attestation): Entry[] {
   return stated.map(([name, hex], index) => {
     const author = { name, role: "author", jurisdiction: "DE" } as const;
     return { index, author, kind: "statement", statement: readStatement(fromHex(hex)), leaf: fromHex(hex) };
@@ -54,7 +54,7 @@ function findAmong(entries: Entry[]): Finder {
     const isAsked = (digest: unknown) =>
       query.by === "digest" && digest instanceof Uint8Array && equal(digest, query.digest);
     const found = entries.filter(({ statement }) =>
-      statement?.subjects.some((one) => Object.values(one.digest).some(isAsked)),
+      statement?.subjects.some((subject) => Object.values(subject.digest).some(isAsked)),
     );
     return { entries: found.slice(0, most), hasMore: found.length > most };
   };
@@ -68,18 +68,18 @@ async function check(answer: Uint8Array, text: Text | null, finder: Finder): Pro
     verdict: outcome,
     name: says.name,
     says: english.text(says),
-    more: more.map((one) => english.text(one)),
+    more: more.map((sentence) => english.text(sentence)),
   }));
 }
 
-/** Return how often each thing is said, over all changes of one byte: some bits, and the byte left out. */
+/** Count each outcome over all single-byte mutations: some bit flips, and the byte deleted. */
 async function change(answer: Uint8Array, text: Text | null, finder: Finder): Promise<unknown> {
   const counts: Record<string, number> = {};
   for (const [at, byte] of answer.entries()) {
     for (const put of [[byte ^ 1], [byte ^ (2 << (at % 7))], []]) {
       const changed = Buffer.concat([answer.subarray(0, at), Uint8Array.from(put), answer.subarray(at + 1)]);
-      const said = JSON.stringify(await check(changed, text, finder).catch(describeRefusal));
-      counts[said] = (counts[said] ?? 0) + 1;
+      const outcome = JSON.stringify(await check(changed, text, finder).catch(describeRefusal));
+      counts[outcome] = (counts[outcome] ?? 0) + 1;
     }
   }
   return counts;
@@ -88,33 +88,33 @@ async function change(answer: Uint8Array, text: Text | null, finder: Finder): Pr
 /** Return, for each 4,096 code points, a digest of the normal forms that each has in the place of `?`. */
 function digestPoints(around: string[]): string[] {
   return Array.from({ length: 0x110 }, (_, block) => {
-    const points = Array.from({ length: 4096 }, (_, at) => block * 4096 + at).filter((one) => one >> 11 !== 27);
-    const texts = points.flatMap((point) => around.map((one) => one.split("?").join(String.fromCodePoint(point))));
+    const points = Array.from({ length: 4096 }, (_, at) => block * 4096 + at).filter((point) => point >> 11 !== 27);
+    const texts = points.flatMap((point) => around.map((context) => context.split("?").join(String.fromCodePoint(point))));
     return toHex(sha256(utf8(texts.map((text) => JSON.stringify(normalise(text))).join(""))));
   });
 }
 
-async function answer(one: Case): Promise<unknown> {
-  if (one.do === "points") return digestPoints(one.around);
-  if (one.do === "digest") {
-    const { whole, lines, isText, isCut, isRow, doubt } = digestText(readText(one.text));
+async function answer(testCase: TestCase): Promise<unknown> {
+  if (testCase.do === "points") return digestPoints(testCase.around);
+  if (testCase.do === "digest") {
+    const { whole, lines, isText, isCut, isRow, doubt } = digestText(readText(testCase.text));
     return [[...new Set(whole)].sort(), [...lines], isText, isCut, isRow, doubt];
   }
-  const entries = readEntries(one.stated);
-  if (one.do !== "ask") {
-    const log = one.mirror && (await Log.open(folderSource(one.mirror.folder), { policy: one.mirror.policy }));
-    return { check, change }[one.do](fromHex(one.answer), one.text, log ? await openFinder(log) : findAmong(entries));
+  const entries = readEntries(testCase.stated);
+  if (testCase.do !== "ask") {
+    const log = testCase.mirror && (await Log.open(folderSource(testCase.mirror.folder), { policy: testCase.mirror.policy }));
+    return { check, change }[testCase.do](fromHex(testCase.answer), testCase.text, log ? await openFinder(log) : findAmong(entries));
   }
-  const { name, bytes, command, notes } = makeQuestion(readText(one.text), entries);
+  const { name, bytes, command, notes } = makeQuestion(readText(testCase.text), entries);
   const datasets = entries.map(describeDataset).map((it) => it && [it.canAnswer, it.note.name]);
   return { name, command, file: new TextDecoder().decode(bytes), notes: notes.map((note) => note.name), datasets };
 }
 
 function describeRefusal(error: unknown): unknown {
   if (!(error instanceof TextRefusal)) throw error;
-  return { state: error.state, name: error.said.name, says: english.text(error.said) };
+  return { state: error.state, name: error.sentence.name, says: english.text(error.sentence) };
 }
 
 const answers = [];
-for (const one of JSON.parse(readFileSync(0, "utf8"))) answers.push(await answer(one).catch(describeRefusal));
+for (const testCase of JSON.parse(readFileSync(0, "utf8"))) answers.push(await answer(testCase).catch(describeRefusal));
 console.log(JSON.stringify(answers));

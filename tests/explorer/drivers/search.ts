@@ -26,25 +26,25 @@ function refused(error: unknown) {
   return { refusal: { reason, file, message } };
 }
 
-async function search(finder: Finder, asked: Search): Promise<unknown> {
-  if ("all" in asked) return Promise.all(asked.all.map((one) => search(finder, one)));
-  if ("count" in asked) return finder.count(asked.count);
-  const { query, paging } = asked;
+async function search(finder: Finder, request: Search): Promise<unknown> {
+  if ("all" in request) return Promise.all(request.all.map((request) => search(finder, request)));
+  if ("count" in request) return finder.count(request.count);
+  const { query, paging } = request;
   const { entries, hasMore } = await finder.find({ ...query, digest: fromHex(query.digest ?? "") } as Query, paging);
   return { indexes: entries.map(({ index }) => index), hasMore };
 }
 
 async function visit({ folder, policy, files, searches }: Visit) {
   const source = folderSource(folder);
-  const read = async (path: string, most: number) => {
+  const read = async (path: string, limit: number) => {
     const served = files[path];
-    return served === undefined ? source.read(path, most) : served === null ? null : fromHex(served);
+    return served === undefined ? source.read(path, limit) : served === null ? null : fromHex(served);
   };
   const finder = await openFinder(await Log.open({ name: folder, read }, { policy }));
   const [answers, reads] = [[] as unknown[], [] as unknown[]];
-  for (const asked of searches) {
+  for (const request of searches) {
     const before = source.reads.length;
-    answers.push(await search(finder, asked).catch(refused));
+    answers.push(await search(finder, request).catch(refused));
     reads.push(source.reads.slice(before));
   }
   const coverage = await finder.coverage().catch(refused);
@@ -54,5 +54,5 @@ async function visit({ folder, policy, files, searches }: Visit) {
 
 const visits: Visit[] = JSON.parse(await text(process.stdin));
 const results = [];
-for (const one of visits) results.push(await visit(one).catch(refused));
+for (const candidate of visits) results.push(await visit(candidate).catch(refused));
 console.log(JSON.stringify(results));
