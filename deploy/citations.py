@@ -1,6 +1,6 @@
-"""Which rules the pages state, and where comments and docstrings cite them: for tests, and for ``specs/rules.md``.
+"""Find the specification's rules and the comments that cite them, for tests and for ``specs/rules.md``.
 
-A rule is stated by a paragraph of ``specs/*.md`` that starts with its bold id, ``**A8.**``. It is cited by that id.
+A rule is defined by a paragraph of ``specs/*.md`` that starts with its bold id, ``**A8.**``. It is cited by that id.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ ROOT = Path(__file__).resolve().parents[1]
 SPECS = ROOT / "specs"
 
 STATED = re.compile(r"^\*\*([A-Z]\d+)\.\*\*", re.MULTILINE)
-_FIRST_LINE = re.compile(r"^\*\*([A-Z]\d+)\.\*\* +(.+)", re.MULTILINE)  # which is the rule's first sentence
-CITED = re.compile(r"\b((?!F(?:16|32|64)\b)[A-HJ-Z][1-9]\d?)\b")  # F32 is a type of numbers
+_FIRST_LINE = re.compile(r"^\*\*([A-Z]\d+)\.\*\* +(.+)", re.MULTILINE)  # the first line is the rule's first sentence
+CITED = re.compile(r"\b((?!F(?:16|32|64)\b)[A-HJ-Z][1-9]\d?)\b")  # F32 is a dtype
 _COMMENT_OR_STRING = re.compile(r"""#[^\n]*|("{3}|'{3}|"|')(?:[^"'\\]++|\\.|["'])*?\1""", re.DOTALL)
 
 
 def read_comments(source: str) -> Iterator[tuple[int, str]]:
-    """Yield the comments of a program with their lines. ``tokenize`` takes twenty times as long."""
+    """Yield a module's comments with their line numbers. ``tokenize`` takes twenty times as long."""
     line, counted = 1, 0
     for found in _COMMENT_OR_STRING.finditer(source):
         if found[0].startswith("#"):
@@ -31,7 +31,7 @@ def read_comments(source: str) -> Iterator[tuple[int, str]]:
 
 
 def list_statements(node: ast.AST) -> Iterator[ast.AST]:
-    """Yield the statements in a node, nested ones too, without a look at any expression."""
+    """Yield the statements in an AST node, including nested ones, without visiting expressions."""
     for part in ("body", "handlers", "cases", "orelse", "finalbody"):
         for statement in getattr(node, part, ()):
             yield statement
@@ -49,7 +49,7 @@ def read_prose(source: str) -> list[tuple[int, str]]:
 
 @cache
 def read_all_prose() -> list[tuple[Path, int, str]]:
-    """Return comments and docstrings of all Python files but the test of this, read once for all who ask."""
+    """Return the comments and docstrings of all Python files except this module's test."""
     paths = [path for folder in ("protocol", "node", "tests") for path in sorted((ROOT / folder).rglob("*.py"))]
     return [
         (path, line, text)
@@ -60,7 +60,7 @@ def read_all_prose() -> list[tuple[Path, int, str]]:
 
 
 def find_citations(pattern: re.Pattern[str]) -> dict[str, list[tuple[str, int]]]:
-    """Return what the prose of all Python files cites, with the files and lines."""
+    """Return the file and line of every citation in comments and docstrings, keyed by the cited id."""
     places = defaultdict[str, list[tuple[str, int]]](list)
     for path, line, text in read_all_prose():
         for cited in pattern.findall(text):
@@ -69,7 +69,7 @@ def find_citations(pattern: re.Pattern[str]) -> dict[str, list[tuple[str, int]]]
 
 
 def read_stated() -> dict[str, list[str]]:
-    """Return the pages that state each rule, by the rule's id."""
+    """Return the pages that define each rule, by the rule's id."""
     stated = defaultdict[str, list[str]](list)
     for path in sorted(SPECS.glob("*.md")):
         for rule in STATED.findall(path.read_text()):
@@ -78,22 +78,21 @@ def read_stated() -> dict[str, list[str]]:
 
 
 def write_rules() -> str:
-    """Return the page that leads from each rule to the code that keeps it and the tests that hold it."""
+    """Return the page that links each rule to the code that implements it and to its tests."""
     cited = find_citations(CITED)
     lines = [
-        "# Each rule, its code and its tests",
+        "# Rule index",
         "",
-        "This page leads from a rule to the files whose comments cite it.",
-        "These are the code that keeps the rule, and the tests that hold the code to it.",
-        "`deploy/pages.py` writes it from these comments.",
+        "Each rule of the specification is listed with the source files and tests whose comments cite it.",
+        "`deploy/pages.py` generates this page from those comments.",
         "",
-        "| rule | begins with | kept by | held by |",
+        "| rule | first sentence | implemented in | tested in |",
         "|---|---|---|---|",
     ]
-    says = {
-        rule: said
+    sentences = {
+        rule: sentence
         for page in SPECS.glob("*.md")
-        for rule, said in _FIRST_LINE.findall(page.read_text().replace("|", "\\|"))
+        for rule, sentence in _FIRST_LINE.findall(page.read_text().replace("|", "\\|"))
     }
     for rule, (page, *_) in sorted(read_stated().items(), key=lambda item: (item[1], int(item[0][1:]))):
         files = list(dict.fromkeys(file for file, _ in cited.get(rule, [])))
@@ -101,5 +100,5 @@ def write_rules() -> str:
             ", ".join(f"[{Path(file).stem}](../{file})" for file in files if file.startswith("tests/") is is_test)
             for is_test in (False, True)
         )
-        lines.append(f"| [{rule}]({page}) | {says[rule]} | {code} | {tests} |")
+        lines.append(f"| [{rule}]({page}) | {sentences[rule]} | {code} | {tests} |")
     return "\n".join(lines) + "\n"

@@ -36,8 +36,8 @@ class FailedError(Exception):
 
 def make_tools(folder: Path) -> Path:
     """Return a folder for ``PATH`` with uv, pipx, and the system's programs except compilers and linkers."""
-    subprocess.run([PYTHON, "-m", "venv", folder / "tools"], check=True)  # noqa: S603  fixed words
-    subprocess.run([folder / "tools/bin/pip", "install", "--quiet", "uv", "pipx"], check=True)  # noqa: S603  fixed words
+    subprocess.run([PYTHON, "-m", "venv", folder / "tools"], check=True)  # noqa: S603  fixed arguments
+    subprocess.run([folder / "tools/bin/pip", "install", "--quiet", "uv", "pipx"], check=True)  # noqa: S603  fixed arguments
     (path := folder / "path").mkdir()
     system = {program.name: program for place in ("/bin", "/usr/bin") for program in Path(place).iterdir()}
     programs = {name: program for name, program in system.items() if not _BUILDS.search(name)}
@@ -65,7 +65,7 @@ def run_case(case: str, folder: Path, dist: Path, tools: Path) -> None:
     environment = make_environment(folder, tools)
 
     def run(command: str, status: int = 0, where: Path = folder) -> str:
-        say(f"  $ {command}")
+        print_line(f"  $ {command}")
         done = subprocess.run(  # noqa: S602  a shell, because commands must work as typed
             command, shell=True, cwd=where, env=environment, text=True, stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT, check=False,
@@ -92,18 +92,18 @@ def run_case(case: str, folder: Path, dist: Path, tools: Path) -> None:
         if (step := re.search(r"^EXTRA-01 .*?\. Next: (.*)$", output, re.MULTILINE)) is None:
             raise FailedError(f"no advice:\n{output}")
         run(step[1])
-    say("  " + run("glasslog --version").strip())
-    say("  " + run("glasslog demo --once").strip().splitlines()[-1])
+    print_line("  " + run("glasslog --version").strip())
+    print_line("  " + run("glasslog demo --once").strip().splitlines()[-1])
 
 
-def say(line: str) -> None:
-    """Print a line at once."""
+def print_line(line: str) -> None:
+    """Print a line without buffering."""
     print(line, flush=True)  # noqa: T201  this script's output
 
 
-def main(words: list[str]) -> int:
+def main(names: list[str]) -> int:
     """Run the named cases, and return 1 if any failed."""
-    cases = (*DEFAULT, *OTHERS) if words == ["all"] else words or DEFAULT
+    cases = (*DEFAULT, *OTHERS) if names == ["all"] else names or DEFAULT
     if unknown := sorted(set(cases) - {*DEFAULT, *OTHERS}):
         sys.exit(f"no case {unknown[0]}; choose all, or some of: {' '.join((*DEFAULT, *OTHERS))}")
     failed = list[str]()
@@ -111,16 +111,16 @@ def main(words: list[str]) -> int:
         dist, tools = Path(scratch, "dist"), make_tools(Path(scratch))
         release.main(dist, with_kernel=False)
         for case in cases:
-            say(f"{case}:")
+            print_line(f"{case}:")
             begun = monotonic()
             with tempfile.TemporaryDirectory(dir=scratch, prefix="") as folder:
                 try:
                     run_case(case, Path(folder), dist, tools)
-                    say(f"  passed in {monotonic() - begun:.0f} s")
+                    print_line(f"  passed in {monotonic() - begun:.0f} s")
                 except FailedError as error:
-                    say(f"  FAILED: {error}")
+                    print_line(f"  FAILED: {error}")
                     failed.append(case)
-    say(f"failed: {' '.join(failed)}" if failed else f"{len(cases)} of {len(cases)} installs ran the demo")
+    print_line(f"failed: {' '.join(failed)}" if failed else f"{len(cases)} of {len(cases)} installs ran the demo")
     return 1 if failed else 0
 
 

@@ -1,4 +1,4 @@
-"""Write the parts of the manual that are made from the code: ``.venv/bin/python deploy/pages.py``.
+"""Generate the manual's pages from the code: ``.venv/bin/python deploy/pages.py``.
 
 These are ``specs/statements/``, ``specs/errors.md``, ``specs/rules.md``, and the tables of rules in
 ``specs/auditing.md`` and ``specs/claims.md``. The explorer's table of the predicates is written with them.
@@ -29,21 +29,21 @@ SHARED = (
     field_types.Quantity,
     field_types.File,
 )
-PREDICATES_HEAD = """# The predicates, member by member
+PREDICATES_HEAD = """# Attestation types and their fields
 
-Written from `protocol/glasslog/predicates/`; [statements.md](../statements.md) has what is common to all. A member
-with `?` may be left out. A member that is not here is carried and means nothing.
+Generated from `protocol/glasslog/predicates/`. [statements.md](../statements.md) describes what all types share.
+A field marked `?` is optional. A field that is not listed here is preserved but ignored.
 """
-ERRORS_HEAD = """# Codes of errors
+ERRORS_HEAD = """# Error codes
 
-This page says what the code in a message means, such as `FILE-01`, and what to do next.
-You need it if a message alone does not help; `glasslog help errors FILE-01` prints the same.
-A message may give a better next step than this page, since it knows your files and names.
+Every error message starts with a code, such as `FILE-01`.
+`glasslog help errors FILE-01` prints its entry from the tables below.
+The message itself may give a better next step, because it can refer to your files and names.
 """
 
 
 def render() -> dict[str, str]:
-    """Return every written file by its path from ``specs/``."""
+    """Return the text of every generated file, keyed by its path relative to ``specs/``."""
     pages = {f"statements/{name}": text for name, text in _render_statements().items()}
     pages["../node/glasslog_explorer/claims/declarations.ts"] = to_typescript()
     pages["errors.md"] = _render_errors()
@@ -57,10 +57,10 @@ def render() -> dict[str, str]:
         "claims.md",
         ("rule", "severity", "verdict", "what must hold", "from", "a failure shows", "and does not show"),
         [
-            (f"`{one.name}`", severity.value, one.question.value, one.holds, one.cites, one.shows, one.does_not_show)
-            for severity in Severity
-            for one in CUSTODY_RULES.values()
-            if one.severity is severity
+            (f"`{rule.name}`", level.value, rule.question.value, rule.holds, rule.cites, rule.shows, rule.does_not_show)
+            for level in Severity
+            for rule in CUSTODY_RULES.values()
+            if rule.severity is level
         ],
     )
     return pages
@@ -77,17 +77,17 @@ def _render_statements() -> dict[str, str]:
 
 
 def _render_errors() -> str:
-    """Return the page of all codes, by family, and last those of earlier releases."""
+    """Return the page of error codes, by family, followed by the codes of earlier releases."""
     parts, former = [ERRORS_HEAD], dict[str, str]()
     for name, family in list_all().items():
         former |= family.former
         if family.codes:
-            rows = [(code, one.meaning, one.next_step) for code, one in family.codes.items()]
+            rows = [(code, entry.meaning, entry.next_step) for code, entry in family.codes.items()]
             about = f"{family.about[:1].upper()}{family.about[1:]}.\n\n" if family.about else ""
             parts.append(f"## {name}\n\n{about}{_write_table(('code', 'what it means', 'what to do next'), rows)}")
     if former:
-        table = _write_table(("code", "today"), sorted(former.items()))
-        parts.append(f"## Former codes\n\nEarlier releases said these; today another code says the same.\n\n{table}")
+        table = _write_table(("code", "replaced by"), sorted(former.items()))
+        parts.append(f"## Former codes\n\nEarlier releases reported these codes.\n\n{table}")
     return "\n".join(parts)
 
 
@@ -98,7 +98,7 @@ def _write_table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 
 def _fill_table(page: str, head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    """Return a page as it stands, but for the rows of the table that has this head."""
+    """Return a page with new rows in the table that has this header."""
     before, begins, after = (SPECS / page).read_text().partition(f"| {' | '.join(head)} |\n")
     assert begins, f"specs/{page} has no table with the columns {head}"
     _, ends, rest = after.partition("\n\n")
@@ -106,7 +106,7 @@ def _fill_table(page: str, head: Sequence[str], rows: Iterable[Sequence[str]]) -
 
 
 def main() -> None:
-    """Write all of it, and take out of ``specs/statements/`` what no predicate makes any more."""
+    """Write the generated files, and delete obsolete ones from ``specs/statements/``."""
     pages = render()
     for path in (SPECS / "statements").iterdir():
         if f"statements/{path.name}" not in pages:

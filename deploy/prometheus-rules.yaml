@@ -1,4 +1,4 @@
-# Alerts for Prometheus over a node's metrics (specs/monitoring.md). Name this file under `rule_files`, and scrape each
+# Prometheus alerting rules for a node's metrics (specs/monitoring.md). List this file under `rule_files`, and scrape each
 # node under one job:
 #
 #   scrape_configs:
@@ -15,66 +15,66 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "The glasslog node {{ $labels.instance }} does not run"
-          next: "Read the last line of its log: it says what ended it."
+          summary: "The glasslog node {{ $labels.instance }} is down"
+          next: "Read the last line of its log: it says why the node exited."
       - alert: GlasslogHalted
         expr: glasslog_state{state="halted"} == 1
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} has halted, and votes no more"
+          summary: "{{ $labels.instance }} has halted and no longer votes"
           next: "Call the other institutes now, and keep the store as it is."
       - alert: GlasslogEvidence
         expr: glasslog_evidence == 1
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.accused }} broke the rules: {{ $labels.fault }}"
-          next: "Call that institute: its key may be stolen. The alert stays, so silence it afterwards."
+          summary: "{{ $labels.accused }} violated the protocol: {{ $labels.fault }}"
+          next: "Call that institute: its key may be stolen. This alert never clears, so silence it afterwards."
       - alert: GlasslogNotReady
         expr: glasslog_ready == 0
         for: 5m
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} is not ready"
-          next: "Read glasslog node status."
+          next: "Run glasslog node status."
       - alert: GlasslogNotVoting
         expr: glasslog_voting == 0
         for: 15m
         labels: {severity: page}
         annotations:
           summary: "The validator {{ $labels.instance }} does not vote"
-          next: "Read glasslog node status, and after lost state glasslog node recover. Mend it soon: one more that fails may stop the log."
+          next: "Run glasslog node status, or glasslog node recover if state was lost. Fix it soon: one more failure may halt the log."
       - alert: GlasslogNoSpareValidator
         expr: glasslog_validators_spare < 1
         for: 15m
         labels: {severity: page}
         annotations:
-          summary: "One more validator that fails stops the log, or too many failed already"
-          next: "glasslog node status names those that are missing: call their institutes."
+          summary: "One more validator failure halts the log, or too many have failed already"
+          next: "glasslog node status lists the missing validators: call their institutes."
       - alert: GlasslogStandstill
         expr: glasslog_standstill_seconds > 60
         labels: {severity: page}
         annotations:
-          summary: "Submissions do not become final at {{ $labels.instance }}"
-          next: "Read glasslog node status."
+          summary: "Submissions are not being finalized at {{ $labels.instance }}"
+          next: "Run glasslog node status."
       - alert: GlasslogStuckBehind
         expr: glasslog_lag_heights > 0 and delta(glasslog_finalized_height[10m]) == 0
         for: 10m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} has stopped following the others"
+          summary: "{{ $labels.instance }} is behind its peers and is not catching up"
           next: "Restart the node."
       - alert: GlasslogDiskLow
         expr: glasslog_disk_free_bytes < 10e9
         labels: {severity: page}
         annotations:
           summary: "{{ $value | humanize1024 }}B are left for the store of {{ $labels.instance }}"
-          next: "Free space: on a full disk the node stops."
+          next: "Free some space: the node stops when the disk is full."
       - alert: GlasslogDiskFullSoon
         expr: glasslog_disk_full_timestamp_seconds - time() < 30 * 86400
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full in {{ $value | humanizeDuration }} if the log goes on growing so"
+          summary: "The disk of {{ $labels.instance }} will be full in {{ $value | humanizeDuration }} at the log's current growth rate"
           next: "Order a larger disk, and move the store to it."
       - alert: GlasslogClock
         expr: abs(glasslog_clock_offset_seconds) > 10
@@ -87,5 +87,5 @@ groups:
         expr: changes(process_start_time_seconds{job="glasslog"}[1h]) > 3
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} starts again and again"
+          summary: "{{ $labels.instance }} keeps restarting"
           next: "Read the last lines of its log."

@@ -74,10 +74,10 @@ def test_release_is_followed_to_its_run_and_data(tmp_path: Path) -> None:
     assert policy.startswith("Trust policy: ")
     assert [line.strip().split(" (")[0].split(" ")[0] for line in lines] == ["model", "trained", "trained"]
     assert "training run run" in lines[1]
-    assert "data set data.csv" in lines[2]
+    assert "dataset data.csv" in lines[2]
     assert "missing:" not in glasslog("assess", tmp_path / "released", *log).stdout
 
     without = log_of(tmp_path / "part", run, model)
     told = json.loads(glasslog("assess", tmp_path / "released", *without, "--json", status=3).stdout)
     [missing] = told["lineage"]["missing"]
-    assert missing["fact"] == f"data set {options['--dataset'][:16]} has no statement"
+    assert missing["fact"] == f"dataset {options['--dataset'][:16]} has no attestation"

@@ -89,13 +89,13 @@ def test_a_student_is_a_lead_and_the_finding_says_no_more(folder: Path, tmp_path
     stated = tmp_path / "finding.json"
     done = look(folder, "plain", "plain-student", "--examiner", "lab-1.example", "-o", stated)
     assert done.exit_code == 3, (done.output, done.exception)
-    assert done.output.startswith("A LEAD\nThe suspect fits these answers better than others of that day.\n")
+    assert done.output.startswith("A LEAD\nThe suspect fits these outputs better than that day's other outputs.\n")
     said = GradedFinding.read(from_json(stated.read_bytes()))
     assert (said.test, said.grade, recompute_grade(said).grade) == ("draws", "lead", "lead")
     assert look(folder, "plain", "base").exit_code == 4
     alone = look(folder, "plain", "plain-student", "--json", others=False)
     assert (alone.exit_code, read_value(alone)["outcome"]) == (4, "inconclusive")
-    assert "nothing says who examined" in str(look(folder, "plain", "base", "-o", stated).exception)
+    assert "no examiner is given" in str(look(folder, "plain", "base", "-o", stated).exception)
 
 
 def test_the_log_tells_whether_these_are_the_answers_of_the_day(folder: Path, tmp_path: Path) -> None:
@@ -120,9 +120,9 @@ def test_the_log_tells_whether_these_are_the_answers_of_the_day(folder: Path, tm
         found.append(look(folder, "logged", "logged-student", *day))
     whole, lacking, other = found
     assert (whole.exit_code, lacking.exit_code) == (3, 1), (whole.output, lacking.output)
-    assert f"held     COINS-26  {OWNER} had fixed these answers and the others by 20" in whole.output
-    assert f"not what {OWNER} had fixed" in lacking.output
-    assert "fixes no day's answers" in str(other.exception)
+    assert f"passed   COINS-26  {OWNER} had committed to these outputs and the others by 20" in whole.output
+    assert f"differ from those that {OWNER} had committed to" in lacking.output
+    assert "does not commit to a day's outputs" in str(other.exception)
 
 
 def test_settings_and_key_that_did_not_serve_void_it(folder: Path) -> None:
@@ -133,7 +133,7 @@ def test_settings_and_key_that_did_not_serve_void_it(folder: Path) -> None:
     assert served["rules"][0]["state"] == "held", served
     for wrong in (right[2:], right[:2]):
         done = look(folder, "coined", "coined-student", *wrong)
-        assert (done.exit_code, done.output.partition("\n")[0]) == (1, "UNABLE to test"), done.output
+        assert (done.exit_code, done.output.partition("\n")[0]) == (1, "NOT TESTED"), done.output
 
 
 def test_another_tokenizer_is_refused(folder: Path) -> None:

@@ -110,7 +110,7 @@ def test_fine_tune_is_published_and_verified(
     assert model.release.bases == (f"hf://maker/{base}@{lab.commits[base][:12]}",)
     assert model.release.datasets == ("train.jsonl (synthetic; CC0-1.0)",)
     assert model.release.runs[0].endswith(f"step {step}")
-    assert sum("was redone here" in note for note in model.notes) == 2
+    assert sum("was recomputed locally" in note for note in model.notes) == 2
     if saved.endswith("release"):
         assert transformers.AutoModelForCausalLM.from_pretrained(model.path).config.model_type == base
 

@@ -77,6 +77,6 @@ def test_who_read_the_published_version_is_found_and_who_had_the_records_elsewhe
     how = "--opened case --in log --policy policy --suspect-since 2027-02-01 --json"
     found = json.loads(glasslog(f"coins test reader.table {how}"))
     assert (found["outcome"], found["grade"]) == ("linked", "evidence")
-    assert "So the published version, or text of a model that learned from it, was in its training" in found["says"]
+    assert "was trained on the published dataset, or on text from a model trained on it" in found["says"]
     other = json.loads(glasslog(f"coins test author.table {how}", 4))
     assert (other["outcome"], abs(other["z"]) < 4) == ("not-linked", True)

@@ -415,7 +415,7 @@ def test_quality_of_a_served_model(folder: Path, monkeypatch: pytest.MonkeyPatch
         assert "--tokenizer" in str(invoke(*words).exception)
         done = invoke(*words, "--tokenizer", "model")
     assert done.exit_code == (0 if serves else 3), (done.output, done.exception)
-    assert ("coins.key stays as it is" in done.stdout) is not serves
+    assert ("coins.key was not changed" in done.stdout) is not serves
     assert (ServingKey.read(folder / "coins.key").quality is not None) is serves
 
 

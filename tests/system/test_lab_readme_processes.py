@@ -16,15 +16,15 @@ from support.paths import ROOT
 from support.readmes import PATIENCE, await_node, blocks, commands, run, start
 
 README = ROOT / "node" / "glasslog_lab" / "README.md"
-RUNS_ON = "glasslog testnet up net"
-STATUS = "glasslog status --config net/lab-1.example/config.toml"
+RUNS_ON = "glasslog network testnet up net"
+STATUS = "glasslog node status --node net/lab-1.example/config.toml"
 SAYS = {
-    "glasslog verify-tensor w.proof --statement model.json": "hidden.weight",
-    "glasslog verify-record out.proof": "is not in the data set of 2 records",
+    "glasslog verify w.proof --statement model.json": "hidden.weight",
+    "glasslog verify out.proof": "is not in the dataset of 2 records",
     "python train.py": "200 steps, 0 skipped, 0 gaps, ",
-    "glasslog journal run/run.journal": "level L2: every update is committed",
-    "glasslog import card.md": "Nothing was sent or written",
-    "glasslog seal data.json --vault vault --show-public": "<commitment>",
+    "glasslog verify run/run.journal": "level L2: every update is committed",
+    "glasslog attest import card.md": "Nothing was sent or written",
+    "glasslog vault seal data.json --vault vault --dry-run": "<commitment>",
 }
 
 

@@ -17,8 +17,8 @@ from support.readmes import PATIENCE, await_node, blocks, commands, run, start
 
 README = ROOT / "README.md"
 NOT_HERE = {"deploy/run test": "this is it", "deploy/run demo --once": "explorer/test_journeys_processes.py runs it"}
-RUNS_ON = "deploy/run testnet up net"
-STATUS = "deploy/run status --config net/lab-1.example/config.toml"
+RUNS_ON = "deploy/run network testnet up net"
+STATUS = "deploy/run node status --node net/lab-1.example/config.toml"
 COMMANDS = commands(README)
 
 

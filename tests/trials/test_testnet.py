@@ -73,7 +73,7 @@ def test_lines_in_another_order_are_refused() -> None:
 
 def test_words_that_are_not_the_leaf_s_own_are_refused() -> None:
     text = print_genesis(network())
-    with pytest.raises(OperatingError, match=r"GENESIS-05 .*not what its own leaves print"):
+    with pytest.raises(OperatingError, match=r"GENESIS-05 .*does not match the encoded leaves"):
         parse_genesis(text.replace("validator v0 CH", "validator v0 JP"))
 
 

@@ -54,7 +54,7 @@ def settle_in(life: Life, name: str, role: Role, jurisdiction: str) -> None:
 async def take_copy(life: Life, name: str) -> None:
     """Put a copy of a member's store in a newcomer's place."""
     await life.type(life.validators[0], f"backup ../{name}.copy --config config.toml")
-    await life.type(name, f"node restore ../{name}.copy --config config.toml", says="intact")
+    await life.type(name, f"node restore ../{name}.copy --config config.toml", says="passed the audit")
 
 
 def name_peer(life: Life, at: str, newcomer: str, key: str) -> None:
@@ -134,7 +134,10 @@ async def _decide(life: Life, file: str, closers: list[str], quorum: int) -> tup
     """Steps 5 and 6. Return the size at which the epoch ends, and the files of the approvals."""
     closings = " ".join(f"--closing ../{name}.closing" for name in closers)
     said = await life.type(closers[0], f"{CHANGE} propose {file} {closings}")
-    (fingerprint,), (ends,) = re.findall(r"Fingerprint: (\S+)", said), re.findall(r"at (\d+) leaves", said)
+    (fingerprint,), (ends,) = (
+        re.findall(r"Fingerprint: (\S+)", said),
+        re.findall(r"The epoch ends at height \d+, log size (\d+)", said),
+    )
     await side_by_side(lambda name: life.type(name, f"{CHANGE} check {file}", says=fingerprint), closers)
 
     async def approve(name: str) -> str:
@@ -171,5 +174,5 @@ async def follow(life: Life, index: int) -> None:
     await life.type(life.auditor, f"trust update policy {log}")
     audited = await life.type(life.auditor, f"audit {log} --policy policy", says="INTACT")
     assert re.findall(r"^  epoch (\d+) .* approved by", audited, re.MULTILINE) == [*map(str, range(2, life.epoch + 1))]
-    begun = ("seen policy released.policy", f"seen-anew-{life.epoch} genesis genesis")
+    begun = ("seen policy released.policy", f"seen-fresh-{life.epoch} genesis genesis")
     assert index < min(await side_by_side(lambda how: read_lightly(life, f"{how} {log} released.bundle"), begun))

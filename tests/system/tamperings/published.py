@@ -231,9 +231,9 @@ REPORTS = (
     FileRow("an entry of the log in the bundle is changed", "AUDIT-05", "leaf 7",
             edit_file("tile/entries/000.p/85", lambda data: data.replace(b"corpus", b"campus", 1)),
             ("AUDIT-12", "AUDIT-14", "replay")),
-    FileRow("the policy in the bundle is changed", "REPORT-03", "policy or reply are not those that it names",
+    FileRow("the policy in the bundle is changed", "REPORT-03", "does not match the policy or reply",
             edit_file("policy", lambda data: data.replace(b"bft 3", b"bft 2"))),
-    FileRow("the other side's reply is taken out", "REPORT-03", "policy or reply are not those that it names",
+    FileRow("the other side's reply is taken out", "REPORT-03", "does not match the policy or reply",
             edit_file("reply", None)),
     FileRow("a file is added to the bundle", "REPORT-03", "notes.txt", lambda files: files | {"notes.txt": b"x"}),
 )  # fmt: skip
