@@ -17,7 +17,7 @@ from glasslog_api.assess_model import read_claims
 from glasslog_api.model_digests import read_roots
 from glasslog_cli.investigate.assess_model import describe_lineage
 from glasslog_cli.options import LogOption, OutputOrStdout, PolicyOption, Publisher, location_argument
-from glasslog_cli.output import print_document, print_error, print_text, printable
+from glasslog_cli.output import print_document, print_error, print_lines, printable
 from glasslog_cli.verdicts import describe_claims
 from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
@@ -61,8 +61,10 @@ def show_lineage(
             text = _render(form, lineage, report, claims, used)
     if output is not None:
         write_atomically(output, text.encode())
+    elif form is Format.TEXT:
+        print_lines(text.removesuffix("\n").split("\n"))
     else:
-        (print_text if form is Format.TEXT else print_document)(text)
+        print_document(text)
     if form not in (Format.TEXT, Format.JSON):  # SVG and PROV-JSON have no field for the trust policy
         print_error(used.line)
     if report.verdict is not Verdict.INTACT:

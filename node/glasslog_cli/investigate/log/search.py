@@ -199,5 +199,5 @@ def _dates(hit: Hit, report: Report) -> dict[str, object]:
 def _sentence(hit: Hit, report: Report) -> str:
     if hit.index >= report.published:
         return f"Log index {hit.index} is not in a published checkpoint yet, so nothing is proved about it."
-    what = f"attestation {hit.id.hex()[:16]} (log index {hit.index})"
+    what = f"the claim {hit.id.hex()[:16]} (log index {hit.index})"
     return standing_sentence(report, leaf=hit.index, time=hit.time, author=hit.author, said=what)
