@@ -10,7 +10,7 @@ from typing import Any
 import trio
 
 from glasslog_node.network.libp2p import Libp2pTransport
-from glasslog_node.network.member_link import LINK_PROTOCOLS, Timeouts
+from glasslog_node.network.link import LINK_PROTOCOLS, Timeouts
 from glasslog_node.network.transport import (
     Endpoint,
     GossipReceived,

@@ -21,7 +21,7 @@ from nacl.signing import SigningKey
 from glasslog.consensus.messages import LINK_VERSION
 from glasslog_node.network import libp2p_imports
 from glasslog_node.network.libp2p import Libp2pTransport
-from glasslog_node.network.member_link import Timeouts
+from glasslog_node.network.link import Timeouts
 from glasslog_node.network.transport import Endpoint, PeerAddress, PeerLost, Transport, TransportEvent
 
 libp2p_imports.install()  # tests import parts of the network that come after this in a node

@@ -31,7 +31,7 @@ from libp2p.stream_muxer.yamux.yamux import Yamux
 from libp2p.tools.anyio_service import background_trio_service
 
 from glasslog_node.network.frames import FrameReader, frame_header, join_payloads, split_payloads
-from glasslog_node.network.member_link import Hello
+from glasslog_node.network.link import Hello
 from glasslog_node.network.transport import Lane
 
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from glasslog_host.key_files import Purpose, read_key
-from glasslog_node.network.member_link import Hello, decode_hello
+from glasslog_node.network.link import Hello, decode_hello
 from support.command_line import run_command
 from surface.outputs import VALIDATOR, WATERMARK_TEST
 from surface.stored import unpack_stored

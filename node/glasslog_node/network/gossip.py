@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from libp2p.abc import IHost, INetStream, ISubscriptionAPI
 
     from glasslog_node.network.libp2p_host import MemberConnection, MemberHost
-    from glasslog_node.network.member_link import Timeouts
+    from glasslog_node.network.link import Timeouts
 
 log = logging.getLogger(__name__)
 

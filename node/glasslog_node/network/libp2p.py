@@ -19,7 +19,7 @@ import trio
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog_host.installation import NAME, read_version
 from glasslog_node.network import libp2p_imports
-from glasslog_node.network.member_link import (
+from glasslog_node.network.link import (
     DEFAULT_TIMEOUTS,
     LINK_WINDOW,
     RUN_BYTES,

@@ -26,7 +26,7 @@ from libp2p.protocol_muxer.multiselect_client import MultiselectClient
 from libp2p.protocol_muxer.multiselect_communicator import MultiselectCommunicator
 
 from glasslog_host.errors import OperatingError
-from glasslog_node.network.member_link import LINK_PROTOCOLS
+from glasslog_node.network.link import LINK_PROTOCOLS
 from glasslog_node.network.noise import Handshaker, NoiseWire, RefusedError, identity
 from glasslog_node.network.yamux import StreamEnded, YamuxConnection, YamuxStream
 
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from libp2p.abc import IMultiselectCommunicator
     from libp2p.crypto.keys import PrivateKey, PublicKey
 
-    from glasslog_node.network.member_link import Timeouts
+    from glasslog_node.network.link import Timeouts
     from glasslog_node.network.transport import Endpoint
 
 log = logging.getLogger(__name__)

@@ -29,7 +29,7 @@ from glasslog_host.shell_commands import format_command
 from glasslog_node.api.app import open_listener
 from glasslog_node.config import NodeConfig
 from glasslog_node.network import libp2p_imports
-from glasslog_node.network.member_link import DEFAULT_TIMEOUTS, Timeouts
+from glasslog_node.network.link import DEFAULT_TIMEOUTS, Timeouts
 from glasslog_node.network.transport import Endpoint
 from glasslog_node.operations.reconfiguration import read_epochs
 from glasslog_node.scitt.receipt_keys import read_signers

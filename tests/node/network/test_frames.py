@@ -12,7 +12,7 @@ from glasslog.consensus.messages import LINK_VERSIONS
 from glasslog.errors import AdmissionError, DecodeError
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog_node.network.frames import FRAME_BYTES_MAX, FrameReader, frame_header, join_payloads, split_payloads
-from glasslog_node.network.member_link import RUN_BYTES, WRITE_BYTES, Hello, SendQueue, decode_hello, hello_size
+from glasslog_node.network.link import RUN_BYTES, WRITE_BYTES, Hello, SendQueue, decode_hello, hello_size
 from glasslog_node.network.transport import Lane, PeerAddress
 
 messages = st.lists(

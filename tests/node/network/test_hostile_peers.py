@@ -18,7 +18,7 @@ import trio
 
 from glasslog_node.network.frames import FRAME_BYTES_MAX
 from glasslog_node.network.libp2p import Libp2pTransport
-from glasslog_node.network.member_link import RUN_BYTES, Hello, exchange_hello, exchange_verdicts
+from glasslog_node.network.link import RUN_BYTES, Hello, exchange_hello, exchange_verdicts
 from glasslog_node.network.transport import Endpoint, MessageReceived, PeerConnected
 from glasslog_node.network.yamux import DATA, SYN, WINDOW_UPDATE, StreamEnded
 from node.network_rig import GENESIS, QUICK, Child, Town, next_event, run, running, seed_of, until

@@ -13,7 +13,7 @@ import pytest
 import trio
 
 from glasslog_node.network.libp2p import Libp2pTransport
-from glasslog_node.network.member_link import Timeouts
+from glasslog_node.network.link import Timeouts
 from glasslog_node.network.transport import (
     Endpoint,
     GossipReceived,

@@ -150,7 +150,7 @@ class Mallory:
     async def send_frames(self, victim: Node, data: bytes) -> None:
         """Join with a connection of its own, send these bytes on the link, and wait until the victim ends it."""
         from glasslog_node.network.libp2p_host import MemberConnection, MemberHost
-        from glasslog_node.network.member_link import (
+        from glasslog_node.network.link import (
             DEFAULT_TIMEOUTS,
             RUN_BYTES,
             Hello,

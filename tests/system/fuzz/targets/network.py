@@ -17,7 +17,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.node_address import split_address
 from glasslog_node.network import libp2p_imports
 from glasslog_node.network.frames import FRAME_BYTES_MAX, FrameReader, frame_header, join_payloads, split_payloads
-from glasslog_node.network.member_link import Hello, decode_hello, exchange_hello, exchange_verdicts, hello_size
+from glasslog_node.network.link import Hello, decode_hello, exchange_hello, exchange_verdicts, hello_size
 from glasslog_node.network.transport import Lane
 from glasslog_node.network.yamux import DATA, HEADER, SYN, WINDOW_UPDATE, ConnectionEnded, YamuxConnection, YamuxStream
 from system.fuzz import specimens
