@@ -47,7 +47,7 @@ def page_of(world: World, epoch: int = 1) -> bytes:
 
 
 def check(*words: object) -> tuple[int, list[str]]:
-    status, said = glasslog("mirror", "check", *words, "--json")
+    status, said, _ = run_cli("mirror", "check", *words, "--json")  # a slow check reports progress on standard error
     return status, [f"{fault['code']} {fault['fact']}" for fault in json.loads(said)["faults"]]
 
 
@@ -167,7 +167,7 @@ def test_sound_site_is_checked_at_an_address(world: World, made: Path, tmp_path:
     (tmp_path / "other").write_bytes(World(7).policy.format())
     served = Served(made)
     try:
-        status, said = glasslog("mirror", "check", served.url, "--policy", tmp_path / "policy", "--json")
+        status, said, _ = run_cli("mirror", "check", served.url, "--policy", tmp_path / "policy", "--json")
         assert glasslog("mirror", "check", served.url, "--policy", tmp_path / "other")[0] == 3
     finally:
         served.close()

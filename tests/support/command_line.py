@@ -73,10 +73,10 @@ def run_process(
 ) -> Outcome:
     """Run a command in a new process. ``env`` adds environment variables."""
     done = subprocess.run(
-        [*COMMAND, *map(str, arguments)], cwd=cwd, input=stdin, env=os.environ | (env or {}), timeout=timeout,
-        capture_output=True, encoding="utf-8", check=False,
+        [*COMMAND, *map(str, arguments)], cwd=cwd, input=stdin.encode(), env=os.environ | (env or {}), timeout=timeout,
+        capture_output=True, check=False,
     )  # fmt: skip
-    return Outcome(done.returncode, done.stdout, done.stderr)
+    return Outcome(done.returncode, done.stdout.decode(), done.stderr.decode())  # line endings as written
 
 
 def invoke(*arguments: object, app: typer.Typer | None = None, catch_exceptions: bool = True) -> testing.Result:
