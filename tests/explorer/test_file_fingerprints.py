@@ -96,7 +96,7 @@ class Case:
         return [*filter(None, (read_logged(one, index, author) for index, (author, one) in enumerate(self.said)))]
 
     def trace(self) -> dict[int, list[str]]:
-        """What ``trace`` says of each imprint that matches, by log index, in the page's words where these differ."""
+        """The output of ``model match`` for each matching fingerprint, by log index, in the page's words."""
         logged = self.list_logged()
         trained, initial = ([one for one in logged if (one.first is None) is known] for known in (True, False))
         traced = match_weights(
@@ -107,7 +107,7 @@ class Case:
         for one in (one for one in traced if one.matching):
             text = "\n".join([describe_outcome(one), *describe_exclusions(one, log, suspect)])
             for name in FORMULAS:
-                text = text.replace(f"have {name} in", "have matrices computed from a formula in")
+                text = text.replace(f"share {name}", "share matrices computed from a formula")
             told[one.fingerprint.index] = text.replace("the suspect", "these weights").split("\n")
         return told
 

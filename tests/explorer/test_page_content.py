@@ -263,7 +263,9 @@ def test_notice_stands_on_top_where_it_is_believed_and_reaches_an_entry(told: di
     doubted = told["doubted"]
 
     def list_notices(name: str) -> list[list[int]]:
-        return [one["indices"] for one in doubted("model", root(name))["warnings"] if "been compromised" in one["sentence"]]
+        return [
+            one["indices"] for one in doubted("model", root(name))["warnings"] if "been compromised" in one["sentence"]
+        ]
 
     assert list_notices("base") == [], "its entries are the lab's first six"
     (own,) = list_notices("tuned")
@@ -340,7 +342,8 @@ def test_every_kind_of_entry_has_its_sentence(
     unreadable, foreign = kinds("entry", max(said) + 1), kinds("entry", max(said) + 2)
     assert (unreadable["kind"], unreadable["sentence"], unreadable["isUnreadable"]) == ("Member identity", None, True)
     assert (
-        foreign["sentence"] == f"{LAB} made an attestation of a type that glasslog does not read: urn:glasslog:test:step:v1"
+        foreign["sentence"]
+        == f"{LAB} made an attestation of a type that glasslog does not read: urn:glasslog:test:step:v1"
     )
     assert told["files"]("entry", *told["files"].at("seal"))["kind"] == "Sealed entry"
 
