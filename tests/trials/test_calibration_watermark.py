@@ -151,8 +151,8 @@ def test_a_file_with_something_else_is_refused_and_stays(tmp_path: Path, held: s
 
 def test_the_command_says_what_it_lacks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(__import__("sys").modules, "torch", None)
-    for name in ("language", "school", "examination", "trial"):
-        monkeypatch.delitem(__import__("sys").modules, f"glasslog_trials.calibration.{name}", raising=False)
+    for name in ("corpus", "small_model", "model_training", "experiment"):
+        monkeypatch.delitem(__import__("sys").modules, f"glasslog_trials.calibration.watermark.{name}", raising=False)
     done = invoke("bench", "coins", "--texts", str(tmp_path), "-o", str(tmp_path / "out.json"))
     assert isinstance(done.exception, OperatingError)
     assert "EXTRA-01" in str(done.exception)

@@ -121,7 +121,7 @@ class Verified:
         if self.statement is None:
             return say("what.sealed" if self.kind is LeafKind.SEALED else "what.foreign", index=self.index)
         name = read_subjects(self.statement)[0].called
-        uri = self.statement["predicateType"]
+        uri = str(self.statement["predicateType"])
         own = re.fullmatch(r"urn:glasslog:predicate:([a-z-]+):v\d+", uri)
         return say("what.statement", type=own[1] if own else uri, name=name, index=self.index)
 
