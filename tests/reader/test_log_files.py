@@ -182,7 +182,7 @@ def test_what_is_remembered_has_a_bound(monkeypatch: pytest.MonkeyPatch) -> None
             await bundles.answer(_asking("gzip"), TilePath(None, index, 256), data)
 
     trio.run(main)
-    held = [one for one in bundles._remembered.values() if one is not None]
+    held = [one for one in bundles._cache.values() if one is not None]
     assert 0 < sum(map(len, held)) == bundles._bytes <= 8192
 
 
