@@ -7,9 +7,8 @@ import ssl
 import subprocess
 import sys
 from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
-from threading import Thread
 from unittest.mock import Mock
 
 import pytest
@@ -17,14 +16,15 @@ import pytest
 from glasslog_cli.__main__ import run
 from glasslog_lab.client import Client
 from glasslog_lab.node_address import NodeAddress
-from glasslog_trials.bench.replica import make_replica
+from glasslog_trials.bench.synthetic_log import make_replica
+from support.web_server import run_server
 from support.weights_files import make_given, make_safetensors
 
 NEVER = (
     "pydantic httpx httpcore rich click trio libp2p structlog numpy pyarrow distributed torch glasslog_node.config "
     "glasslog_trials "
 )
-LOGS = "lmdb glasslog.audit glasslog.claims glasslog.agreement glasslog.predicates.examination "
+LOGS = "lmdb glasslog.audit glasslog.claims glasslog.consensus glasslog.predicates.examiner_results "
 KEYS = "cryptography nacl glasslog.bundle "
 HELP = LOGS + KEYS + "glasslog.codec http ssl tomllib importlib.metadata"
 PROGRAM = """
@@ -51,10 +51,8 @@ class Node(BaseHTTPRequestHandler):
 
 @pytest.fixture(scope="module")
 def address() -> Iterator[str]:
-    with HTTPServer(("127.0.0.1", 0), Node) as server:
-        Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
-        yield f"http://127.0.0.1:{server.server_port}"
-        server.shutdown()
+    with run_server(Node) as url:
+        yield url
 
 
 @pytest.fixture(scope="module")
