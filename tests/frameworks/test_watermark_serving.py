@@ -85,19 +85,19 @@ def test_coins_come_after_temperature_and_cuts(model: Any, tokenizer: Any, key_f
 
 @pytest.mark.parametrize(
     "options",
-    [{"do_sample": False}, {"num_return_sequences": 2}, {"num_beams": 2}, {"coins": False},
+    [{"do_sample": False}, {"num_return_sequences": 2}, {"num_beams": 2}, {"watermark": False},
      {"prefix_allowed_tokens_fn": lambda batch, ids: list(range(50))},
      {"generation_config": transformers.GenerationConfig(do_sample=False), "do_sample": None}],
     ids=["greedy", "several answers", "beams", "switched off", "a format", "greedy by its settings"],
 )  # fmt: skip
-def test_no_coin_on_such_a_request(model: Any, tokenizer: Any, key_file: Path, options: dict[str, Any]) -> None:
+def test_no_watermark_on_such_a_request(model: Any, tokenizer: Any, key_file: Path, options: dict[str, Any]) -> None:
     processor = WatermarkProcessor.read(key_file, tokenizer)
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")
         served = ask(model, tokenizer, processor, **options)
-    plain = ask(model, tokenizer, processor, **{**options, "coins": False})
+    plain = ask(model, tokenizer, processor, **{**options, "watermark": False})
     assert torch.equal(served.scores[0], plain.scores[0])
-    assert any("not watermarked" in str(warning.message) for warning in caught) is ("coins" not in options)
+    assert any("not watermarked" in str(warning.message) for warning in caught) is ("watermark" not in options)
 
 
 def test_positional_arguments_reach_the_model(model: Any, tokenizer: Any, key_file: Path) -> None:
@@ -235,7 +235,7 @@ def expect(tokenizer: Any, key_file: Path, words: str, logits: Any) -> Any:
 
 
 def test_vllm_first_interface(vllm: Any, config: Any, tokenizer: Any, key_file: Path) -> None:
-    processor = vllm.CoinsProcessor(config, torch.device("cpu"), False)
+    processor = vllm.WatermarkProcessor(config, torch.device("cpu"), False)
     assert isinstance(processor, FirstInterface)
     assert processor.is_argmax_invariant()
     assert processor.needs_output_token_ids()
@@ -267,7 +267,7 @@ def test_vllm_first_interface(vllm: Any, config: Any, tokenizer: Any, key_file: 
 def test_vllm_second_interface(vllm: Any, config: Any, tokenizer: Any, key_file: Path) -> None:
     tokens = torch.zeros(8, 16, dtype=torch.int32)
     tokens[6, :3] = torch.tensor(tokenizer("ab cd ef").input_ids)
-    processor = vllm.CoinsProcessor(config, SimpleNamespace(all_token_ids=SimpleNamespace(gpu=tokens)))
+    processor = vllm.WatermarkProcessor(config, SimpleNamespace(all_token_ids=SimpleNamespace(gpu=tokens)))
     assert isinstance(processor, SecondInterface)
     assert processor.add_request(6, params(temperature=0.5))
     assert not processor.add_request(2, params(extra_args={"coins": "false"}))
@@ -291,12 +291,12 @@ def test_vllm_second_interface(vllm: Any, config: Any, tokenizer: Any, key_file:
 
 def test_vllm_requests(vllm: Any) -> None:
     several = params(n=3, extra_args={"other": 1})
-    vllm.CoinsProcessor.validate_params(several)
+    vllm.WatermarkProcessor.validate_params(several)
     assert several.extra_args == {"other": 1, "coins": False}  # vLLM splits it into three for one answer each
     for good in (None, {}, {"coins": True}, {"coins": 1.0}, {"coins": "mill"}):
-        vllm.CoinsProcessor.validate_params(params(extra_args=good))
+        vllm.WatermarkProcessor.validate_params(params(extra_args=good))
     with pytest.raises(ValueError, match=r"^invalid value in vllm_xargs$"):
-        vllm.CoinsProcessor.validate_params(params(extra_args={"coins": "mil"}))
+        vllm.WatermarkProcessor.validate_params(params(extra_args={"coins": "mil"}))
 
 
 def test_vllm_clients_have_no_say(
@@ -304,11 +304,11 @@ def test_vllm_clients_have_no_say(
 ) -> None:
     monkeypatch.delenv("GLASSLOG_COINS_TRUST_REQUESTS")
     with pytest.warns(UserWarning, match="only the first key"):
-        processor = vllm.CoinsProcessor(config, torch.device("cpu"), False)
+        processor = vllm.WatermarkProcessor(config, torch.device("cpu"), False)
     requests = [params(extra_args={"coins": said}) for said in ("false", 0, "mill", "unknown", ["mill"])]
     requests += [params(n=2), params(structured_outputs=object())]
     for request in requests:
-        vllm.CoinsProcessor.validate_params(request)
+        vllm.WatermarkProcessor.validate_params(request)
     assert requests[5].extra_args is None
     prompt, logits = tokenizer("ab cd").input_ids, torch.randn(len(tokenizer)) / 2
     processor.update_state(BatchUpdate(7, [], [(at, request, prompt, []) for at, request in enumerate(requests)], []))
@@ -320,7 +320,7 @@ def test_vllm_speculative_decoding_reads_only_new_tokens(
     vllm: Any, config: Any, tokenizer: Any, key_file: Path, tokens_read: list[int]
 ) -> None:
     tokens = torch.arange(5, 105).repeat(1, 2)
-    processor = vllm.CoinsProcessor(config, SimpleNamespace(all_token_ids=SimpleNamespace(gpu=tokens)))
+    processor = vllm.WatermarkProcessor(config, SimpleNamespace(all_token_ids=SimpleNamespace(gpu=tokens)))
     processor.add_request(0, params())
     logits = torch.randn(3, len(tokenizer)) / 4
     for place, most in ((150, 152), (153, 4), (154, 2), (120, 122)):  # accepted 3 tokens, then 1; then it goes back
