@@ -63,7 +63,7 @@ def _read_frames(chunks: Iterator[bytes]) -> tuple[list[bytes], str | None]:
     try:
         for chunk in chunks:
             found += reader.feed(chunk)
-            assert reader._held_bytes <= FRAME_BYTES_MAX + len(chunk) + 4
+            assert reader._buffered_bytes <= FRAME_BYTES_MAX + len(chunk) + 4
             assert max(reader._sizes) <= MESSAGE_BYTES_MAX
     except DecodeError as error:
         return found, error.code
