@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS
 from glasslog_api.arguments import OnProgress, StrPath
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab.locations import Location, as_location, is_url, mask_credentials
-from glasslog_lab.progress import READING_BYTES, count_steps
+from glasslog_lab._locations import Location, as_location, is_url, mask_credentials
+from glasslog_lab._progress import READING_BYTES, count_steps
 
 if TYPE_CHECKING:
-    from glasslog_lab.weights.measure import ModelMeasurement
+    from glasslog_lab._weights.model_digests import ModelMeasurement
 
 EARLIER_ROOT = f"{TENSORS} (reading 1)"
 _DIGEST = re.compile(r"(?:(?P<name>[A-Za-z0-9][A-Za-z0-9_.+-]*):)?(?P<hex>[0-9a-fA-F]{32,128})")
@@ -66,14 +66,14 @@ def resolve_digests(sought: StrPath, on_progress: OnProgress | None = None) -> t
 
 
 def _measure(text: str, on_progress: OnProgress | None) -> tuple[Location, ModelMeasurement]:
-    from glasslog_lab.weights.model_identity import measure_identity
+    from glasslog_lab._weights.model_identity import measure_identity
 
     location = as_location(text, weights_only=True)
     return location, measure_identity(location, report_reading(location, on_progress))
 
 
 def _list_search_digests(location: Location, measured: ModelMeasurement) -> Digests:
-    from glasslog_lab.weights.model_identity import name_digests
+    from glasslog_lab._weights.model_identity import name_digests
 
     if measured.earlier_root is None:
         return name_digests(location, measured)
@@ -113,9 +113,9 @@ def read_digests(location: Location, on_progress: OnProgress | None = None) -> D
     """Return the content root of the model at a location, and the file's own digest if it is one file.
 
     Raises:
-        OperatingError: as ``glasslog_lab.weights.model_identity.list_digests``.
+        OperatingError: as ``glasslog_lab._weights.model_identity.list_digests``.
     """
-    from glasslog_lab.weights.model_identity import list_digests
+    from glasslog_lab._weights.model_identity import list_digests
 
     return list_digests(location, report_reading(location, on_progress))
 
@@ -124,8 +124,8 @@ def report_reading(location: Location, on_progress: OnProgress | None) -> Callab
     """Adapt ``on_progress`` to the thread-safe ``on_read`` callback that ``measure`` takes."""
     if on_progress is None:
         return lambda _count: None
-    from glasslog_lab.file_listing import find_size
-    from glasslog_lab.weights.shards import list_model
+    from glasslog_lab._file_listing import find_size
+    from glasslog_lab._weights.shards import list_model
 
     total, lock = 0, Lock()
     with suppress(OperatingError, OSError):  # reading the model reports the error

@@ -31,8 +31,8 @@ from glasslog.rule_versions import FIRST, Rules
 from glasslog.statement import Statement, encode_statement
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.shell_commands import format_command
-from glasslog_lab.node_address import NodeAddress, find_node, format_node_command
-from glasslog_lab.node_connection import ClientError, NodeConnection, unexpected_response
+from glasslog_lab._node_address import NodeAddress, find_node, format_node_command
+from glasslog_lab._node_connection import ClientError, NodeConnection, unexpected_response
 from glasslog_lab.spool import BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX, Spool, Waiting, is_ours, pack
 
 __all__ = [

@@ -15,8 +15,8 @@ from pathlib import Path
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.installation import advise_extra
 from glasslog_host.task_executors import open_cluster
-from glasslog_lab.datasets.measure import ExecutionOptions
-from glasslog_lab.progress import READING_BYTES
+from glasslog_lab._datasets.dataset_digests import ExecutionOptions
+from glasslog_lab._progress import READING_BYTES
 
 _START_SECONDS = 120.0
 _HOST = "127.0.0.1"

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from glasslog_api.verify.model import verify
     from glasslog_api.verify.result import VerificationError, VerifiedModel
     from glasslog_host.errors import OperatingError
-    from glasslog_lab.datasets.options import CsvOptions, ReadOptions
+    from glasslog_lab._datasets.options import CsvOptions, ReadOptions
 
 __all__ = [
     "AssessResult",
@@ -61,12 +61,12 @@ __all__ = [
 _MODULES = {
     "AssessResult": "glasslog_api.assess_model",
     "AuditResult": "glasslog_api.audit_log",
-    "CsvOptions": "glasslog_lab.datasets.options",
+    "CsvOptions": "glasslog_lab._datasets.options",
     "DatasetAttestation": "glasslog_api.attest.dataset",
     "ModelAttestation": "glasslog_api.attest.model",
     "OperatingError": "glasslog_host.errors",
     "Publication": "glasslog_api.publish.release",
-    "ReadOptions": "glasslog_lab.datasets.options",
+    "ReadOptions": "glasslog_lab._datasets.options",
     "VerificationError": "glasslog_api.verify.result",
     "VerifiedModel": "glasslog_api.verify.result",
     "assess": "glasslog_api.assess_model",

@@ -16,7 +16,7 @@ from glasslog.tensors import content_root
 from glasslog_api.attest.dataset import attest_dataset, index_dataset
 from glasslog_api.attest.model import attest_model
 from glasslog_host.errors import OperatingError
-from glasslog_lab.locations import resolve
+from glasslog_lab._locations import resolve
 from support.command_line import run_command
 from support.hub_server import Hub, serve_hub
 from support.weights_files import make_given, make_safetensors, tensors_of

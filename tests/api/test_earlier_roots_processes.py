@@ -11,7 +11,7 @@ import pytest
 
 import glasslog
 from glasslog_api.publish import release
-from glasslog_lab.weights.measure import measure
+from glasslog_lab._weights.model_digests import measure
 from glasslog_trials.testnet import Testnet as Network
 from support.published_models import LAB, node_of, refusal
 from support.running_testnet import run_testnet

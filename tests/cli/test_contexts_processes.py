@@ -10,7 +10,7 @@ from typing import TypeAlias
 import pytest
 
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_lab.recorder.digests import content_root
+from glasslog_lab.recorder._digests import content_root
 from support.command_line import run_command
 from support.running_testnet import run_testnet
 

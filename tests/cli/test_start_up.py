@@ -14,8 +14,8 @@ from unittest.mock import Mock
 import pytest
 
 from glasslog_cli.__main__ import run
+from glasslog_lab._node_address import NodeAddress
 from glasslog_lab.client import Client
-from glasslog_lab.node_address import NodeAddress
 from glasslog_trials.bench.synthetic_log import make_replica
 from support.web_server import run_server
 from support.weights_files import make_given, make_safetensors
@@ -76,8 +76,8 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         ("submit m.json --url {address}", LOGS + KEYS + "glasslog.predicates.dataset"),
         ("verify bundle --policy policy", LOGS + "http"),
         ("audit replica --policy policy", "glasslog_lab glasslog_node.network"),
-        ("attest dataset rows.jsonl --source synthetic", LOGS + KEYS + "http glasslog_lab.formats.croissant"),
-        ("attest model w.safetensors --no-cache", LOGS + KEYS + "http glasslog_lab.recorder glasslog_lab.datasets"),
+        ("attest dataset rows.jsonl --source synthetic", LOGS + KEYS + "http glasslog_lab._formats.croissant"),
+        ("attest model w.safetensors --no-cache", LOGS + KEYS + "http glasslog_lab.recorder glasslog_lab._datasets"),
     ],
 )
 def test_command_loads_nothing_heavy_that_it_does_not_use(words: str, unused: str, folder: Path, address: str) -> None:

@@ -17,28 +17,28 @@ from explorer.javascript import ask
 from glasslog.entry import number_entry
 from glasslog.statement import Statement, encode_statement
 from glasslog_explorer.search_index import update_index
-from glasslog_lab.detection.fingerprint.attestations import (
+from glasslog_lab._detection.fingerprint.attestations import (
     LoggedFingerprint,
     LoggedFingerprints,
     make_fingerprint_attestation,
     read_logged,
 )
-from glasslog_lab.detection.fingerprint.extraction import (
+from glasslog_lab._detection.fingerprint.extraction import (
     PUBLIC,
     SEALED,
     MatrixSigns,
     ModelFingerprint,
     compute_fingerprint,
 )
-from glasslog_lab.detection.fingerprint.findings import SearchedLog, Suspect, describe_exclusions, describe_outcome
-from glasslog_lab.detection.fingerprint.formula_matrices import FORMULAS, name_formula
-from glasslog_lab.detection.fingerprint.matrix_comparison import compare_weights
-from glasslog_lab.detection.fingerprint.matrix_sampling import flatten
-from glasslog_lab.detection.fingerprint.model_matching import match_weights
-from glasslog_lab.detection.fingerprint.simhash import EPOCH, choose, count_signs, read_signs
-from glasslog_lab.weights.dequantize import COUNTS, PACKINGS, read_numbers
-from glasslog_lab.weights.measure import measure
-from glasslog_lab.weights.readers.dtypes import GGML_TYPES, SAFETENSORS_BITS
+from glasslog_lab._detection.fingerprint.findings import SearchedLog, Suspect, describe_exclusions, describe_outcome
+from glasslog_lab._detection.fingerprint.formula_matrices import FORMULAS, name_formula
+from glasslog_lab._detection.fingerprint.matrix_comparison import compare_weights
+from glasslog_lab._detection.fingerprint.matrix_sampling import flatten
+from glasslog_lab._detection.fingerprint.model_matching import match_weights
+from glasslog_lab._detection.fingerprint.simhash import EPOCH, choose, count_signs, read_signs
+from glasslog_lab._weights.dequantize import COUNTS, PACKINGS, read_numbers
+from glasslog_lab._weights.model_digests import measure
+from glasslog_lab._weights.readers.dtypes import GGML_TYPES, SAFETENSORS_BITS
 from glasslog_trials.bench.synthetic_log import ENTRY_BYTES
 from support.audit_ledger import LAB, OTHER_LAB, World, make_statement
 from support.fingerprint_models import OTHER, OWNER, Weights, draw, make_model, quantise, save

@@ -21,8 +21,8 @@ from hypothesis import strategies as st
 
 from explorer.javascript import ask
 from glasslog_host.errors import OperatingError
-from glasslog_lab.weights.measure import measure
-from glasslog_lab.weights.readers.dtypes import GGML_TYPES, SAFETENSORS_BITS
+from glasslog_lab._weights.model_digests import measure
+from glasslog_lab._weights.readers.dtypes import GGML_TYPES, SAFETENSORS_BITS
 from support.weights_files import (
     Given,
     gguf_pair,

@@ -13,8 +13,8 @@ from explorer.browser import Reader, host
 from explorer.sites import write_site
 from explorer.text_questions import attest, command
 from glasslog.statement import Statement, from_json
-from glasslog_lab.detection.fingerprint.attestations import make_fingerprint_attestation
-from glasslog_lab.detection.fingerprint.extraction import compute_fingerprint
+from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
+from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
 from support.audit_ledger import LAB, World
 from support.fingerprint_models import make_model, save
 

@@ -19,7 +19,7 @@ from glasslog.search_index.range_lists import IndexHead
 from glasslog.search_index.search_keys import list_terms
 from glasslog.search_index.shards import LARGE, SMALL, make_paths
 from glasslog_explorer.search_index import IndexState, update_index
-from glasslog_lab.weights.measure import measure
+from glasslog_lab._weights.model_digests import measure
 from support.audit_ledger import LAB, OTHER_LAB, World
 
 Json = dict[str, Any]

@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from explorer import text_questions
 from explorer.javascript import ask
-from glasslog_lab.datasets.canonical_json import write
-from glasslog_lab.datasets.record import _normalise_text
-from glasslog_lab.datasets.text_lookup import LINES_MAX, digest_text
+from glasslog_lab._datasets.canonical_json import write
+from glasslog_lab._datasets.record import _normalise_text
+from glasslog_lab._datasets.text_lookup import LINES_MAX, digest_text
 from support.example_counts import few
 
 NEWER = "a\U00010efd\u0334 \U000105d2\u0307"  # a mark of Unicode 15, and two that Unicode 16 composes

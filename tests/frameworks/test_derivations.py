@@ -15,9 +15,9 @@ import pytest
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Derivation, Model
 from glasslog_host.errors import OperatingError
-from glasslog_lab.derivation.model_linking import Link, Weights, link_model, link_start, redo
-from glasslog_lab.recorder.journal import list_journals
-from glasslog_lab.weights.measure import measure
+from glasslog_lab._derivation.model_linking import Link, Weights, link_model, link_start, redo
+from glasslog_lab._weights.model_digests import measure
+from glasslog_lab.recorder._journal import list_journals
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")

@@ -14,10 +14,10 @@ from typing import Any
 
 import pytest
 
-from glasslog_lab import cache as cache_module
-from glasslog_lab.cache import Cache
-from glasslog_lab.weights.measure import measure
-from glasslog_lab.weights.tensor_access import find_tensors
+from glasslog_lab import _cache as cache_module
+from glasslog_lab._cache import Cache
+from glasslog_lab._weights.model_digests import measure
+from glasslog_lab._weights.tensor_access import find_tensors
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 pytestmark = pytest.mark.filterwarnings("ignore")

@@ -12,13 +12,13 @@ from typing import Any
 import pytest
 
 from glasslog.custody import EventKind, Record
+from glasslog_lab._weights.model_digests import measure
 from glasslog_lab.recorder import Recorder
-from glasslog_lab.recorder.digests import content_root
-from glasslog_lab.recorder.inputs import BaseInput, read_inputs
-from glasslog_lab.recorder.journal import read_journal
-from glasslog_lab.recorder.tensor_lists import read_states
+from glasslog_lab.recorder._digests import content_root
+from glasslog_lab.recorder._inputs import BaseInput, read_inputs
+from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder._tensor_lists import read_states
 from glasslog_lab.recorder.torch import Attached, attach, find_model, list_tensors
-from glasslog_lab.weights.measure import measure
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")

@@ -17,10 +17,10 @@ import pytest
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.statement import from_json
-from glasslog_lab.derivation.model_linking import Weights, redo
-from glasslog_lab.recorder.journal import read_journal
-from glasslog_lab.recorder.tensor_lists import states_folder
-from glasslog_lab.weights.measure import measure
+from glasslog_lab._derivation.model_linking import Weights, redo
+from glasslog_lab._weights.model_digests import measure
+from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder._tensor_lists import states_folder
 from support.command_line import invoke
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")

@@ -9,7 +9,7 @@ from pathlib import Path
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from glasslog_lab.file_listing import walk
+from glasslog_lab._file_listing import walk
 
 STEPS = ("..", ".", "", "a", "d", "b", "top", "top more", "out", "pipe", "none", "to d", "to out", "0", "1")
 

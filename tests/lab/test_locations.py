@@ -15,11 +15,11 @@ import pytest
 from glasslog.tensors import content_root
 from glasslog_host.errors import OperatingError
 from glasslog_host.installation import advise_extra
-from glasslog_lab.datasets.measure import measure_dataset
-from glasslog_lab.locations import HubPin, Where, is_metadata, mask_credentials, resolve
-from glasslog_lab.weights.files import list_entries
-from glasslog_lab.weights.measure import measure
-from glasslog_lab.weights.tensor_access import find_tensors
+from glasslog_lab._datasets.dataset_digests import measure_dataset
+from glasslog_lab._locations import HubPin, Where, is_metadata, mask_credentials, resolve
+from glasslog_lab._weights.model_digests import measure
+from glasslog_lab._weights.model_files import list_entries
+from glasslog_lab._weights.tensor_access import find_tensors
 from support.hub_server import Hub, serve_hub
 from support.weights_files import make_given, make_safetensors, onnx_of, tensors_of
 

@@ -16,14 +16,14 @@ from typing import Any
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab import object_stores, progress
-from glasslog_lab.cache import Cache
-from glasslog_lab.datasets.measure import ExecutionOptions, measure_dataset
-from glasslog_lab.locations import Where, resolve
-from glasslog_lab.object_stores import ObjectReader, StoredObject
-from glasslog_lab.weights.files import list_entries
-from glasslog_lab.weights.measure import measure
-from glasslog_lab.weights.tensor_access import find_tensors
+from glasslog_lab import _object_stores, _progress
+from glasslog_lab._cache import Cache
+from glasslog_lab._datasets.dataset_digests import ExecutionOptions, measure_dataset
+from glasslog_lab._locations import Where, resolve
+from glasslog_lab._object_stores import ObjectReader, StoredObject
+from glasslog_lab._weights.model_digests import measure
+from glasslog_lab._weights.model_files import list_entries
+from glasslog_lab._weights.tensor_access import find_tensors
 from support.s3_server import BUCKET, LIMITED_KEY, S3Server, serve_s3
 from support.weights_files import make_given, make_onnx, make_safetensors, onnx_external, torch_zip_of
 
@@ -39,8 +39,8 @@ def s3(tmp_path_factory: pytest.TempPathFactory) -> Iterator[S3Server]:
 @pytest.fixture(autouse=True)
 def small_blocks(monkeypatch: pytest.MonkeyPatch) -> None:
     """Make files of a few megabytes take many requests."""
-    monkeypatch.setattr(object_stores, "FIRST_BYTES", 20_000)
-    monkeypatch.setattr(object_stores, "BLOCK_BYTES", 300_000)
+    monkeypatch.setattr(_object_stores, "FIRST_BYTES", 20_000)
+    monkeypatch.setattr(_object_stores, "BLOCK_BYTES", 300_000)
 
 
 @pytest.fixture
@@ -104,10 +104,10 @@ def test_each_byte_is_fetched_once_in_bounded_ranges_and_never_cached(
         return fetch(stored, begin, end)
 
     monkeypatch.setattr(StoredObject, "fetch", count)
-    monkeypatch.setattr(progress, "LINE_SECONDS", 0)
-    with progress.show_reading(location := resolve(url)) as on_read:
+    monkeypatch.setattr(_progress, "LINE_SECONDS", 0)
+    with _progress.show_reading(location := resolve(url)) as on_read:
         measure(location, cache=Cache(tmp_path / "cache"), on_read=on_read)
-    assert (sum(lengths), max(lengths)) == (len(data), object_stores.BLOCK_BYTES)
+    assert (sum(lengths), max(lengths)) == (len(data), _object_stores.BLOCK_BYTES)
     assert not (tmp_path / "cache").exists()
     assert capsys.readouterr().err.endswith(": 100 %\n")
 
@@ -205,7 +205,10 @@ def test_dataset_equals_the_folder(form: str, s3: S3Server, memory: Any, tmp_pat
     write_dataset(folder, form)
     memory.pipe({f"/{form}/{path.name}": path.read_bytes() for path in folder.iterdir()})
     found = [
-        (measure_dataset(where, tmp_path / "index", execution=ExecutionOptions(jobs=2)), (tmp_path / "index").read_bytes())
+        (
+            measure_dataset(where, tmp_path / "index", execution=ExecutionOptions(jobs=2)),
+            (tmp_path / "index").read_bytes(),
+        )
         for where in (folder, s3.upload(folder, form), f"memory://{form}")
     ]
     assert found[0] == found[1] == found[2]

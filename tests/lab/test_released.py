@@ -17,9 +17,9 @@ from glasslog.statement import from_json
 from glasslog.tensors import content_root
 from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
-from glasslog_lab.derivation.model_linking import Weights, link_start, redo
-from glasslog_lab.recorder.journal import BOUNDARY, MAGIC, RECORD, START, frame
-from glasslog_lab.weights.measure import measure
+from glasslog_lab._derivation.model_linking import Weights, link_start, redo
+from glasslog_lab._weights.model_digests import measure
+from glasslog_lab.recorder._journal import BOUNDARY, MAGIC, RECORD, START, frame
 from support.weights_files import Given, make_given, make_safetensors, tensors_of
 
 STEPS = 7

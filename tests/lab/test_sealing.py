@@ -32,9 +32,9 @@ from glasslog_cli.publish import vault as cli
 from glasslog_host.entry_preview import show_entry
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import destroy, make_private_folder, write_private
-from glasslog_lab.sealing import envelopes, heartbeat
-from glasslog_lab.sealing.heartbeat import ClockState, Move, next_move, queue_item, tick
-from glasslog_lab.sealing.vault import Vault, name_item
+from glasslog_lab._sealing import envelopes, heartbeat
+from glasslog_lab._sealing.heartbeat import ClockState, Move, next_move, queue_item, tick
+from glasslog_lab._sealing.vault import Vault, name_item
 from support.audit_ledger import LAB, World, make_sealed_entry, make_statement, make_world
 from support.example_counts import few
 

@@ -31,26 +31,26 @@ from glasslog_api.attest.references import References
 from glasslog_api.attest.submission import Attestation, Submitter
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.shell_commands import format_command
-from glasslog_lab.cache import Cache, find_cache_folder
-from glasslog_lab.datasets.attestation import build_statement, check_facts, needs_manifest
-from glasslog_lab.datasets.croissant import open_croissant
-from glasslog_lab.datasets.facts import Facts, read_croissant_facts, read_facts, read_size
-from glasslog_lab.datasets.index.index_file import find_work_folder, keep_manifest, list_ngram_indexes
-from glasslog_lab.datasets.measure import (
+from glasslog_lab._cache import Cache, find_cache_folder
+from glasslog_lab._datasets.attestation import build_statement, check_facts, needs_manifest
+from glasslog_lab._datasets.croissant import open_croissant
+from glasslog_lab._datasets.dataset_digests import (
     DatasetMeasurement,
     ExecutionOptions,
     load_measurement,
     measure_dataset,
     open_blinding,
 )
-from glasslog_lab.datasets.options import ReadOptions
-from glasslog_lab.datasets.software import describe_native_extension
-from glasslog_lab.file_listing import reduced_gc
-from glasslog_lab.locations import Location, as_location, is_url
+from glasslog_lab._datasets.facts import Facts, read_croissant_facts, read_facts, read_size
+from glasslog_lab._datasets.index.index_file import find_work_folder, keep_manifest, list_ngram_indexes
+from glasslog_lab._datasets.options import ReadOptions
+from glasslog_lab._datasets.software import describe_native_extension
+from glasslog_lab._file_listing import reduced_gc
+from glasslog_lab._locations import Location, as_location, is_url
 
 if TYPE_CHECKING:
     from glasslog.detection.overlap.overlap_inputs import OverlapCase
-    from glasslog_lab.detection.overlap.ngram_index import IndexMaker, IndexSummary
+    from glasslog_lab._detection.overlap.ngram_index import IndexMaker, IndexSummary
 
 _MANY_RECORDS = 100_000
 
@@ -259,8 +259,8 @@ class _OverlapPlan:
 
     def prepare(self, location: Location, index: Path, blinding: Blinding | None, options: ReadOptions) -> IndexMaker:
         """Return the index writer. Each sampling epoch has its own file beside the records index."""
-        from glasslog_lab.detection.overlap.challenge_sampling import find_owner
-        from glasslog_lab.detection.overlap.ngram_index import IndexMaker
+        from glasslog_lab._detection.overlap.challenge_sampling import find_owner
+        from glasslog_lab._detection.overlap.ngram_index import IndexMaker
 
         case, path = self.case, location.path or Path(location.name)
         place = Path(f"{index}.overlap" + ("" if case is None else f"-{self.epoch.hex()[:8]}"))

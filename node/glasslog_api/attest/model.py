@@ -31,14 +31,14 @@ from glasslog_api.model_digests import report_reading
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import write_atomically
 from glasslog_host.text_files import quote
-from glasslog_lab.cache import Cache, find_cache_folder
-from glasslog_lab.file_listing import reduced_gc
-from glasslog_lab.locations import Location, as_location
-from glasslog_lab.weights.attestation import check_facts, check_room, make_model, make_model_attestation
-from glasslog_lab.weights.files import list_files, open_file
-from glasslog_lab.weights.hashing.file_digests import DIGESTS, hash_file
-from glasslog_lab.weights.measure import ModelMeasurement, measure
-from glasslog_lab.weights.shards import READING
+from glasslog_lab._cache import Cache, find_cache_folder
+from glasslog_lab._file_listing import reduced_gc
+from glasslog_lab._locations import Location, as_location
+from glasslog_lab._weights.attestation import check_facts, check_room, make_model, make_model_attestation
+from glasslog_lab._weights.hashing.file_digests import DIGESTS, hash_file
+from glasslog_lab._weights.model_digests import ModelMeasurement, measure
+from glasslog_lab._weights.model_files import list_files, open_file
+from glasslog_lab._weights.shards import READING
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -205,7 +205,7 @@ def _attest(
     location = as_location(model)
     measured = reader.read_model(location, has_manifest=outputs.manifest is not None)
     if outputs.tensors is not None and not measured.read:
-        from glasslog_lab.weights.model_identity import require_tensors
+        from glasslog_lab._weights.model_identity import require_tensors
 
         require_tensors(location, measured)
     origin: ModelOrigin | None = None

@@ -13,13 +13,13 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_lab.locations import Location, as_location
+from glasslog_lab._locations import Location, as_location
 
 if TYPE_CHECKING:
-    from glasslog_lab.derivation.model_linking import Link, Weights
-    from glasslog_lab.derivation.run_states import Run
-    from glasslog_lab.derivation.state_search import Search
-    from glasslog_lab.weights.measure import ModelMeasurement
+    from glasslog_lab._derivation.model_linking import Link, Weights
+    from glasslog_lab._derivation.run_states import Run
+    from glasslog_lab._derivation.state_search import Search
+    from glasslog_lab._weights.model_digests import ModelMeasurement
 
 OPERATIONS = "cast", "merged-adapter", "average", "moving-average"
 """The operations that change values, which a caller can name. The others are always found by the planner."""
@@ -66,8 +66,8 @@ def check_request(request: OriginRequest, base_model: object) -> list[Run]:
         refuse("MODEL-09", "a recipe needs sources, and none are given", "add --run JOURNAL or --made-from FILE")
     if request.run is None:
         return []
-    from glasslog_lab.derivation.run_states import read_runs
-    from glasslog_lab.recorder.journal import list_journals
+    from glasslog_lab._derivation.run_states import read_runs
+    from glasslog_lab.recorder._journal import list_journals
 
     return read_runs(list_journals(request.run))
 
@@ -86,7 +86,7 @@ def find_model_origin(
         NoOriginError: The model comes from none of the runs.
         OperatingError: MODEL-nn, RECORD-nn.
     """
-    from glasslog_lab.derivation.model_linking import Weights
+    from glasslog_lab._derivation.model_linking import Weights
 
     if not measured.tensors:
         fact = f"no tensors were read from {quote(str(location))}, so it cannot be linked to anything"
@@ -102,10 +102,10 @@ def find_model_origin(
 
 
 def _link(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str | None) -> Link:
-    from glasslog_lab.derivation.model_linking import link_found
-    from glasslog_lab.derivation.recipe_planner import Planner
-    from glasslog_lab.derivation.state_search import Search
-    from glasslog_lab.derivation.tensor_names import is_adapter
+    from glasslog_lab._derivation.model_linking import link_found
+    from glasslog_lab._derivation.recipe_planner import Planner
+    from glasslog_lab._derivation.state_search import Search
+    from glasslog_lab._derivation.tensor_names import is_adapter
 
     planner = Planner()
     search, adapts = Search(model, runs, planner), is_adapter(model.measured.tensors)
@@ -128,7 +128,7 @@ def _link(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], opera
 
 def _check_sources(model: Weights, link: Link, sources: Sequence[Weights], operation: str | None) -> None:
     """Reject a declared operation or source that contradicts the derivation that was found."""
-    from glasslog_lab.derivation.model_linking import link_start
+    from glasslog_lab._derivation.model_linking import link_start
 
     names = {done.name for done in link.fields["operations"]}
     if sources and operation and operation not in names and not names.isdisjoint(OPERATIONS):
@@ -148,7 +148,7 @@ def _check_sources(model: Weights, link: Link, sources: Sequence[Weights], opera
 
 def _name_operation(sources: Sequence[Weights], operation: str | None) -> str:
     """Return the operation that the caller named, or else the one that the sources suggest."""
-    from glasslog_lab.derivation.tensor_names import is_adapter
+    from glasslog_lab._derivation.tensor_names import is_adapter
 
     if any(is_adapter(source.measured.tensors) for source in sources) and len(sources) > 1:
         return operation or "merged-adapter"
@@ -156,9 +156,9 @@ def _name_operation(sources: Sequence[Weights], operation: str | None) -> str:
 
 
 def _recompute(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str) -> Link:
-    from glasslog_lab.derivation.model_linking import link_average, link_files
-    from glasslog_lab.derivation.recipe_planner import Planner
-    from glasslog_lab.derivation.tensor_names import is_adapter
+    from glasslog_lab._derivation.model_linking import link_average, link_files
+    from glasslog_lab._derivation.recipe_planner import Planner
+    from glasslog_lab._derivation.tensor_names import is_adapter
 
     adapters = [source for source in sources if is_adapter(source.measured.tensors)]
     models = [source for source in sources if source not in adapters]
@@ -177,8 +177,8 @@ def _attest_unchecked(
     model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str, search: Search
 ) -> Link:
     """Attest an operation without recomputing it, on the sources' recorded states or else the run's last state."""
-    from glasslog_lab.derivation.recipe_planner import Planner
-    from glasslog_lab.derivation.state_search import Search
+    from glasslog_lab._derivation.recipe_planner import Planner
+    from glasslog_lab._derivation.state_search import Search
 
     recorded, roots = list[RecordedState](), list[bytes]()
     for source in sources:
@@ -203,7 +203,7 @@ def _attest_unchecked(
 def _make_unchecked_link(
     claim: str, recorded: Sequence[RecordedState], roots: Sequence[bytes], operation: str | None
 ) -> Link:
-    from glasslog_lab.derivation.model_linking import Link
+    from glasslog_lab._derivation.model_linking import Link
 
     sources = tuple(Commitment(digest={TENSORS: root}) for root in dict.fromkeys(roots))
     derivation = Derivation(sources=sources, new_parameters=0, dropped_parameters=0, checked="no") if roots else None
@@ -225,7 +225,7 @@ def _explain_no_origin(model: Weights, runs: Sequence[Run], search: Search) -> N
 
 def _list_bases(model: Weights, link: Link, sources: Sequence[Weights]) -> list[Weights]:
     """Return the sources to cite as base models: all but the run's own adapters and checkpoints."""
-    from glasslog_lab.derivation.tensor_names import is_adapter
+    from glasslog_lab._derivation.tensor_names import is_adapter
 
     names = {operation.name for operation in link.fields["operations"]}
     if not link.fields["recorded"] or is_adapter(model.measured.tensors) or names.isdisjoint(OPERATIONS):
@@ -249,7 +249,7 @@ def _cite(source: Weights) -> Resource:
 
 def _write_proof(model: Weights, link: Link, path: Path | None) -> list[str]:
     """Write the proof of the model's step if a path is given, and return the command that verifies it."""
-    from glasslog_lab.derivation.state_guessing import is_state
+    from glasslog_lab._derivation.state_guessing import is_state
 
     if path is None:
         return []

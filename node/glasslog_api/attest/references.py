@@ -23,9 +23,9 @@ from glasslog.statement import Statement
 from glasslog_api.attest.attestation_lookup import LookupSources, find_in_default_log, find_statements, is_id
 from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import format_command
-from glasslog_lab.formats.parsing import DIGEST_HEX
-from glasslog_lab.locations import as_location, mask_credentials
-from glasslog_lab.placeholder_files import POINTER_BYTES_MAX, recognise_pointer
+from glasslog_lab._formats.parsing import DIGEST_HEX
+from glasslog_lab._locations import as_location, mask_credentials
+from glasslog_lab._placeholder_files import POINTER_BYTES_MAX, recognise_pointer
 
 if TYPE_CHECKING:
     from glasslog.predicates.reference_fields import ReferenceTarget
@@ -250,14 +250,14 @@ def _cite_remote_model(word: str, field: str, places: LookupSources) -> Resource
 
 
 def _is_weights_file(path: Path) -> bool:
-    from glasslog_lab.weights.readers.dispatch import is_weights
+    from glasslog_lab._weights.readers.dispatch import is_weights
 
     return path.is_file() and is_weights(path.name)
 
 
 def _read_index(path: Path) -> bytes | None:
     """Return the records root of a dataset index, or None if the file is not one."""
-    from glasslog_lab.datasets.index.index_file import RecordsIndex
+    from glasslog_lab._datasets.index.index_file import RecordsIndex
 
     with path.open("rb") as file:
         if file.read(len(_INDEX)) != _INDEX:
@@ -365,7 +365,7 @@ def parse_resource(word: str) -> Resource:
         return resource
     path = Path(word)
     if path.is_file():
-        from glasslog_lab.sealing.original_documents import digest_file
+        from glasslog_lab._sealing.original_documents import digest_file
 
         digest = bytes.fromhex(digest_file(path))
         if path.stat().st_size <= POINTER_BYTES_MAX and (pointer := recognise_pointer(path.read_bytes())) is not None:
@@ -407,7 +407,7 @@ def _read_digest(word: str) -> Resource | None:
 
 
 def _looks_like_path(word: str) -> bool:
-    from glasslog_lab.weights.readers.dispatch import is_weights
+    from glasslog_lab._weights.readers.dispatch import is_weights
 
     path = PurePosixPath(word)
     is_named_so = path.suffix.lower() in _FILE_SUFFIXES or is_weights(path.name)

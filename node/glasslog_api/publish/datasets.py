@@ -19,9 +19,9 @@ from glasslog_api.logged_releases import is_retracted, list_subject_digests, sel
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.datasets.facts import read_facts
-from glasslog_lab.datasets.measure import load_measurement
-from glasslog_lab.recorder.inputs import DatasetInput
+from glasslog_lab._datasets.dataset_digests import load_measurement
+from glasslog_lab._datasets.facts import read_facts
+from glasslog_lab.recorder._inputs import DatasetInput
 from glasslog_reader.searching.query import Entry
 
 SOURCES: tuple[str, ...] = get_args(SourceCategory)

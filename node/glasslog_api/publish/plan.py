@@ -36,9 +36,9 @@ from glasslog_api.logged_releases import (
 from glasslog_api.publish.provenance import Provenance
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.recorder.attestations import RunDetails, journal_statements
-from glasslog_lab.weights.attestation import make_model, make_model_attestation
-from glasslog_lab.weights.measure import ModelMeasurement
+from glasslog_lab._weights.attestation import make_model, make_model_attestation
+from glasslog_lab._weights.model_digests import ModelMeasurement
+from glasslog_lab.recorder._attestations import RunDetails, journal_statements
 from glasslog_reader.searching.query import Entry
 
 if TYPE_CHECKING:

@@ -14,15 +14,15 @@ from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import TextError, parse_table, quote
-from glasslog_lab.derivation.model_linking import link_files, link_model, link_start
-from glasslog_lab.derivation.recipe_planner import Planner
-from glasslog_lab.derivation.tensor_names import is_adapter
-from glasslog_lab.derivation.tensor_reader import Weights
-from glasslog_lab.locations import Location, resolve
-from glasslog_lab.recorder.environment import DATASETS, SAME_RUN
-from glasslog_lab.recorder.inputs import RunInputs, read_inputs
-from glasslog_lab.recorder.journal import Journal, list_journals, read_journal, read_start
-from glasslog_lab.weights.measure import ModelMeasurement
+from glasslog_lab._derivation.model_linking import link_files, link_model, link_start
+from glasslog_lab._derivation.recipe_planner import Planner
+from glasslog_lab._derivation.tensor_names import is_adapter
+from glasslog_lab._derivation.tensor_reader import Weights
+from glasslog_lab._locations import Location, resolve
+from glasslog_lab._weights.model_digests import ModelMeasurement
+from glasslog_lab.recorder._environment import DATASETS, SAME_RUN
+from glasslog_lab.recorder._inputs import RunInputs, read_inputs
+from glasslog_lab.recorder._journal import Journal, list_journals, read_journal, read_start
 
 RECORDS_FOLDER = "glasslog-records"
 _ADAPTER_CONFIG = "adapter_config.json"

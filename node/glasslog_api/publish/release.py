@@ -46,12 +46,12 @@ from glasslog_host.contexts import Setting, resolve_node, resolve_policy, resolv
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.file_io import write_atomically
 from glasslog_host.text_files import quote
+from glasslog_lab._locations import Location, is_metadata, resolve
+from glasslog_lab._progress import READING_BYTES, count_steps
+from glasslog_lab._weights.attestation import check_facts
+from glasslog_lab._weights.model_digests import ModelMeasurement, measure
+from glasslog_lab._weights.model_files import Progress, list_entries
 from glasslog_lab.client import Client
-from glasslog_lab.locations import Location, is_metadata, resolve
-from glasslog_lab.progress import READING_BYTES, count_steps
-from glasslog_lab.weights.attestation import check_facts
-from glasslog_lab.weights.files import Progress, list_entries
-from glasslog_lab.weights.measure import ModelMeasurement, measure
 from glasslog_reader.custody_precheck import precheck
 
 TIMEOUT_SECONDS = 600.0
@@ -391,8 +391,8 @@ def _find_provenance(request: _Request, measured: ModelMeasurement, *, is_option
 
 
 def _take_fingerprint(request: _Request, measured: ModelMeasurement) -> Statement | None:
-    from glasslog_lab.detection.fingerprint.attestations import make_fingerprint_attestation
-    from glasslog_lab.detection.fingerprint.extraction import compute_fingerprint
+    from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
+    from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
 
     location = request.location
     try:

@@ -24,9 +24,9 @@ from glasslog.tensors import encode_list
 from glasslog_api.logged_releases import LoggedRelease, is_retracted, read_digest, select
 from glasslog_api.publish.plan import OwnEntries
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import pack
-from glasslog_lab.weights.measure import ModelMeasurement
 from glasslog_reader.lookup import Lookup, open_lookup
 from glasslog_reader.searching.query import Entry
 

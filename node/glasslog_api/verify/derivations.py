@@ -10,10 +10,10 @@ from glasslog.predicates.model import Model
 from glasslog_api.logged_releases import LoggedRelease, is_retracted, list_subject_digests, read_digest, select
 from glasslog_api.verify.result import REFUSED, Reason, VerificationError
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab.derivation.model_linking import Weights, redo
-from glasslog_lab.derivation.recipe import Recipe
-from glasslog_lab.locations import resolve
-from glasslog_lab.weights.measure import measure
+from glasslog_lab._derivation.model_linking import Weights, redo
+from glasslog_lab._derivation.recipe import Recipe
+from glasslog_lab._locations import resolve
+from glasslog_lab._weights.model_digests import measure
 from glasslog_reader.searching.query import Entry
 
 

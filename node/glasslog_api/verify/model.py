@@ -38,7 +38,7 @@ from glasslog_host.contexts import Setting, describe_policy, find_selected, reso
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import read_small
 from glasslog_host.text_files import quote
-from glasslog_lab.locations import Location, resolve
+from glasslog_lab._locations import Location, resolve
 from glasslog_reader.searching.query import Entry
 from glasslog_reader.trust_files import load_policy
 
@@ -340,7 +340,7 @@ def _recompute(files: ModelFiles, released: LoggedRelease, evidence: _Evidence, 
     if not made_from:
         return []
     from glasslog_api.verify.derivations import recompute_derivations  # lazy: it needs NumPy
-    from glasslog_lab.derivation.tensor_reader import Weights
+    from glasslog_lab._derivation.tensor_reader import Weights
 
     model = Weights(files.location, files.read_weights(released))
     return recompute_derivations(model, released, evidence.entries, evidence.proof, made_from)

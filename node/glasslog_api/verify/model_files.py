@@ -19,12 +19,12 @@ from glasslog_api.logged_releases import LoggedRelease, read_digest
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab.locations import STANDARD_WEIGHTS, Location, is_metadata
-from glasslog_lab.progress import READING_BYTES, count_steps
-from glasslog_lab.weights.attestation import write_manifest
-from glasslog_lab.weights.files import list_entries
-from glasslog_lab.weights.hashing.file_digests import Digest
-from glasslog_lab.weights.measure import ModelMeasurement, measure
+from glasslog_lab._locations import STANDARD_WEIGHTS, Location, is_metadata
+from glasslog_lab._progress import READING_BYTES, count_steps
+from glasslog_lab._weights.attestation import write_manifest
+from glasslog_lab._weights.hashing.file_digests import Digest
+from glasslog_lab._weights.model_digests import ModelMeasurement, measure
+from glasslog_lab._weights.model_files import list_entries
 
 MAIN_FILE = {"role": "main"}
 """The annotation of the ``evidence`` entry that names the file with the model, in a folder that has several."""

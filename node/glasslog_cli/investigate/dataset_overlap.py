@@ -32,14 +32,14 @@ from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.file_io import read_small, write_atomically, write_private
 from glasslog_host.shell_commands import format_command
-from glasslog_lab.datasets.index.index_file import list_ngram_indexes
-from glasslog_lab.datasets.measure import open_blinding
-from glasslog_lab.datasets.options import READING
-from glasslog_lab.detection.overlap.challenge_sampling import DataFiles, measure_texts, sample_challenge
-from glasslog_lab.detection.overlap.ngram_index import OverlapIndex, blind_index
-from glasslog_lab.detection.overlap.record_texts import SequenceSet
-from glasslog_lab.locations import Location, as_location
-from glasslog_lab.progress import show_stages
+from glasslog_lab._datasets.dataset_digests import open_blinding
+from glasslog_lab._datasets.index.index_file import list_ngram_indexes
+from glasslog_lab._datasets.options import READING
+from glasslog_lab._detection.overlap.challenge_sampling import DataFiles, measure_texts, sample_challenge
+from glasslog_lab._detection.overlap.ngram_index import OverlapIndex, blind_index
+from glasslog_lab._detection.overlap.record_texts import SequenceSet
+from glasslog_lab._locations import Location, as_location
+from glasslog_lab._progress import show_stages
 
 IndexFile = Annotated[Path, typer.Option("--index", help="The n-gram index that `attest dataset --overlap` wrote.")]
 

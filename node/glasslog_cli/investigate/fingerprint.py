@@ -18,14 +18,14 @@ from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.file_io import read_small
 from glasslog_host.installation import advise_extra
-from glasslog_lab.locations import as_location
-from glasslog_lab.progress import show_reading
+from glasslog_lab._locations import as_location
+from glasslog_lab._progress import show_reading
 
 if TYPE_CHECKING:
     from glasslog.statement import Statement
-    from glasslog_lab.detection.fingerprint.attestations import LoggedFingerprint, LoggedFingerprints
-    from glasslog_lab.detection.fingerprint.findings import SearchedLog
-    from glasslog_lab.detection.fingerprint.model_matching import ModelMatch
+    from glasslog_lab._detection.fingerprint.attestations import LoggedFingerprint, LoggedFingerprints
+    from glasslog_lab._detection.fingerprint.findings import SearchedLog
+    from glasslog_lab._detection.fingerprint.model_matching import ModelMatch
 
 EXIT_NOT_LINKED = 4
 
@@ -57,8 +57,8 @@ def attest_fingerprint(
     designed to survive fine-tuning and quantization.
     """
     require_numpy()
-    from glasslog_lab.detection.fingerprint.attestations import make_fingerprint_attestation
-    from glasslog_lab.detection.fingerprint.extraction import PUBLIC, SEALED, compute_fingerprint
+    from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
+    from glasslog_lab._detection.fingerprint.extraction import PUBLIC, SEALED, compute_fingerprint
 
     check_destination(to)
     if seal is not None and (to.node or to.spool):
@@ -87,7 +87,7 @@ def _seal(statements: Sequence[Statement], vault: Path, to: Destination) -> None
     """Seal each statement into the vault, and write the commitments to submit."""
     from glasslog.statement import encode_statement
     from glasslog_cli.publish.vault import print_sealed_entry, seal_into
-    from glasslog_lab.sealing.vault import Vault
+    from glasslog_lab._sealing.vault import Vault
 
     check_items([encode_statement(statement) for statement in statements], to)
     if to.show_public:
@@ -151,7 +151,7 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     require_numpy()
     from glasslog.predicates.field_types import Organisation
     from glasslog.predicates.schema import dump_record
-    from glasslog_lab.detection.fingerprint.findings import (
+    from glasslog_lab._detection.fingerprint.findings import (
         Suspect,
         describe_exclusions,
         describe_limits,
@@ -159,8 +159,8 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
         describe_outcome,
         make_findings,
     )
-    from glasslog_lab.detection.fingerprint.model_matching import match_weights
-    from glasslog_lab.weights.model_identity import require_tensors
+    from glasslog_lab._detection.fingerprint.model_matching import match_weights
+    from glasslog_lab._weights.model_identity import require_tensors
 
     check_destination(to)
     with as_operating():
@@ -199,10 +199,10 @@ def _search(
     from glasslog.errors import ProofError
     from glasslog.predicates.fingerprint import WeightFingerprint
     from glasslog_cli.verify.audit import run_audit
-    from glasslog_lab.detection.fingerprint.attestations import list_fingerprints
-    from glasslog_lab.detection.fingerprint.findings import SearchedLog
-    from glasslog_lab.detection.fingerprint.model_matching import list_committed
-    from glasslog_lab.recorder.journal import read_journal
+    from glasslog_lab._detection.fingerprint.attestations import list_fingerprints
+    from glasslog_lab._detection.fingerprint.findings import SearchedLog
+    from glasslog_lab._detection.fingerprint.model_matching import list_committed
+    from glasslog_lab.recorder._journal import read_journal
     from glasslog_reader.auditing.auditor import open_auditor
 
     with as_operating():  # an invalid bundle must not be reported as a broken log
@@ -239,7 +239,7 @@ def _read_revealed(path: Path, policy: Path | None) -> LoggedFingerprint:
     from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
     from glasslog.bundle.verifier import verify_bundle
     from glasslog.predicates.fingerprint import WeightFingerprint
-    from glasslog_lab.detection.fingerprint.attestations import read_logged
+    from glasslog_lab._detection.fingerprint.attestations import read_logged
     from glasslog_reader.trust_files import load_policy
 
     if policy is None:

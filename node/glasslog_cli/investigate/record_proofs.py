@@ -36,13 +36,13 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8
-from glasslog_lab.datasets.canonical_json import JsonError
-from glasslog_lab.datasets.index.index_file import IndexMetadata, RecordsIndex
-from glasslog_lab.datasets.measure import open_blinding
-from glasslog_lab.datasets.options import READING
-from glasslog_lab.datasets.readers.content_kinds import choose_field, classify_lines, classify_values
-from glasslog_lab.datasets.record import Record, digest_asked
-from glasslog_lab.datasets.single_record import (
+from glasslog_lab._datasets.canonical_json import JsonError
+from glasslog_lab._datasets.dataset_digests import open_blinding
+from glasslog_lab._datasets.index.index_file import IndexMetadata, RecordsIndex
+from glasslog_lab._datasets.options import READING
+from glasslog_lab._datasets.readers.content_kinds import choose_field, classify_lines, classify_values
+from glasslog_lab._datasets.record import Record, digest_asked
+from glasslog_lab._datasets.single_record import (
     KINDS_BY_HAND,
     classify_record_file,
     list_roundings,
@@ -50,14 +50,14 @@ from glasslog_lab.datasets.single_record import (
     read_files,
     read_text,
 )
-from glasslog_lab.datasets.text_lookup import (
+from glasslog_lab._datasets.text_lookup import (
     LookupScope,
     digest_text,
     find_attested_scope,
     find_indexed_scope,
     interpret_answer,
 )
-from glasslog_lab.locations import is_url, mask_credentials
+from glasslog_lab._locations import is_url, mask_credentials
 
 _WITH_TYPES = ("parquet:", "arrow:")
 _AS_STORED = ", with its numbers rounded to the 32- or 16-bit floats that the dataset stores"

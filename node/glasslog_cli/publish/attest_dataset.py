@@ -14,7 +14,7 @@ from glasslog_cli.options import CaseBeside, LookedUpIn, TrustedIn, location_arg
 from glasslog_cli.output import print_error
 from glasslog_cli.publish.dataset_options import DataOptions, Secret, with_data_options
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
-from glasslog_lab.progress import show_stages
+from glasslog_lab._progress import show_stages
 
 IndexFile = Annotated[
     Path | None,

@@ -21,14 +21,14 @@ from glasslog_cli.publish.destination import Destination, NodeAddress, TokenFile
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
-from glasslog_lab.client import Client
-from glasslog_lab.detection.watermark.randomness_beacon import (
+from glasslog_lab._detection.watermark.randomness_beacon import (
     BeaconEntry,
     find_last,
     make_beacon,
     publish_hourly,
     submit_beacon,
 )
+from glasslog_lab.client import Client
 from glasslog_reader.entry_listing import CheckedLog, EntryFilter, list_entries
 from glasslog_reader.sources import Upstream, open_source
 

@@ -23,8 +23,8 @@ from glasslog_host.contexts import PolicyUsed, resolve_node
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.file_io import write_atomically
 from glasslog_host.shell_commands import format_command
-from glasslog_lab.node_address import NodeAddress as Address
-from glasslog_lab.node_address import find_node, format_node_command
+from glasslog_lab._node_address import NodeAddress as Address
+from glasslog_lab._node_address import find_node, format_node_command
 
 if TYPE_CHECKING:
     from glasslog.gate.check_findings import Waive

@@ -18,10 +18,10 @@ from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.text_files import on_one_line
 
 if TYPE_CHECKING:
-    from glasslog_lab.formats.cyclonedx import Version
-    from glasslog_lab.formats.keys import PrivateKey
-    from glasslog_lab.formats.oms import Serialization
-    from glasslog_lab.formats.proof_bundles import LoggedStatement
+    from glasslog_lab._formats.cyclonedx import Version
+    from glasslog_lab._formats.keys import PrivateKey
+    from glasslog_lab._formats.oms import Serialization
+    from glasslog_lab._formats.proof_bundles import LoggedStatement
 
 _FORMATS = "oms, dsse, slsa, croissant, cyclonedx, spdx or card"
 
@@ -102,7 +102,7 @@ def _gather_inputs(
     """Return all input statements, and separately those that were read from a log or a bundle."""
     from glasslog.bundle.encoding import BUNDLE_HEADS
     from glasslog_api.proof_bundles import make_from_log
-    from glasslog_lab.formats.proof_bundles import read_logged, read_trust_policy
+    from glasslog_lab._formats.proof_bundles import read_logged, read_trust_policy
 
     trusted = None if log is None else read_trust_policy(policy)
     statements, logged = list[Statement](), cast("list[LoggedStatement]", [])
@@ -123,8 +123,8 @@ def _gather_inputs(
 def _sign_statement(
     statements: list[Statement], logged: list[LoggedStatement], keys: list[PrivateKey], keyids: list[str]
 ) -> bytes:
-    from glasslog_lab.formats.dsse import dump_json, make_envelope
-    from glasslog_lab.formats.keys import VerifyingKey
+    from glasslog_lab._formats.dsse import dump_json, make_envelope
+    from glasslog_lab._formats.keys import VerifyingKey
 
     if len(statements) != 1:
         step = "sign one at a time: FILE/0 is the first attestation in FILE"
@@ -139,12 +139,12 @@ def _sign_statement(
 def _write_statements(
     form: str, statements: list[Statement], version: str, supplier: str | None, created: str | None, builder: str
 ) -> bytes:
-    from glasslog_lab.formats.bom import check_bom, collect_bom, name_dataset, require_outputs
-    from glasslog_lab.formats.croissant import write_croissant
-    from glasslog_lab.formats.cyclonedx import write_bom
-    from glasslog_lab.formats.huggingface import write_card
-    from glasslog_lab.formats.intoto import write_provenance
-    from glasslog_lab.formats.spdx import write_document
+    from glasslog_lab._formats.bom import check_bom, collect_bom, name_dataset, require_outputs
+    from glasslog_lab._formats.croissant import write_croissant
+    from glasslog_lab._formats.cyclonedx import write_bom
+    from glasslog_lab._formats.huggingface import write_card
+    from glasslog_lab._formats.intoto import write_provenance
+    from glasslog_lab._formats.spdx import write_document
 
     bill = collect_bom(statements)
     if form in ("cyclonedx", "spdx", "card"):
@@ -171,7 +171,7 @@ def _write_statements(
 
 
 def _read_keys(paths: list[Path], new_key: Path | None) -> list[PrivateKey]:
-    from glasslog_lab.formats.keys import make_signing_key, read_private_key
+    from glasslog_lab._formats.keys import make_signing_key, read_private_key
 
     if new_key is not None:
         if new_key.exists():
@@ -186,7 +186,7 @@ def _read_keys(paths: list[Path], new_key: Path | None) -> list[PrivateKey]:
 
 
 def _read_serialization(shards: int | None, digest: str, links: bool, ignore: list[str]) -> Serialization:
-    from glasslog_lab.formats.oms import Serialization, check_ignored, hash_type_of
+    from glasslog_lab._formats.oms import Serialization, check_ignored, hash_type_of
 
     hash_type = hash_type_of(digest)
     if hash_type is None or (shards is not None and shards < 1):
@@ -208,8 +208,8 @@ def _sign_model(
 ) -> bytes:
     from cryptography.hazmat.primitives.serialization import Encoding
 
-    from glasslog_lab.formats.certificates import list_signers, read_roots
-    from glasslog_lab.formats.oms import sign_folder
+    from glasslog_lab._formats.certificates import list_signers, read_roots
+    from glasslog_lab._formats.oms import sign_folder
 
     if len(inputs) != 1 or len(keys) != 1:
         raise OperatingError("EXPORT-01", "OMS signs one folder or file with one key", "give one of each")

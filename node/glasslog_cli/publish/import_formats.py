@@ -17,7 +17,7 @@ from glasslog_cli.publish.destination import Destination, emit, find_rules, publ
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import cannot_write, write_atomically
 from glasslog_host.text_files import on_one_line
-from glasslog_lab.formats.import_result import Imported
+from glasslog_lab._formats.import_result import Imported
 
 _NAMES_SHOWN, _NAME_SHOWN = 8, 24
 
@@ -63,12 +63,12 @@ def import_(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     The contents are verified against the keys, certificates and files that you give. Everything else is marked as
     self-reported.
     """
-    from glasslog_lab.formats.autodetect import ImportOptions, import_path
-    from glasslog_lab.formats.certificates import read_roots
-    from glasslog_lab.formats.keys import read_public_key
-    from glasslog_lab.formats.sigstore import TrustedSigners
-    from glasslog_lab.formats.to_attestations import make_attestations
-    from glasslog_lab.locations import as_location
+    from glasslog_lab._formats.autodetect import ImportOptions, import_path
+    from glasslog_lab._formats.certificates import read_roots
+    from glasslog_lab._formats.keys import read_public_key
+    from glasslog_lab._formats.sigstore import TrustedSigners
+    from glasslog_lab._formats.to_attestations import make_attestations
+    from glasslog_lab._locations import as_location
 
     roots = [certificate for place in root or [] for certificate in read_roots(place)]
     trust = TrustedSigners(keys=[read_public_key(place) for place in key or []], roots=roots)

@@ -18,7 +18,7 @@ from glasslog_cli.output import print_error, print_json, print_lines, wrap
 from glasslog_host.contexts import resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
-from glasslog_lab.progress import Steps, show_stages
+from glasslog_lab._progress import Steps, show_stages
 
 if TYPE_CHECKING:
     from glasslog_api.publish.release import Publication
@@ -187,7 +187,7 @@ def _describe_public(publication: Publication) -> Iterator[str]:
 
 
 def _describe(publication: Publication, model: str, policy: Path | None, *, names_proof: bool) -> Iterator[str]:
-    from glasslog_lab.locations import mask_credentials
+    from glasslog_lab._locations import mask_credentials
 
     title, new = (
         f"{publication.name}@{publication.version}",

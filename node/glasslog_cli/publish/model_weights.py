@@ -17,14 +17,14 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_lab.locations import Location, as_location, is_url
-from glasslog_lab.progress import show_reading, show_stages
+from glasslog_lab._locations import Location, as_location, is_url
+from glasslog_lab._progress import show_reading, show_stages
 
 if TYPE_CHECKING:
-    from glasslog_lab.cache import Cache
-    from glasslog_lab.weights.diff import Difference
-    from glasslog_lab.weights.distance import TensorDistance
-    from glasslog_lab.weights.model_identity import KnownModel
+    from glasslog_lab._cache import Cache
+    from glasslog_lab._weights.diff import Difference
+    from glasslog_lab._weights.distance import TensorDistance
+    from glasslog_lab._weights.model_identity import KnownModel
 
 EXIT_DIFFERENT = 1
 EXIT_NO_ORIGIN = 1
@@ -168,7 +168,7 @@ def diff(
 
     Exit status: 0 identical tensors, 1 different.
     """
-    from glasslog_lab.weights.diff import compare_tensors
+    from glasslog_lab._weights.diff import compare_tensors
 
     measured: list[TensorDistance] | None = None
     left, right = (as_location(where, weights_only=main is None) for where in (first, second))
@@ -198,7 +198,7 @@ def diff(
         )
     print_result(facts | {"line": line}, line.split("\n"), json=json)
     if measured and not json:
-        from glasslog_lab.weights.distance import describe_distances
+        from glasslog_lab._weights.distance import describe_distances
 
         print_lines(f"  {line}" for line in describe_distances(measured))
     if not facts["same"]:
@@ -209,8 +209,8 @@ def _measure_closeness(
     first: Location, second: Location, found: Difference, *, main: str | None, follow: bool
 ) -> list[TensorDistance] | None:
     """Return the distances between differing tensors; None if their values or NumPy are unavailable."""
-    from glasslog_lab.weights.model_identity import is_document
-    from glasslog_lab.weights.tensor_access import find_tensors
+    from glasslog_lab._weights.model_identity import is_document
+    from glasslog_lab._weights.tensor_access import find_tensors
 
     if is_document(first) or is_document(second):
         return None
@@ -219,7 +219,7 @@ def _measure_closeness(
 
         print_error(f"Distances were not measured, because NumPy is not installed. Next: {advise_extra('detect')}")
         return None
-    from glasslog_lab.weights.distance import measure_distance, pair_names
+    from glasslog_lab._weights.distance import measure_distance, pair_names
 
     names = [(name, name) for name in (*found.values, *found.shapes)]
     names += pair_names(found.only_first, found.only_second)
@@ -269,7 +269,7 @@ def verify_tensor(
     from glasslog.errors import ProtocolError
     from glasslog.tensors import PROOF_BYTES_MAX, TensorProof
     from glasslog.tensors import verify_tensor as verify
-    from glasslog_lab.weights.model_identity import read_root
+    from glasslog_lab._weights.model_identity import read_root
 
     trusted = read_root(root, statement)
     data = read_small(proof, PROOF_BYTES_MAX)
@@ -293,7 +293,7 @@ def verify_tensor(
 
 
 def _read_side(path: Location, *, main: str | None, follow: bool, cache: bool) -> KnownModel:
-    from glasslog_lab.weights.model_identity import identify_model
+    from glasslog_lab._weights.model_identity import identify_model
 
     with show_reading(path) as on_read:
         side = identify_model(path, main=main, follow=follow, cache=_open_cache(cache), on_read=on_read)
@@ -303,15 +303,15 @@ def _read_side(path: Location, *, main: str | None, follow: bool, cache: bool) -
 
 
 def _open_cache(enabled: bool) -> Cache | None:
-    from glasslog_lab.cache import Cache, find_cache_folder
+    from glasslog_lab._cache import Cache, find_cache_folder
 
     return Cache(find_cache_folder()) if enabled else None
 
 
 def _hash_content(path: Location, name: str) -> bytes:
     """Return the BLAKE3 of the named tensor in a model, or of the whole file if it has no tensors."""
-    from glasslog_lab.weights.measure import measure
-    from glasslog_lab.weights.model_identity import require_tensors
+    from glasslog_lab._weights.model_digests import measure
+    from glasslog_lab._weights.model_identity import require_tensors
 
     with show_reading(path) as on_read:
         measured = measure(path, digests=("tensors",), on_read=on_read)

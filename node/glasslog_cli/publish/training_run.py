@@ -20,9 +20,9 @@ from glasslog_cli.options import JsonFlag, LookedUpIn, TrustedIn, location_optio
 from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
 from glasslog_cli.publish.destination import Destination, emit, publish_option, with_destination
 from glasslog_host.errors import OperatingError
-from glasslog_lab.progress import show_stages
+from glasslog_lab._progress import show_stages
 from glasslog_lab.recorder import Recorder
-from glasslog_lab.recorder.attestations import (
+from glasslog_lab.recorder._attestations import (
     PUBLISHABLE,
     RunDetails,
     format_probability,
@@ -31,7 +31,7 @@ from glasslog_lab.recorder.attestations import (
     run_statement,
     segment_statement,
 )
-from glasslog_lab.recorder.environment import (
+from glasslog_lab.recorder._environment import (
     DATASETS,
     KEYS,
     SAME_RUN,
@@ -41,16 +41,16 @@ from glasslog_lab.recorder.environment import (
     describe_environment,
     describe_runs,
 )
-from glasslog_lab.recorder.exit_report import DEFAULT_FOLDER
-from glasslog_lab.recorder.inputs import RunInputs
-from glasslog_lab.recorder.journal import Journal, JournalTail, list_journals, read_journal
-from glasslog_lab.recorder.launch import check_command, launch, read_options
-from glasslog_lab.recorder.recording import describe_counts
-from glasslog_lab.recorder.replay import load_function, replay_run
-from glasslog_lab.recorder.tensor_lists import read_states
+from glasslog_lab.recorder._exit_report import DEFAULT_FOLDER
+from glasslog_lab.recorder._inputs import RunInputs
+from glasslog_lab.recorder._journal import Journal, JournalTail, list_journals, read_journal
+from glasslog_lab.recorder._launch import check_command, launch, read_options
+from glasslog_lab.recorder._recording import describe_counts
+from glasslog_lab.recorder._replay import load_function, replay_run
+from glasslog_lab.recorder._tensor_lists import read_states
 
 if TYPE_CHECKING:
-    from glasslog_lab.derivation.tensor_reader import Weights
+    from glasslog_lab._derivation.tensor_reader import Weights
 
 EXIT_DIVERGED = 1
 FOLLOW_SECONDS = 2.0
@@ -259,9 +259,9 @@ def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | 
     from glasslog.predicates.model import pin_base
     from glasslog_api.attest.attestation_lookup import find_statements
     from glasslog_api.attest.run_inputs import measure_base
-    from glasslog_lab.derivation.tensor_reader import Weights
-    from glasslog_lab.locations import is_url, resolve
-    from glasslog_lab.weights.readers.dispatch import is_weights
+    from glasslog_lab._derivation.tensor_reader import Weights
+    from glasslog_lab._locations import is_url, resolve
+    from glasslog_lab._weights.readers.dispatch import is_weights
 
     path = Path(word)
     is_local = bool(word) and (os.path.isdir(path) or (os.path.isfile(path) and is_weights(path.name)))  # noqa: PTH112, PTH113  raise nothing
@@ -281,7 +281,7 @@ def _link_start(journal: Path, base: Weights | bytes | None) -> list[Statement]:
     """Return the attestation that derives a run's initial weights from its base, if one is needed and verifies."""
     if base is None:
         return []
-    from glasslog_lab.derivation.model_linking import link_start
+    from glasslog_lab._derivation.model_linking import link_start
 
     try:
         start = link_start(journal, base)

@@ -137,7 +137,7 @@ def show_audit_progress() -> Generator[OnProgress]:
                     show_audit = stack.enter_context(show_progress("auditing", "audited"))
                 show_audit(done, total)
                 return
-            from glasslog_lab.progress import show_stages
+            from glasslog_lab._progress import show_stages
 
             show_reading = show_reading or stack.enter_context(show_stages())
             show_reading(stage, done, total)

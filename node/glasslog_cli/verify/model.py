@@ -14,7 +14,7 @@ from glasslog_cli.output import colour, print_error, print_json, printable, wrap
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.text_files import quote
-from glasslog_lab.progress import show_stages
+from glasslog_lab._progress import show_stages
 
 _REASONS_SHOWN = 20
 

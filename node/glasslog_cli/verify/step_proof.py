@@ -70,7 +70,7 @@ def read_steps_roots(text: str | None, statement: Path | None) -> list[bytes]:
     from glasslog.predicates.field_types import STEPS
     from glasslog.predicates.training import TrainingSegment
     from glasslog_api.attest.attestation_lookup import read_statements
-    from glasslog_lab.weights.model_identity import parse_root
+    from glasslog_lab._weights.model_identity import parse_root
 
     if (text is None) == (statement is None):
         refuse("STEP-13", "give exactly one of the segment's root and the run's attestations")
@@ -92,9 +92,9 @@ def read_steps_roots(text: str | None, statement: Path | None) -> list[bytes]:
 
 def _check_model(model: str, proof: StepProof, params: bytes | None) -> str:
     """Require the weights to be the proved state, and return their location for printing."""
-    from glasslog_lab.derivation.state_guessing import is_state
-    from glasslog_lab.locations import resolve
-    from glasslog_lab.weights.measure import measure
+    from glasslog_lab._derivation.state_guessing import is_state
+    from glasslog_lab._locations import resolve
+    from glasslog_lab._weights.model_digests import measure
 
     location = resolve(model, weights_only=True)
     if not is_state(measure(location, digests=("tensors",), follow=True), proof.ties, params):

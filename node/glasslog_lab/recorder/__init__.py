@@ -4,7 +4,7 @@ Use ``Recorder`` in a custom loop, or the modules ``torch``, ``jax``, ``huggingf
 """
 
 from glasslog.custody import Level
-from glasslog_lab.recorder.digests import Memory
-from glasslog_lab.recorder.recording import Recorder
+from glasslog_lab.recorder._digests import Memory
+from glasslog_lab.recorder._recording import Recorder
 
 __all__ = ["Level", "Memory", "Recorder"]

@@ -10,12 +10,12 @@ from typing import TypeAlias, cast
 
 import numpy as np
 
-from glasslog_lab.detection.fingerprint.extraction import PUBLIC, SEALED, compute_fingerprint
-from glasslog_lab.detection.fingerprint.matrix_comparison import compare_weights
-from glasslog_lab.detection.fingerprint.matrix_sampling import Matrix, Rows, list_matrices
-from glasslog_lab.locations import Location
-from glasslog_lab.weights.dequantize import Array, read_numbers
-from glasslog_lab.weights.measure import measure
+from glasslog_lab._detection.fingerprint.extraction import PUBLIC, SEALED, compute_fingerprint
+from glasslog_lab._detection.fingerprint.matrix_comparison import compare_weights
+from glasslog_lab._detection.fingerprint.matrix_sampling import Matrix, Rows, list_matrices
+from glasslog_lab._locations import Location
+from glasslog_lab._weights.dequantize import Array, read_numbers
+from glasslog_lab._weights.model_digests import measure
 from glasslog_trials.calibration.condition_names import describe
 from glasslog_trials.digits.weights_file import write_encoded
 

@@ -10,7 +10,7 @@ from typing import Any
 import trio
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.locations import Location, as_location
+from glasslog_lab._locations import Location, as_location
 from glasslog_trials.demo.cli_driver import PATIENCE_SECONDS, PublishedBatch, glasslog, run, submit
 from glasslog_trials.demo.lineage_trace import DemoLineage, follow
 from glasslog_trials.demo.progress_bar import Screen

@@ -17,8 +17,8 @@ from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan
 from glasslog.timestamps import format_timestamp
-from glasslog_lab.detection.watermark.key_file import ServingKey
-from glasslog_lab.detection.watermark.plan_settings import find_root
+from glasslog_lab._detection.watermark.key_file import ServingKey
+from glasslog_lab._detection.watermark.plan_settings import find_root
 from glasslog_reader.entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
 from glasslog_reader.sources import open_source
 from glasslog_trials.watermark_demo.scenario import KEY_FILE, Suspect, WatermarkDemo

@@ -1,6 +1,6 @@
 //! The native extension that makes glasslog digest datasets faster, with identical results (specs/datasets.md).
 //!
-//! The Python in `glasslog_lab.datasets` is the reference. Doubtful or invalid input is handed back to it, so errors
+//! The Python in `glasslog_lab._datasets` is the reference. Doubtful or invalid input is handed back to it, so errors
 //! are worded in one place. Nothing here reads or writes a file.
 //!
 //! A new function is a `boundary::Function`, a line in `find`, and a typed wrapper in `glasslog_kernel/`.

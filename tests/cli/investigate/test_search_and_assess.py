@@ -20,9 +20,9 @@ from glasslog.claims.lineage import Derivation, Node, PartKind
 from glasslog.predicates.field_types import TENSORS
 from glasslog.report.builder import PARTS_MAX, truncate_lineage
 from glasslog_cli.investigate.assess_model import draw_text
-from glasslog_lab.weights.attestation import make_model, make_model_attestation
-from glasslog_lab.weights.measure import measure
-from glasslog_lab.weights.model_identity import list_digests
+from glasslog_lab._weights.attestation import make_model, make_model_attestation
+from glasslog_lab._weights.model_digests import measure
+from glasslog_lab._weights.model_identity import list_digests
 from glasslog_reader.lineage.svg import draw_svg
 from support.audit_ledger import LAB, write_tiles_folder
 from support.claims_ledger import Step, Story, root

@@ -22,8 +22,8 @@ from glasslog_cli.publish.destination import PUBLISHABLE
 from glasslog_cli.publish.export_formats import export
 from glasslog_cli.publish.import_formats import import_
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.to_attestations import GROUPS
-from glasslog_lab.recorder import attestations as recorder
+from glasslog_lab._formats.to_attestations import GROUPS
+from glasslog_lab.recorder import _attestations as recorder
 from lab.formats.world import (
     ROOT,
     all_statements,

@@ -30,7 +30,7 @@ from glasslog_cli.command_table import COMMANDS
 from glasslog_cli.publish.generated_attest import make_command
 from glasslog_cli.publish.training_run import _make_data_options
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets.measure import measure_dataset
+from glasslog_lab._datasets.dataset_digests import measure_dataset
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.spool import Spool, pack
 from lab.formats.world import (

@@ -34,11 +34,11 @@ from glasslog.records import (
 from glasslog_cli.investigate.record_proofs import prove_record, verify_record
 from glasslog_cli.publish.attest_dataset import attest_dataset
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets.croissant import DigestCheck
-from glasslog_lab.datasets.facts import read_croissant_facts, size_band
-from glasslog_lab.datasets.index.index_file import RecordsIndex
-from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset, open_blinding
-from glasslog_lab.datasets.options import ReadOptions
+from glasslog_lab._datasets.croissant import DigestCheck
+from glasslog_lab._datasets.dataset_digests import DatasetMeasurement, measure_dataset, open_blinding
+from glasslog_lab._datasets.facts import read_croissant_facts, size_band
+from glasslog_lab._datasets.index.index_file import RecordsIndex
+from glasslog_lab._datasets.options import ReadOptions
 
 ROWS: list[dict[str, Any]] = [{"id": number, "text": f"row {number} é"} for number in range(700)]
 

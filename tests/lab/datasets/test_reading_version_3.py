@@ -21,11 +21,11 @@ from explorer.text_questions import attest, command
 from glasslog.detection.overlap.ngrams import decode_texts, split_words
 from glasslog.records import record_digest, unicode
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets.index.index_file import RecordsIndex
-from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset
-from glasslog_lab.datasets.options import ReadOptions
-from glasslog_lab.datasets.readers import arrow
-from glasslog_lab.detection.overlap.record_texts import SequenceKeying
+from glasslog_lab._datasets.dataset_digests import DatasetMeasurement, measure_dataset
+from glasslog_lab._datasets.index.index_file import RecordsIndex
+from glasslog_lab._datasets.options import ReadOptions
+from glasslog_lab._datasets.readers import arrow
+from glasslog_lab._detection.overlap.record_texts import SequenceKeying
 from support.native_switch import needs_kernel
 from support.warc_files import write_warc
 
@@ -212,7 +212,7 @@ def test_backslashes_outside_json_stay() -> None:
 @needs_kernel
 def test_kernel_and_python_decode_alike() -> None:
     from glasslog_kernel.boundary import pack
-    from glasslog_lab.datasets.record import read_bytes
+    from glasslog_lab._datasets.record import read_bytes
 
     words = "one two three four five six seven eight nine"
     texts = [ESCAPED, words, f'"{words}"', f"No {ESCAPED}", f"Not \\ud800 {words}", f'A "{words}"', f'NaN,"{words}"']

@@ -16,10 +16,10 @@ from typer.testing import CliRunner
 from glasslog_cli.investigate.record_proofs import prove_record, verify_record
 from glasslog_cli.publish.attest_dataset import attest_dataset
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets.canonical_json import JsonError, parse
-from glasslog_lab.datasets.croissant import DigestCheck
-from glasslog_lab.datasets.measure import load_measurement
-from glasslog_lab.datasets.record import digest_normal
+from glasslog_lab._datasets.canonical_json import JsonError, parse
+from glasslog_lab._datasets.croissant import DigestCheck
+from glasslog_lab._datasets.dataset_digests import load_measurement
+from glasslog_lab._datasets.record import digest_normal
 from support.example_counts import few
 
 ROWS = [{"id": 1, "text": "Grüße  aus\u00a0Köln", "score": 0.5}, {"id": 2, "text": "yes", "score": 12.0}]

@@ -8,7 +8,7 @@ from types import ModuleType
 
 import pytest
 
-from glasslog_lab.datasets import software
+from glasslog_lab._datasets import software
 
 
 @pytest.mark.parametrize("name", ["top.py", "readers/jsonl.py", "readers/deeper/still.py"])

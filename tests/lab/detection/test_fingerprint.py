@@ -19,31 +19,31 @@ from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.statement import Statement, encode_statement
 from glasslog_host.errors import OperatingError
-from glasslog_lab.detection.fingerprint.attestations import (
+from glasslog_lab._detection.fingerprint.attestations import (
     LoggedFingerprint,
     LoggedFingerprints,
     make_fingerprint_attestation,
     read_logged,
 )
-from glasslog_lab.detection.fingerprint.extraction import (
+from glasslog_lab._detection.fingerprint.extraction import (
     PUBLIC,
     SEALED,
     MatrixSigns,
     ModelFingerprint,
     compute_fingerprint,
 )
-from glasslog_lab.detection.fingerprint.findings import (
+from glasslog_lab._detection.fingerprint.findings import (
     SearchedLog,
     Suspect,
     describe_exclusions,
     describe_outcome,
     make_findings,
 )
-from glasslog_lab.detection.fingerprint.model_matching import ModelMatch, match_weights
-from glasslog_lab.detection.fingerprint.significance import MATCH, compare_signs, sidak_correction
-from glasslog_lab.detection.fingerprint.simhash import EPOCH, choose, count_signs, draw_directions, read_signs
-from glasslog_lab.weights.files import OpenFile
-from glasslog_lab.weights.measure import measure
+from glasslog_lab._detection.fingerprint.model_matching import ModelMatch, match_weights
+from glasslog_lab._detection.fingerprint.significance import MATCH, compare_signs, sidak_correction
+from glasslog_lab._detection.fingerprint.simhash import EPOCH, choose, count_signs, draw_directions, read_signs
+from glasslog_lab._weights.model_digests import measure
+from glasslog_lab._weights.model_files import OpenFile
 from support.fingerprint_models import LAYERS, OTHER, OWNER, Weights, draw, make_model, quantise, save
 from support.weights_files import (
     Given,
@@ -502,7 +502,7 @@ def test_directions_are_drawn_once_however_few_rows_come_at_a_time(monkeypatch: 
         drawn.append(data)
         return shake_256(data)
 
-    monkeypatch.setattr("glasslog_lab.detection.fingerprint.simhash.shake_256", draw_again)
+    monkeypatch.setattr("glasslog_lab._detection.fingerprint.simhash.shake_256", draw_again)
     parts = [draw_directions("another", first, first + 16, 64) for first in range(0, 4096, 16)]
     assert (np.concatenate(parts) == draw_directions("another", 0, 4096, 64)).all()
     assert len(drawn) < 12

@@ -15,9 +15,9 @@ from glasslog.bundle.builder import make_bundle
 from glasslog.statement import from_json, to_json
 from glasslog_cli.publish.export_formats import export
 from glasslog_host.errors import OperatingError
-from glasslog_lab.formats.dsse import read_envelope, verify_envelope
-from glasslog_lab.formats.keys import make_signing_key, read_public_key
-from glasslog_lab.formats.parsing import Cursor, load_json
+from glasslog_lab._formats.dsse import read_envelope, verify_envelope
+from glasslog_lab._formats.keys import make_signing_key, read_public_key
+from glasslog_lab._formats.parsing import Cursor, load_json
 from support.audit_ledger import LAB, World, flip, make_sealed_entry, write_tiles_folder
 
 app = typer.Typer()

@@ -16,11 +16,11 @@ from typing import Any
 import pytest
 
 from glasslog.custody import merge_ranks
-from glasslog_lab.recorder.digests import content_root
-from glasslog_lab.recorder.environment import describe_runs
-from glasslog_lab.recorder.journal import list_journals, read_journal
-from glasslog_lab.recorder.launch import launch_environment
-from glasslog_lab.recorder.replay import Replayed, replay_run
+from glasslog_lab.recorder._digests import content_root
+from glasslog_lab.recorder._environment import describe_runs
+from glasslog_lab.recorder._journal import list_journals, read_journal
+from glasslog_lab.recorder._launch import launch_environment
+from glasslog_lab.recorder._replay import Replayed, replay_run
 from support.paths import ROOT
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: no real training is recorded")
@@ -56,7 +56,7 @@ def train(first, last, folder, kill=0):
             torch.save((model.state_dict(), optimizer.state_dict()), f"{folder}/{step}.pt")
         if step == kill:
             from pathlib import Path
-            from glasslog_lab.recorder.journal import read_journal
+            from glasslog_lab.recorder._journal import read_journal
             while read_journal(Path(folder, "records", "run.journal")).end.last_step < step:
                 pass  # until what is queued is written
             os.kill(os.getpid(), signal.SIGKILL)
@@ -393,7 +393,7 @@ import sys, torch
 from torch import distributed
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import FullyShardedDataParallel, fully_shard
-from glasslog_lab.recorder.digests import content_root
+from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder.torch import attach, gather_roots, list_tensors
 rank = int(sys.argv[1])
 attached = attach(sys.argv[3], shared_name="run", gather=True)  # before there are ranks

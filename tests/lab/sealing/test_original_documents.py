@@ -12,8 +12,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.sealing import original_documents
-from glasslog_lab.sealing.original_documents import digest_file, erase_original, keep_original, verify_originals
+from glasslog_lab._sealing import original_documents
+from glasslog_lab._sealing.original_documents import digest_file, erase_original, keep_original, verify_originals
 
 
 def keep(store: Path, data: bytes) -> None:

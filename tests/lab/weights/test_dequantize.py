@@ -10,8 +10,8 @@ import numpy as np
 import pytest
 
 from glasslog_cli.__main__ import run
-from glasslog_lab.weights.dequantize import PACKINGS, read_numbers
-from glasslog_lab.weights.tensor_access import find_tensors
+from glasslog_lab._weights.dequantize import PACKINGS, read_numbers
+from glasslog_lab._weights.tensor_access import find_tensors
 from support.weights_files import Given, make_gguf, make_given, make_safetensors
 
 BLOCKS = [name for name in PACKINGS if name.startswith("GGML_")]

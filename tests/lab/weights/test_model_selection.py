@@ -16,9 +16,9 @@ from glasslog.predicates.field_types import TENSORS
 from glasslog.tensors import content_root
 from glasslog_api.model_digests import read_model, read_roots, resolve_digests
 from glasslog_host.errors import OperatingError
-from glasslog_lab.weights.measure import measure
-from glasslog_lab.weights.readers.dtypes import BITS
-from glasslog_lab.weights.tensor_access import find_tensors
+from glasslog_lab._weights.model_digests import measure
+from glasslog_lab._weights.readers.dtypes import BITS
+from glasslog_lab._weights.tensor_access import find_tensors
 from support.weights_files import (
     Given,
     Model,

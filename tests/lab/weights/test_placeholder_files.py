@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.weights.attestation import make_model
-from glasslog_lab.weights.measure import measure
-from glasslog_lab.weights.readers.dispatch import describe_unread
+from glasslog_lab._weights.attestation import make_model
+from glasslog_lab._weights.model_digests import measure
+from glasslog_lab._weights.readers.dispatch import describe_unread
 from support.weights_files import make_given, make_npy, make_safetensors
 
 POINTER = b"version https://git-lfs.github.com/spec/v1\noid sha256:" + b"ab" * 32 + b"\nsize 4943162336\n"

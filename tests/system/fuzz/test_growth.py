@@ -21,9 +21,9 @@ from glasslog.statement import decode_statement, from_json
 from glasslog.tiles import split_entries
 from glasslog.validation_cache import ShapeCache
 from glasslog_host.errors import OperatingError
-from glasslog_lab.weights.readers.random_access import MemoryWindow
-from glasslog_lab.weights.readers.safetensors import read_safetensors
-from glasslog_lab.weights.shards import read_index
+from glasslog_lab._weights.readers.random_access import MemoryWindow
+from glasslog_lab._weights.readers.safetensors import read_safetensors
+from glasslog_lab._weights.shards import read_index
 from glasslog_node.config import load_config
 from glasslog_node.network.frames import frame_header, join_payloads, split_payloads
 from glasslog_node.network.transport import Lane

@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import cache
 
 from glasslog.custody import Chain, Event, EventKind, Level, RunStart, Segment, verify_run, verify_segments
-from glasslog_lab.recorder import journal
+from glasslog_lab.recorder import _journal
 from system.tamperings.row import Found, Original, Tampering, refusal
 
 Segments = list[tuple[Segment, list[bytes]]]
@@ -51,10 +51,10 @@ EVENTS = [
 @cache
 def frames() -> tuple[bytes, ...]:
     """The journal's frames: the start, then each segment's records and its boundary."""
-    made = [journal.frame(journal.START, RUN.encode())]
+    made = [_journal.frame(_journal.START, RUN.encode())]
     for segment, records in make_run(EVENTS)[1]:
-        made += [journal.frame(journal.RECORD, record) for record in records]
-        made.append(journal.frame(journal.BOUNDARY, segment.encode()))
+        made += [_journal.frame(_journal.RECORD, record) for record in records]
+        made.append(_journal.frame(_journal.BOUNDARY, segment.encode()))
     return tuple(made)
 
 
@@ -70,7 +70,7 @@ def other_tokens(record: bytes, *, reframe: bool) -> bytes:
     """State another number of tokens in a record's frame; ``reframe`` mends the checksum."""
     changed = record.replace(b"\x02\x49\x40", b"\x03\x49\x40", 1)
     assert changed != record
-    return journal.frame(changed[8:9], changed[9:]) if reframe else changed
+    return _journal.frame(changed[8:9], changed[9:]) if reframe else changed
 
 
 JournalRow = Tampering[list[bytes]]
@@ -91,7 +91,7 @@ JOURNALS = (
 
 
 def judge_journal(made: Sequence[bytes]) -> list[Found]:
-    return refusal(lambda: journal.parse_journal(journal.MAGIC + b"".join(made), "run.journal"))
+    return refusal(lambda: _journal.parse_journal(_journal.MAGIC + b"".join(made), "run.journal"))
 
 
 # --- segments and records -------------------------------------------------------------------------------

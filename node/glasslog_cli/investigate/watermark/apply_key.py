@@ -13,9 +13,9 @@ from glasslog_cli.output import print_error, print_result
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import write_atomically
 from glasslog_host.shell_commands import format_command
-from glasslog_lab.datasets.options import ReaderNotes
-from glasslog_lab.detection.watermark.key_file import ServingKey
-from glasslog_lab.detection.watermark.measurement_plan import INPUTS
+from glasslog_lab._datasets.options import ReaderNotes
+from glasslog_lab._detection.watermark.key_file import ServingKey
+from glasslog_lab._detection.watermark.measurement_plan import INPUTS
 
 EXIT_UNKNOWN = 3
 
@@ -46,8 +46,8 @@ def apply(
     The key chooses between two candidate labels for each input of the plan, or between two versions of each record.
     Text is watermarked while you serve it, with SynthID-Text sampling, and does not need this command.
     """
-    from glasslog_lab.detection.watermark.candidate_selection import answer_inputs, list_choices, pick_versions
-    from glasslog_lab.locations import as_location
+    from glasslog_lab._detection.watermark.candidate_selection import answer_inputs, list_choices, pick_versions
+    from glasslog_lab._locations import as_location
 
     pair, notes = [as_location(version, "dataset") for version in versions or []], ReaderNotes()
     if len(pair) not in {0, 2}:
@@ -114,9 +114,9 @@ def evaluate(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argumen
 
     Exit status: 0 measured, 3 the watermark was not detected in the outputs, so nothing was saved.
     """
-    from glasslog_lab.detection.watermark.api_client import read_token
-    from glasslog_lab.detection.watermark.quality_evaluation import measure_quality, read_tasks
-    from glasslog_lab.detection.watermark.quality_models import LoadedModel, ServedModel
+    from glasslog_lab._detection.watermark.api_client import read_token
+    from glasslog_lab._detection.watermark.quality_evaluation import measure_quality, read_tasks
+    from glasslog_lab._detection.watermark.quality_models import LoadedModel, ServedModel
 
     serving_key, notes = ServingKey.read(key), ReaderNotes()
     serving_key.require("text")

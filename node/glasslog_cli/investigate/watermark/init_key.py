@@ -25,13 +25,13 @@ from glasslog_host.errors import refuse
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
+from glasslog_lab._detection.watermark.key_file import ServingKey, Use
+from glasslog_lab._detection.watermark.key_setup import KeyPurpose, KeySetup, wait_for_beacon
+from glasslog_lab._detection.watermark.measurement_plan import Plan, read_plan
+from glasslog_lab._detection.watermark.plan_settings import find_given_model
+from glasslog_lab._detection.watermark.randomness_beacon import PERIOD_MS, BeaconSearch, find_first_beacon
+from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.client import Client
-from glasslog_lab.detection.watermark.key_file import ServingKey, Use
-from glasslog_lab.detection.watermark.key_setup import KeyPurpose, KeySetup, wait_for_beacon
-from glasslog_lab.detection.watermark.measurement_plan import Plan, read_plan
-from glasslog_lab.detection.watermark.plan_settings import find_given_model
-from glasslog_lab.detection.watermark.randomness_beacon import PERIOD_MS, BeaconSearch, find_first_beacon
-from glasslog_lab.sealing.vault import Vault
 from glasslog_reader.entry_listing import CheckedLog
 from glasslog_reader.trust_files import load_policy
 

@@ -46,7 +46,7 @@ from glasslog_host.errors import as_operating, refuse
 from glasslog_host.file_io import read_small, write_private
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_reader.auditing.auditor import open_auditor
 from glasslog_reader.null_distribution import NullDistribution, sample_null_distribution
 from glasslog_reader.sources import open_source

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from glasslog.predicates.base import Subject
     from glasslog.predicates.examiner_results import TestedRule
     from glasslog.statement import Statement
-    from glasslog_lab.detection.watermark.keyless_measurement import ServedOutputs
+    from glasslog_lab._detection.watermark.keyless_measurement import ServedOutputs
 
 EXIT_UNTESTED, EXIT_LEAD, EXIT_NOTHING = 1, 3, 4
 
@@ -205,15 +205,15 @@ def _measure(files: Sequence[Path], serving: Serving, model: str, reference: str
     """Measure the suspect's fit to the outputs in the first file, and to those in the second if there is one."""
     from glasslog.predicates.base import Subject
     from glasslog.predicates.field_types import TENSORS
-    from glasslog_lab.cache import Cache, find_cache_folder
-    from glasslog_lab.detection.watermark.keyless_measurement import (
+    from glasslog_lab._cache import Cache, find_cache_folder
+    from glasslog_lab._detection.watermark.keyless_measurement import (
         KeylessMeasurement,
         find_longest,
         read_served,
         reconstruct_sampling,
     )
-    from glasslog_lab.detection.watermark.language_models import LanguageModel
-    from glasslog_lab.progress import show_steps
+    from glasslog_lab._detection.watermark.language_models import LanguageModel
+    from glasslog_lab._progress import show_steps
 
     own = LanguageModel.open(model)
     read = [read_served(path, own) for path in files]
@@ -275,7 +275,7 @@ def commit_day(
     outputs: `glasslog watermark test-keyless` needs all of it.
     """
     from glasslog.detection.watermark.keyless_detection import DAY_METHOD, digest_day
-    from glasslog_lab.detection.watermark.model_outputs import read_outputs
+    from glasslog_lab._detection.watermark.model_outputs import read_outputs
 
     _, outputs = read_outputs(answers)
     root = digest_day(output.digested for output in outputs).hex()

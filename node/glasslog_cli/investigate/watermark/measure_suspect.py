@@ -16,8 +16,8 @@ from glasslog_cli.publish.destination import Destination, check_destination, che
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.shell_commands import format_command
-from glasslog_lab.locations import is_url, mask_credentials
-from glasslog_lab.progress import show_steps
+from glasslog_lab._locations import is_url, mask_credentials
+from glasslog_lab._progress import show_steps
 
 if TYPE_CHECKING:
     from glasslog.detection.watermark.score_table import Table
@@ -150,7 +150,7 @@ def _read_table(path: Path) -> Table | None:
 
 def _find_model(of: str, suspect: str, *, is_table: bool) -> tuple[bytes, str]:
     """Return the content root and name of the model that produced a file of outputs."""
-    from glasslog_lab.detection.watermark.plan_settings import find_given_model
+    from glasslog_lab._detection.watermark.plan_settings import find_given_model
 
     if is_table or not Path(suspect).is_file():
         refuse("COINS-22", f"--of needs a file of outputs, and {suspect} is not one", "leave --of out")
@@ -169,10 +169,10 @@ def _measure(
     *,
     as_text: bool,
 ) -> Table:
-    from glasslog_lab.cache import Cache, find_cache_folder
-    from glasslog_lab.detection.watermark.api_client import read_token
-    from glasslog_lab.detection.watermark.measurement_plan import read_plan
-    from glasslog_lab.detection.watermark.suspect_measurement import SuspectMeasurement
+    from glasslog_lab._cache import Cache, find_cache_folder
+    from glasslog_lab._detection.watermark.api_client import read_token
+    from glasslog_lab._detection.watermark.measurement_plan import read_plan
+    from glasslog_lab._detection.watermark.suspect_measurement import SuspectMeasurement
 
     with show_steps() as steps:
         return SuspectMeasurement(
@@ -214,7 +214,7 @@ def _seal(statement: Statement, table: Path, vault: Path, to: Destination, shown
     """Seal the pending finding, so that nobody learns who is suspected before the test."""
     from glasslog.statement import encode_statement
     from glasslog_cli.publish.vault import seal_into
-    from glasslog_lab.sealing.vault import Vault
+    from glasslog_lab._sealing.vault import Vault
 
     check_items([encode_statement(statement)], to)
     sealed = table.with_name(f"{table.name}.finding.sealed")

@@ -23,7 +23,7 @@ def _install() -> None:
     sys.path += [
         entry for entry in os.environ.get("GLASSLOG_RECORD_PATH", "").split(os.pathsep) if entry not in sys.path
     ]
-    from glasslog_lab.recorder.launch import install
+    from glasslog_lab.recorder._launch import install
 
     install()
 

@@ -17,14 +17,14 @@ import pytest
 
 from glasslog.records import record_digest
 from glasslog_cli.__main__ import run as run_command
-from glasslog_lab import cache as cache_module
-from glasslog_lab import file_listing
-from glasslog_lab.cache import Cache
-from glasslog_lab.datasets import measure
-from glasslog_lab.datasets.index import index_file as index_module
-from glasslog_lab.datasets.index.index_file import RecordsIndex
-from glasslog_lab.datasets.measure import DatasetMeasurement, ExecutionOptions, measure_dataset
-from glasslog_lab.datasets.options import ReadOptions
+from glasslog_lab import _cache as cache_module
+from glasslog_lab import _file_listing
+from glasslog_lab._cache import Cache
+from glasslog_lab._datasets import dataset_digests
+from glasslog_lab._datasets.dataset_digests import DatasetMeasurement, ExecutionOptions, measure_dataset
+from glasslog_lab._datasets.index import index_file as index_module
+from glasslog_lab._datasets.index.index_file import RecordsIndex
+from glasslog_lab._datasets.options import ReadOptions
 from support.chunked_datasets import blind
 
 
@@ -32,10 +32,10 @@ from support.chunked_datasets import blind
 def data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A data set that counts as large, and as written long ago."""
     monkeypatch.setattr(cache_module, "SETTLED_NS", 0)
-    monkeypatch.setattr(measure, "KEPT_BYTES_MIN", 0)
-    monkeypatch.setattr(measure, "list_trusted_devices", lambda: {tmp_path.stat().st_dev})
+    monkeypatch.setattr(dataset_digests, "KEPT_BYTES_MIN", 0)
+    monkeypatch.setattr(dataset_digests, "list_trusted_devices", lambda: {tmp_path.stat().st_dev})
     folder = tmp_path / "data"
-    monkeypatch.setattr(file_listing, "_BATCH_FILES", 2)
+    monkeypatch.setattr(_file_listing, "_BATCH_FILES", 2)
     (folder / "below").mkdir(parents=True)
     for name in ("a.txt", "b.txt", "README", "below/c.txt"):
         (folder / name).write_text(name)
@@ -56,7 +56,7 @@ def run(data: Path, **how: Any) -> tuple[DatasetMeasurement, bool]:
 
 def test_files_on_an_untrusted_file_system_are_always_read(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert [run(data)[1], run(data)[1]] == [True, False]
-    monkeypatch.setattr(measure, "list_trusted_devices", set[int])
+    monkeypatch.setattr(dataset_digests, "list_trusted_devices", set[int])
     assert [run(data)[1], run(data)[1]] == [True, True]
 
 
@@ -186,10 +186,10 @@ def test_second_run_loads_no_reader(data: Path) -> None:
 import sys
 from glasslog_cli.__main__ import run
 from glasslog_lab import cache
-from glasslog_lab.datasets import measure
+from glasslog_lab._datasets import measure
 cache.SETTLED_NS = measure.KEPT_BYTES_MIN = 0
 assert run(["attest", "dataset", "data", "--source", "synthetic"]) == 0
-print("glasslog_lab.datasets.readers.dispatch" in sys.modules)
+print("glasslog_lab._datasets.readers.dispatch" in sys.modules)
 """
     how: dict[str, Any] = {"cwd": data.parent, "env": os.environ | {"XDG_CACHE_HOME": str(data.parent / "cache")}}
     first, second = (subprocess.check_output([sys.executable, "-c", program], text=True, **how) for _ in range(2))

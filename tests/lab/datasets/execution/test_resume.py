@@ -15,10 +15,10 @@ from unittest.mock import Mock
 import pytest
 
 from glasslog_host.file_io import hold_lock
-from glasslog_lab.datasets.execution import resume
-from glasslog_lab.datasets.execution.scheduler import TaskResult
-from glasslog_lab.datasets.index import sorting
-from glasslog_lab.datasets.measure import ExecutionOptions, measure_dataset
+from glasslog_lab._datasets.dataset_digests import ExecutionOptions, measure_dataset
+from glasslog_lab._datasets.execution import resume
+from glasslog_lab._datasets.execution.scheduler import TaskResult
+from glasslog_lab._datasets.index import sorting
 from support.chunked_datasets import make_lines, measure_all, shrink, write_folder
 
 _ANEW = "starting over instead of resuming an earlier run: "
@@ -139,7 +139,7 @@ def test_work_of_other_options_secret_or_software_is_not_taken(
     runs.left = runs.path.parent / "index.partial"
     runs.stop(1, secret=0)
     if not other:
-        monkeypatch.setattr("glasslog_lab.datasets.software._digest_files", lambda *_: "changed")
+        monkeypatch.setattr("glasslog_lab._datasets.software._digest_files", lambda *_: "changed")
     runs.finish(**{"secret": 0} | other)
     assert runs.said == [_ANEW + "its options, secret or software differ, or its journal is damaged"]
     assert runs.keyed == 100

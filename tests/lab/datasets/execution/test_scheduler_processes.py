@@ -18,11 +18,11 @@ import pytest
 
 from glasslog_host import process_pool, task_executors
 from glasslog_host.task_executors import ThreadExecutor
-from glasslog_lab import progress
-from glasslog_lab.datasets.execution import scheduler
-from glasslog_lab.datasets.execution import scheduler as tasks
-from glasslog_lab.datasets.measure import ExecutionOptions, measure_dataset, open_blinding
-from glasslog_lab.datasets.options import ReadOptions
+from glasslog_lab import _progress
+from glasslog_lab._datasets.dataset_digests import ExecutionOptions, measure_dataset, open_blinding
+from glasslog_lab._datasets.execution import scheduler
+from glasslog_lab._datasets.execution import scheduler as tasks
+from glasslog_lab._datasets.options import ReadOptions
 from support.chunked_datasets import make_lines, measure_all, shrink, write_folder
 from support.native_switch import needs_kernel, without_kernel
 
@@ -145,7 +145,7 @@ def test_work_is_done_here_where_no_process_starts(folder: Path, monkeypatch: py
 _SCRIPT = """
 import os, signal, sys, time
 from glasslog_cli.__main__ import main
-from glasslog_lab.datasets.execution import resume, scheduler
+from glasslog_lab._datasets.execution import resume, scheduler
 from glasslog_host import process_pool
 
 signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -218,12 +218,12 @@ def _is_working(process: psutil.Process) -> bool:
 def test_long_work_shows_how_far_it_is(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], *, is_terminal: bool
 ) -> None:
-    monkeypatch.setattr(progress, "LINE_SECONDS", 0)
-    monkeypatch.setattr(progress, "BAR_SECONDS", 0)
+    monkeypatch.setattr(_progress, "LINE_SECONDS", 0)
+    monkeypatch.setattr(_progress, "BAR_SECONDS", 0)
     monkeypatch.setattr(sys.stderr, "isatty", lambda: is_terminal)
     monkeypatch.setenv("TERM", "xterm")
     (tmp_path / "a.jsonl").write_bytes(b"".join(make_lines(10)))
-    with progress.show_stages() as on_steps:
+    with _progress.show_stages() as on_steps:
         measure_all(tmp_path / "a.jsonl", ExecutionOptions(on_steps=on_steps), secret=None)
     shown = capsys.readouterr().err
     assert "reading 0.00 GB" in shown

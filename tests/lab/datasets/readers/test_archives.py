@@ -18,9 +18,9 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset
-from glasslog_lab.datasets.options import ReadOptions
-from glasslog_lab.datasets.readers import source_files, zip_archive
+from glasslog_lab._datasets.dataset_digests import DatasetMeasurement, measure_dataset
+from glasslog_lab._datasets.options import ReadOptions
+from glasslog_lab._datasets.readers import source_files, zip_archive
 from support.example_counts import few
 
 # The library has no types.

@@ -18,11 +18,11 @@ import pytest
 from hypothesis import given, reject, seed, settings
 from hypothesis import strategies as st
 
-from glasslog_lab.datasets.chunks import Chunk
-from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
-from glasslog_lab.datasets.readers import arrow as arrow_pieces
-from glasslog_lab.datasets.readers import arrow as reader
-from glasslog_lab.datasets.readers.arrow_rows import ArrowRowConverter
+from glasslog_lab._datasets.chunks import Chunk
+from glasslog_lab._datasets.options import ReaderNotes, ReadOptions
+from glasslog_lab._datasets.readers import arrow as arrow_pieces
+from glasslog_lab._datasets.readers import arrow as reader
+from glasslog_lab._datasets.readers.arrow_rows import ArrowRowConverter
 from support.chunk_digests import KEYINGS, PLAIN, TEXTS, key_all
 from support.example_counts import few
 from support.native_switch import needs_kernel, without_kernel

@@ -14,11 +14,11 @@ from uuid import UUID
 import pytest
 
 from glasslog.records import record_digest
-from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset
-from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
-from glasslog_lab.datasets.readers.dispatch import read_records
-from glasslog_lab.datasets.readers.source_files import SourceFile, read_source
-from glasslog_lab.datasets.record import Record, digest_normal
+from glasslog_lab._datasets.dataset_digests import DatasetMeasurement, measure_dataset
+from glasslog_lab._datasets.options import ReaderNotes, ReadOptions
+from glasslog_lab._datasets.readers.dispatch import read_records
+from glasslog_lab._datasets.readers.source_files import SourceFile, read_source
+from glasslog_lab._datasets.record import Record, digest_normal
 
 # The library has no types.
 arrow: Any = import_module("pyarrow")

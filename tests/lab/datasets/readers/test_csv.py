@@ -11,10 +11,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets.options import CsvOptions, ReaderNotes, ReadOptions
-from glasslog_lab.datasets.readers.csv_reader import read_table
-from glasslog_lab.datasets.readers.source_files import ByteStream
-from glasslog_lab.datasets.record import Record
+from glasslog_lab._datasets.options import CsvOptions, ReaderNotes, ReadOptions
+from glasslog_lab._datasets.readers.csv_reader import read_table
+from glasslog_lab._datasets.readers.source_files import ByteStream
+from glasslog_lab._datasets.record import Record
 from support.example_counts import few
 
 MEANT = [{"id": "1", "text": "Grüße, alle"}, {"id": "2", "text": "ok"}]

@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset
-from glasslog_lab.datasets.options import ReadOptions
-from glasslog_lab.datasets.readers.file_roles import FileRole, classify_files, read_partition
+from glasslog_lab._datasets.dataset_digests import DatasetMeasurement, measure_dataset
+from glasslog_lab._datasets.options import ReadOptions
+from glasslog_lab._datasets.readers.file_roles import FileRole, classify_files, read_partition
 
 # The library has no types.
 arrow: Any = import_module("pyarrow")

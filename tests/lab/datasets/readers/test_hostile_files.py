@@ -20,14 +20,14 @@ from hypothesis import strategies as st
 
 from glasslog.records import record_digest
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets import canonical_json, measure
-from glasslog_lab.datasets.canonical_json import JsonError, canonicalize
-from glasslog_lab.datasets.measure import measure_dataset
-from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
-from glasslog_lab.datasets.readers import csv_reader, dispatch, lines, source_files
-from glasslog_lab.datasets.readers.file_roles import is_leftover
-from glasslog_lab.datasets.readers.source_files import ByteStream, find_files, split_compression
-from glasslog_lab.datasets.readers.tar import TarReader, read_members, read_samples
+from glasslog_lab._datasets import canonical_json, dataset_digests
+from glasslog_lab._datasets.canonical_json import JsonError, canonicalize
+from glasslog_lab._datasets.dataset_digests import measure_dataset
+from glasslog_lab._datasets.options import ReaderNotes, ReadOptions
+from glasslog_lab._datasets.readers import csv_reader, dispatch, lines, source_files
+from glasslog_lab._datasets.readers.file_roles import is_leftover
+from glasslog_lab._datasets.readers.source_files import ByteStream, find_files, split_compression
+from glasslog_lab._datasets.readers.tar import TarReader, read_members, read_samples
 from support.example_counts import few
 
 
@@ -479,7 +479,7 @@ def test_file_replaced_by_a_link_or_a_pipe_is_refused(tmp_path: Path, monkeypatc
         listed = find_files(path)
         path.unlink()
         replace()
-        monkeypatch.setattr(measure, "find_files", lambda *_, listed=listed: listed)
+        monkeypatch.setattr(dataset_digests, "find_files", lambda *_, listed=listed: listed)
         assert refuse(path).startswith(("FILE-01", "DATA-12"))
         path.unlink()
 
@@ -488,7 +488,7 @@ def test_no_room_for_the_index_or_for_temporary_files_is_said(tmp_path: Path, mo
     (tmp_path / "a.txt").write_text("x\n" * 10)
     with pytest.raises(OperatingError, match=r"FILE-08 cannot write .*: no such file"):
         measure_dataset(tmp_path / "a.txt", tmp_path / "absent" / "index")
-    monkeypatch.setattr("glasslog_lab.datasets.index.sorting.RUN_KEYS", 2)
+    monkeypatch.setattr("glasslog_lab._datasets.index.sorting.RUN_KEYS", 2)
     said = refuse(tmp_path / "a.txt", tmp=tmp_path / "absent", format="lines")
     assert "FILE-08 cannot write a temporary file" in said
 

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset
-from glasslog_lab.datasets.options import ReadOptions
+from glasslog_lab._datasets.dataset_digests import DatasetMeasurement, measure_dataset
+from glasslog_lab._datasets.options import ReadOptions
 
 ROWS: list[dict[str, Any]] = [{"id": number, "text": f"row {number}, é"} for number in range(3)]
 LINES = "\n".join(map(json.dumps, ROWS))

@@ -17,13 +17,13 @@ from hypothesis import strategies as st
 
 from glasslog.records import record_digest
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets import record
-from glasslog_lab.datasets.measure import DatasetMeasurement, measure_dataset
-from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
-from glasslog_lab.datasets.readers import arrow as arrow_files
-from glasslog_lab.datasets.readers import source_files
-from glasslog_lab.datasets.readers.arrow import read_parquet
-from glasslog_lab.datasets.single_record import read_text
+from glasslog_lab._datasets import record
+from glasslog_lab._datasets.dataset_digests import DatasetMeasurement, measure_dataset
+from glasslog_lab._datasets.options import ReaderNotes, ReadOptions
+from glasslog_lab._datasets.readers import arrow as arrow_files
+from glasslog_lab._datasets.readers import source_files
+from glasslog_lab._datasets.readers.arrow import read_parquet
+from glasslog_lab._datasets.single_record import read_text
 from support.example_counts import few
 
 # The library has no types.

@@ -12,18 +12,18 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets.chunks import DigestOptions, ParsedChunk
-from glasslog_lab.datasets.execution import scheduler
-from glasslog_lab.datasets.measure import measure_dataset
-from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
-from glasslog_lab.datasets.readers import format_detection, magic_bytes, tar, whole_files
-from glasslog_lab.datasets.readers import format_detection as first_release
-from glasslog_lab.datasets.readers.content_kinds import classify_file
-from glasslog_lab.datasets.readers.magic_bytes import is_text
-from glasslog_lab.datasets.readers.source_files import ByteStream, list_sources
-from glasslog_lab.datasets.readers.whole_files import FilesChunk, SamplesChunk
-from glasslog_lab.datasets.record import read_bytes, read_sample
-from glasslog_lab.file_listing import SMALL_BYTES
+from glasslog_lab._datasets.chunks import DigestOptions, ParsedChunk
+from glasslog_lab._datasets.dataset_digests import measure_dataset
+from glasslog_lab._datasets.execution import scheduler
+from glasslog_lab._datasets.options import ReaderNotes, ReadOptions
+from glasslog_lab._datasets.readers import format_detection, magic_bytes, tar, whole_files
+from glasslog_lab._datasets.readers import format_detection as first_release
+from glasslog_lab._datasets.readers.content_kinds import classify_file
+from glasslog_lab._datasets.readers.magic_bytes import is_text
+from glasslog_lab._datasets.readers.source_files import ByteStream, list_sources
+from glasslog_lab._datasets.readers.whole_files import FilesChunk, SamplesChunk
+from glasslog_lab._datasets.record import read_bytes, read_sample
+from glasslog_lab._file_listing import SMALL_BYTES
 from support.chunk_digests import KEYINGS, PLAIN, TEXTS, key_all
 from support.native_switch import needs_kernel
 

@@ -28,11 +28,11 @@ from glasslog.statement import decode_statement
 from glasslog_cli.publish.beacon import list_beacons, open_own_log
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import write_private
+from glasslog_lab._detection.watermark import key_setup
+from glasslog_lab._detection.watermark.key_file import ServingKey
+from glasslog_lab._detection.watermark.randomness_beacon import PERIOD_MS, BeaconEntry, publish_hourly, submit_beacon
+from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.client import Client
-from glasslog_lab.detection.watermark import key_setup
-from glasslog_lab.detection.watermark.key_file import ServingKey
-from glasslog_lab.detection.watermark.randomness_beacon import PERIOD_MS, BeaconEntry, publish_hourly, submit_beacon
-from glasslog_lab.sealing.vault import Vault
 from glasslog_reader.entry_listing import CheckedLog
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets

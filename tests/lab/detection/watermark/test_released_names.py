@@ -6,10 +6,10 @@ from pkgutil import resolve_name
 from types import SimpleNamespace
 from typing import Any
 
+from glasslog_lab._detection.watermark.logits_update import Watermarker
+from glasslog_lab._detection.watermark.token_eligibility import Vocabulary
 from glasslog_lab.coins import choices, picking
 from glasslog_lab.coins.huggingface import CoinsProcessor
-from glasslog_lab.detection.watermark.logits_update import Watermarker
-from glasslog_lab.detection.watermark.token_eligibility import Vocabulary
 from glasslog_lab.watermark import classifier_labels, vllm
 
 

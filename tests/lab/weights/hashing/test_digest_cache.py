@@ -16,12 +16,12 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 import glasslog
-from glasslog_lab import cache as cache_module
-from glasslog_lab import file_listing
-from glasslog_lab.cache import MAGIC, Cache, find_cache_folder, is_reusable
-from glasslog_lab.weights.attestation import make_model
-from glasslog_lab.weights.hashing import digest_cache
-from glasslog_lab.weights.measure import ModelMeasurement, measure
+from glasslog_lab import _cache as cache_module
+from glasslog_lab import _file_listing
+from glasslog_lab._cache import MAGIC, Cache, find_cache_folder, is_reusable
+from glasslog_lab._weights.attestation import make_model
+from glasslog_lab._weights.hashing import digest_cache
+from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from support.example_counts import few
 from support.weights_files import Given, make_npy, make_onnx, make_safetensors, onnx_external
 
@@ -327,7 +327,7 @@ def test_untrusted_file_system_has_no_records_and_uses_none(
     device, mounts = model.stat().st_dev, model.parent / "mountinfo"
     described = system if " " in system else f"{system} x rw"
     mounts.write_text(f"1 0 {os.major(device)}:{os.minor(device)} / / rw - {described}\n")
-    monkeypatch.setattr(file_listing, "_MOUNTS", mounts)
+    monkeypatch.setattr(_file_listing, "_MOUNTS", mounts)
     assert look(model, cache).reused == 0
     shutil.rmtree(cache.folder)
     look(model, cache)
@@ -336,8 +336,8 @@ def test_untrusted_file_system_has_no_records_and_uses_none(
 
 def test_images_are_not_trusted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "mountinfo").write_text("1 0 7:0 / /a rw - ext4 /dev/loop0 rw\n2 0 8:1 / /b ro - xfs /dev/sda1 rw\n")
-    monkeypatch.setattr(file_listing, "_MOUNTS", tmp_path / "mountinfo")
-    assert file_listing.list_trusted_devices() == {os.makedev(8, 1)}
+    monkeypatch.setattr(_file_listing, "_MOUNTS", tmp_path / "mountinfo")
+    assert _file_listing.list_trusted_devices() == {os.makedev(8, 1)}
     assert is_reusable((1, 2, 3, 1, LONG_AGO_NS + 1), 2 * LONG_AGO_NS, {1})
     assert not is_reusable((1, 2, 3, 1, LONG_AGO_NS), 2 * LONG_AGO_NS, {1})
 

@@ -20,14 +20,14 @@ from blake3 import blake3
 
 from glasslog.predicates.field_types import File
 from glasslog_host.errors import OperatingError
-from glasslog_lab import cache as cache_module
-from glasslog_lab import file_listing
-from glasslog_lab.cache import Cache
-from glasslog_lab.file_listing import SMALL_BYTES, read_small_file
-from glasslog_lab.weights import measure as measuring
-from glasslog_lab.weights.attestation import check_room, make_model, make_model_attestation, write_manifest
-from glasslog_lab.weights.hashing import file_digests
-from glasslog_lab.weights.measure import measure
+from glasslog_lab import _cache as cache_module
+from glasslog_lab import _file_listing
+from glasslog_lab._cache import Cache
+from glasslog_lab._file_listing import SMALL_BYTES, read_small_file
+from glasslog_lab._weights import model_digests as measuring
+from glasslog_lab._weights.attestation import check_room, make_model, make_model_attestation, write_manifest
+from glasslog_lab._weights.hashing import file_digests
+from glasslog_lab._weights.model_digests import measure
 from support.weights_files import Given, make_npy, make_safetensors
 
 COUNT = 20
@@ -179,13 +179,13 @@ def test_only_files_of_a_local_file_system_stay_unopened(
     device, mounts = model.stat().st_dev, model.parent / "mounts"
     if system:
         mounts.write_text(f"1 0 {os.major(device)}:{os.minor(device)} / /ext4 rw shared:1 - {system} ext4 rw\n")
-    monkeypatch.setattr(file_listing, "_MOUNTS", mounts)
+    monkeypatch.setattr(_file_listing, "_MOUNTS", mounts)
     (model / "link").symlink_to("0.txt")
     (model / "6.txt").chmod(0o200)
     places = [model / name for name in ("0.txt", "2.txt", "none", "4.txt", "6.txt", "é", "8.txt", "link")]
-    keys = [file_listing.stat_readable(place) for place in places]
-    monkeypatch.setattr(file_listing, "stat_readable", opening := Mock(wraps=file_listing.stat_readable))
-    assert file_listing.stat_all_readable(places, file_listing.list_trusted_devices()) == keys
+    keys = [_file_listing.stat_readable(place) for place in places]
+    monkeypatch.setattr(_file_listing, "stat_readable", opening := Mock(wraps=_file_listing.stat_readable))
+    assert _file_listing.stat_all_readable(places, _file_listing.list_trusted_devices()) == keys
     opened = {call.args[0] for call in opening.call_args_list}
     assert {place.name for place in places if place not in opened} == (
         {"2.txt", "none", "4.txt"} if is_local else set()

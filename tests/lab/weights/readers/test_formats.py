@@ -13,11 +13,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.weights.measure import measure
-from glasslog_lab.weights.readers import tensor_bytes
-from glasslog_lab.weights.readers.random_access import MemoryWindow
-from glasslog_lab.weights.readers.tensor_bytes import read_source
-from glasslog_lab.weights.readers.tensor_layout import StridedBytes
+from glasslog_lab._weights.model_digests import measure
+from glasslog_lab._weights.readers import tensor_bytes
+from glasslog_lab._weights.readers.random_access import MemoryWindow
+from glasslog_lab._weights.readers.tensor_bytes import read_source
+from glasslog_lab._weights.readers.tensor_layout import StridedBytes
 from support.weights_files import (
     Given,
     Sides,

@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.weights import measure as measuring
-from glasslog_lab.weights.measure import measure
-from glasslog_lab.weights.readers import checkpoints, pytorch, safe_pickle, tensor_layout, zip_archive
+from glasslog_lab._weights import model_digests as measuring
+from glasslog_lab._weights.model_digests import measure
+from glasslog_lab._weights.readers import checkpoints, pytorch, safe_pickle, tensor_layout, zip_archive
 from support.weights_files import (
     field,
     gguf_pair,

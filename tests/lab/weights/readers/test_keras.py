@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog_lab.weights.measure import measure
+from glasslog_lab._weights.model_digests import measure
 from lab.weights.readers.test_formats import expect, read
 from lab.weights.readers.test_hostile_files import refuse
 from support.weights_files import Given, make_given, make_hdf5, pack

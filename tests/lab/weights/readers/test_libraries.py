@@ -13,8 +13,8 @@ from blake3 import blake3
 
 from glasslog.tensors import Tensor, content_root
 from glasslog_host.errors import OperatingError
-from glasslog_lab.weights.diff import compare_tensors
-from glasslog_lab.weights.measure import measure
+from glasslog_lab._weights.diff import compare_tensors
+from glasslog_lab._weights.model_digests import measure
 
 
 def need(name: str) -> Any:
@@ -235,7 +235,7 @@ def test_gguf_files(tmp_path: Path) -> None:
 
 def test_every_ggml_type_is_as_the_library_says() -> None:
     gguf = need("gguf")
-    from glasslog_lab.weights.readers.dtypes import GGML_TYPES
+    from glasslog_lab._weights.readers.dtypes import GGML_TYPES
 
     for kind, (block, size) in gguf.GGML_QUANT_SIZES.items():
         assert kind.value in GGML_TYPES, kind

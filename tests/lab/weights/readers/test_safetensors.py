@@ -12,9 +12,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.weights.readers.dtypes import SAFETENSORS_BITS
-from glasslog_lab.weights.readers.safetensors import HEADER_BYTES_MAX, parse_header, parse_length
-from glasslog_lab.weights.readers.tensor_layout import TENSORS_MAX, Span, TensorLocation
+from glasslog_lab._weights.readers.dtypes import SAFETENSORS_BITS
+from glasslog_lab._weights.readers.safetensors import HEADER_BYTES_MAX, parse_header, parse_length
+from glasslog_lab._weights.readers.tensor_layout import TENSORS_MAX, Span, TensorLocation
 
 
 def describe(dtype: str, shape: list[int], begin: int, end: int) -> dict[str, object]:

@@ -25,14 +25,14 @@ from glasslog.records import (
     walk,
 )
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets.canonical_json import JsonError, canonicalize
-from glasslog_lab.datasets.croissant import read_croissant
-from glasslog_lab.datasets.index.index_file import DatasetFile, IndexMetadata, RecordsIndex, write_index
-from glasslog_lab.datasets.index.keys import KeysWriter
-from glasslog_lab.datasets.options import ReaderNotes, ReadOptions
-from glasslog_lab.datasets.readers.csv_reader import read_table
-from glasslog_lab.datasets.readers.source_files import ByteStream
-from glasslog_lab.datasets.readers.tar import read_samples
+from glasslog_lab._datasets.canonical_json import JsonError, canonicalize
+from glasslog_lab._datasets.croissant import read_croissant
+from glasslog_lab._datasets.index.index_file import DatasetFile, IndexMetadata, RecordsIndex, write_index
+from glasslog_lab._datasets.index.record_keys import KeysWriter
+from glasslog_lab._datasets.options import ReaderNotes, ReadOptions
+from glasslog_lab._datasets.readers.csv_reader import read_table
+from glasslog_lab._datasets.readers.source_files import ByteStream
+from glasslog_lab._datasets.readers.tar import read_samples
 from system.fuzz.mutators import mutate_cbor, mutate_json
 from system.fuzz.target import Target, accepted
 

@@ -1,0 +1,193 @@
+"""Chunks of consecutive records, the unit of parallel work, and the functions that digest them into keys."""
+
+from __future__ import annotations
+
+import hmac
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from hashlib import sha256
+from itertools import pairwise
+from typing import TYPE_CHECKING, Protocol, TypeAlias
+
+from glasslog.records import Blinding
+from glasslog.records.unicode import PINNED_READING, is_newer
+from glasslog_host.errors import OperatingError
+from glasslog_host.text_files import quote
+from glasslog_lab._datasets.canonical_json import JsonError
+from glasslog_lab._datasets.options import ReadOptions
+from glasslog_lab._datasets.record import Record, digest_normal
+from glasslog_lab._datasets.record_schema import ShapeCollector
+from glasslog_lab._datasets.software import describe_software, has_native_extension
+
+if TYPE_CHECKING:
+    from glasslog_kernel.row_packing import KeyedRows, Wanted
+    from glasslog_lab._detection.overlap.record_texts import SequenceKeying, SequenceKeys
+
+
+_SECRET = b"glasslog/partial-index/v1\0"
+Source: TypeAlias = int | str | None  # a column index, or a constant that all rows have
+Members: TypeAlias = Mapping[str, Source]  # in canonical order
+
+FILE_OPENING_BYTES = 4 << 10  # opening a file costs as much as digesting this many bytes
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DigestOptions:
+    """The keys to compute for each record: blinded or plain, and with or without normal forms."""
+
+    blinding: Blinding | None
+    normal: bool
+    normal_fields: tuple[str, ...]
+    sequences: SequenceKeying | None = None  # set if n-gram keys are needed too
+    reading: int = PINNED_READING
+
+    @property
+    def unassigned(self) -> Callable[[int], bool] | None:
+        """The test for code points that the native extension must treat as unassigned, whatever this Python knows."""
+        return is_newer if self.reading >= PINNED_READING else None
+
+
+@dataclass(frozen=True, slots=True)
+class Job:
+    """The options that all tasks of one dataset run share."""
+
+    options: ReadOptions
+    keying: DigestOptions
+    wants_md5: frozenset[str] = frozenset()
+
+
+def digest_job(job: Job) -> bytes:
+    """Return a digest of everything that keys depend on except the files: options, secret and software (D25)."""
+    keying = job.keying
+    secret = None if keying.blinding is None else hmac.digest(keying.blinding.secret, _SECRET, "sha256")
+    sequences = None if keying.sequences is None else (keying.sequences.epoch, keying.sequences.one_in)
+    software = describe_software(with_arrow=True)
+    inputs = replace(job.options, tmp=None), sorted(job.wants_md5), sequences, secret, software
+    return sha256(ascii(inputs).encode()).digest()
+
+
+@dataclass(frozen=True, slots=True)
+class RecordDigests:
+    """The digests of a chunk's records. Keys are 32 bytes each, concatenated in record order."""
+
+    exact: bytes
+    normal: bytes  # empty if normal forms are off
+    shapes: ShapeCollector
+    sequences: SequenceKeys | None = None  # set exactly if ``DigestOptions.sequences`` is
+
+
+class Chunk(Protocol):
+    """Consecutive records that can be parsed independently. A chunk can be pickled and holds no open file."""
+
+    def records(self, limit: int | None = None) -> list[Record]:
+        """Return the records, or only the first ``limit``; raises OperatingError DATA-nn."""
+        ...
+
+    def keys(self, keying: DigestOptions) -> RecordDigests:
+        """Return the same keys, and raise the same errors, as ``key_records`` on the records."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class ParsedChunk:
+    """A chunk of already parsed records from the file ``name``."""
+
+    name: str
+    read: list[Record]
+
+    def records(self, limit: int | None = None) -> list[Record]:
+        """Return the records."""
+        return self.read[:limit]
+
+    def keys(self, keying: DigestOptions) -> RecordDigests:
+        """Return the records' keys."""
+        return key_records(self.name, self.read, keying)
+
+
+def key_records(name: str, records: Sequence[Record], keying: DigestOptions) -> RecordDigests:
+    """Compute the keys of records from the file ``name``, in Python.
+
+    Raises:
+        OperatingError: DATA-27 a record has none of the fields chosen for normal forms.
+    """
+    exact, normal, shapes = [record.digest for record in records], list[bytes](), ShapeCollector()
+    shapes.add(records)
+    if keying.normal:
+        try:
+            normal = [digest_normal(record.meaning, keying.normal_fields, keying.reading) for record in records]
+        except JsonError as error:
+            raise OperatingError(error.code, f"{quote(name)} has a record that {error.fact}") from error
+    sequences = None if keying.sequences is None else keying.sequences.key_records(records)
+    return RecordDigests(_blind(exact, keying.blinding), _blind(normal, keying.blinding), shapes, sequences)
+
+
+def _blind(digests: Sequence[bytes], blinding: Blinding | None) -> bytes:
+    if blinding is not None and digests and has_native_extension():
+        from glasslog_kernel.record_keys import blind
+
+        return blind(b"".join(digests), blinding.secret)
+    return b"".join(digests) if blinding is None else blinding.blind_all(digests)
+
+
+def join_digests(parts: Sequence[RecordDigests]) -> RecordDigests:
+    """Concatenate the digests of consecutive chunks."""
+    exact, normal = b"".join(part.exact for part in parts), b"".join(part.normal for part in parts)
+    return RecordDigests(exact, normal, _join_shapes(parts), _join_sequences(parts))
+
+
+def insert_digests(keyed: RecordDigests, places: Sequence[int], more: RecordDigests) -> RecordDigests:
+    """Insert each key of ``more`` after as many keys of ``keyed`` as ``places`` says. Its n-grams go last."""
+
+    def insert(keys: bytes, others: bytes) -> bytes:
+        between = (keys[32 * start : 32 * end] for start, end in pairwise([0, *places, len(keys) // 32]))
+        return (
+            b"".join(segment + others[32 * at : 32 * at + 32] for at, segment in enumerate(between)) if others else keys
+        )
+
+    exact, normal = insert(keyed.exact, more.exact), insert(keyed.normal, more.normal)
+    return RecordDigests(exact, normal, _join_shapes([keyed, more]), _join_sequences([keyed, more]))
+
+
+def _join_shapes(parts: Sequence[RecordDigests]) -> ShapeCollector:
+    shapes = ShapeCollector()
+    for part in parts:
+        shapes.merge(part.shapes)
+    return shapes
+
+
+def _join_sequences(parts: Sequence[RecordDigests]) -> SequenceKeys | None:
+    if not (found := [part.sequences for part in parts if part.sequences is not None]):
+        return None
+    from glasslog_lab._detection.overlap.record_texts import SequenceKeys  # imported late: slow, and rarely needed
+
+    keys = b"".join(part.keys for part in found)
+    return SequenceKeys(keys, sum(part.seen for part in found), sum(part.without_text for part in found))
+
+
+def make_native_request(keying: DigestOptions, members: Members, meant: Members, field: str | None) -> Wanted | None:
+    """Build the native extension's request for table rows; None if it is unavailable or would skip every row.
+
+    A record has the fields ``members``, or is ``field`` alone; its normal form has the fields ``meant``.
+    """
+    if not has_native_extension():
+        return None
+    from glasslog_kernel.row_packing import Wanted
+
+    fields = keying.normal_fields if keying.normal else ()
+    chosen = {name: source for name, source in meant.items() if not fields or name in fields}
+    if fields and (field is not None or not chosen):
+        return None
+    secret = b"" if keying.blinding is None else keying.blinding.secret
+    record, meaning = members if field is None else members[field], chosen[fields[0]] if len(fields) == 1 else chosen
+    return Wanted(secret, keying.normal, keying.sequences is not None, record, meaning, keying.unassigned)
+
+
+def merge_native_rows(
+    name: str, native: KeyedRows, keying: DigestOptions, read: Callable[[int], Record]
+) -> RecordDigests:
+    """Merge the native extension's keys with those of the rows that it skipped, which ``read`` returns by number."""
+    shapes = ShapeCollector()
+    shapes.add(map(read, native.examples))
+    sequences = None if keying.sequences is None else keying.sequences.key_packed(native.texts, native.without_text)
+    left = key_records(name, [*map(read, native.left)], keying)
+    return insert_digests(RecordDigests(native.exact, native.normal, shapes, sequences), [*native.left.values()], left)

@@ -1,0 +1,181 @@
+"""List a recorded run's saved or guessed states as derivation sources, and prove a step (K13, K14)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from pathlib import Path
+
+from glasslog.custody import Record, Segment, StepProof, prove_step
+from glasslog.predicates.field_types import HEAD, TENSORS, Commitment
+from glasslog.predicates.model import RecordedState
+from glasslog.tensors import Tensor, sort_tensors
+from glasslog_host.errors import refuse
+from glasslog_host.text_files import quote
+from glasslog_lab._derivation import state_guessing
+from glasslog_lab._derivation.recipe import FLOATS, TensorSet, cast, key_of
+from glasslog_lab._derivation.tensor_matching import Matcher, list_namesakes, make_pool, pair_by_name
+from glasslog_lab._derivation.tensor_names import has_lora, is_adapter, parse_lora
+from glasslog_lab._derivation.tensor_reader import Weights
+from glasslog_lab.recorder._environment import SAME_RUN, TIED, UNWATCHED, WEIGHTS
+from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder._tensor_lists import read_states
+
+
+class Run:
+    """A recorded training run: its journal and its saved tensor lists."""
+
+    def __init__(self, path: Path) -> None:
+        self.path, self.journal = path, read_journal(path)
+        self.start = self.journal.chain.start
+        self.label = f"run {quote(self.start.name)}"
+        # A recorder that names the weights also lists their ties, so no list then means that there are none.
+        self.ties = self.start.environment.get(TIED, "" if WEIGHTS in self.start.environment else None)
+
+    @cached_property
+    def places(self) -> dict[bytes, tuple[int, tuple[int, int] | None]]:
+        """For each recorded root its last step, and the segment and number of that record if the segment has ended."""
+        first = self.start.initial_params
+        places: dict[bytes, tuple[int, tuple[int, int] | None]] = {} if first is None else {first: (0, None)}
+        groups = [*(records for _, records in self.journal.segments), self.journal.open_records]
+        for segment, records in enumerate(groups):
+            for number, event in enumerate(Record.decode(data).event for data in records):
+                if event.params is not None:
+                    places[event.params] = event.params_step, (segment, number) if segment < len(groups) - 1 else None
+        return places
+
+    @cached_property
+    def saved(self) -> dict[bytes, State]:
+        """The states whose tensor lists were saved, by root, the latest first."""
+        states = dict[bytes, State]()
+        for state in reversed(read_states(self.path)):
+            twin = None if state.bfloat16 is None else TensorSet(state.bfloat16, state.root)
+            states.setdefault(state.root, State(self, TensorSet(state.tensors), twin))
+        return states
+
+    @property
+    def first(self) -> State | None:
+        """The state before the first step, if its list was saved."""
+        return self.saved.get(self.start.initial_params or b"")
+
+    def list_states(self, files: Sequence[Weights], matcher: Matcher) -> Iterator[State]:
+        """Yield the states that these files may come from, the most likely first."""
+        keys = frozenset(key for weights in files for key in weights.listed.keys)
+        later = [state for state in self.saved.values() if state is not self.first]
+        shared = [max(len(keys & tensors.keys) for tensors in state.sets) for state in later]
+        yield from (state for state, count in zip(later, shared, strict=True) if count == max(shared))
+        seen = set(self.saved)
+        for tensors in self._guess(files, matcher) if self.places.keys() - seen else ():
+            if (root := state_guessing.compute_root(tensors)) in self.places and root not in seen:
+                seen.add(root)
+                yield State(self, TensorSet(tuple(sort_tensors(tensors))))
+        yield from [self.first] if self.first else ()
+
+    def _guess(self, files: Sequence[Weights], matcher: Matcher) -> Iterator[Sequence[Tensor]]:
+        if self.first:
+            yield from (self._guess_from_first(self.first.tensors, weights, matcher) for weights in files)
+            return
+        adapters = [weights.listed.tensors for weights in files if is_adapter(weights.listed.tensors)]
+        models = [weights for weights in files if not is_adapter(weights.listed.tensors)]
+        for weights in models:
+            for adapter in [*adapters, ()]:
+                yield from state_guessing.guess_states(
+                    weights.listed.tensors, self.ties, weights.measured.metadata, adapter
+                )
+            yield from state_guessing.guess_parts(weights.listed.tensors, self.ties)
+        for weights in models:  # a 16-bit model that was loaded as float32
+            halves = {leaf.tensor: cast(leaf, "F32") for leaf in weights.listed.refs if leaf.dtype in ("BF16", "F16")}
+            wide = {
+                tensor: replace(tensor, dtype="F32", content=matcher.digest(node)) for tensor, node in halves.items()
+            }
+            for adapter in [*adapters, ()] if wide else ():
+                loaded = [wide.get(tensor, tensor) for tensor in weights.listed.tensors]
+                yield from state_guessing.guess_states(loaded, self.ties, weights.measured.metadata, adapter)
+
+    def _guess_from_first(self, first: TensorSet, weights: Weights, matcher: Matcher) -> Sequence[Tensor]:
+        pairs, updated = pair_by_name(first.tensors, make_pool(weights.listed)), dict[str, bytes]()
+        if has_lora(first.tensors) and not has_lora(weights.listed.tensors):
+            return first.tensors
+        for tensor in (tensor for tensor in first.tensors if ".original_module." not in tensor.name):
+            for leaf in list_namesakes(tensor, pairs):
+                if leaf.dtype == tensor.dtype or (leaf.dtype in ("F32", "F64") and tensor.dtype in FLOATS):
+                    updated[tensor.name] = matcher.digest(cast(leaf, tensor.dtype))
+        return state_guessing.guess_later_state(first.tensors, updated, self.ties)
+
+    def describe_end(self) -> str:
+        """Describe the run's final state in a clause."""
+        end = self.journal.end
+        if end.params is None:
+            reason = self.start.environment.get(UNWATCHED) or f"level L{int(self.start.level)}"
+            return f"{self.label} has no record of its weights at its end ({reason})"
+        return f"{self.label} ended with {TENSORS} {end.params.hex()} after step {end.last_step}"
+
+    def name_state(self, step: int, root: bytes) -> RecordedState:
+        """Return the reference to a state that an attestation uses."""
+        run = Commitment(digest={HEAD: self.start.run})
+        return RecordedState(run=run, step=step, params_root=Commitment(digest={TENSORS: root}))
+
+
+def read_runs(journals: Sequence[Path]) -> list[Run]:
+    """Read journals, keeping only the primary rank of each distributed run."""
+    runs = [Run(path) for path in journals]
+    return [run for run in runs if SAME_RUN not in run.start.environment] or runs
+
+
+@dataclass(frozen=True, eq=False)
+class State:
+    """A recorded state with its tensor list. ``twin`` lists the recorder's bfloat16 cast of it."""
+
+    run: Run
+    tensors: TensorSet
+    twin: TensorSet | None = None
+
+    @property
+    def sets(self) -> tuple[TensorSet, ...]:
+        """The state's tensor list, and its bfloat16 list if there is one."""
+        return (self.tensors, self.twin) if self.twin else (self.tensors,)
+
+    @property
+    def step(self) -> int:
+        """The last step after which the run had these tensors; 0 is before the first."""
+        return self.run.places[self.tensors.root][0]
+
+    @property
+    def recorded(self) -> RecordedState:
+        """The reference to this state that an attestation uses."""
+        return self.run.name_state(self.step, self.tensors.root)
+
+    @cached_property
+    def trained(self) -> frozenset[str]:
+        """The names of the tensors that changed since the start; without a first list, all that may have."""
+        tensors, first = self.tensors.tensors, self.run.first
+        if first is not None and first is not self:
+            before = {tensor.name: key_of(tensor) for tensor in first.tensors.tensors}
+            return frozenset(tensor.name for tensor in tensors if before.get(tensor.name) != key_of(tensor))
+        adapters = frozenset(tensor.name for tensor in tensors if parse_lora(tensor.name))
+        return adapters or frozenset(tensor.name for tensor in tensors)
+
+    def describe(self) -> str:
+        """Return a phrase such as "the state of run 'x' (1f..) after step 2 of 4"."""
+        chain = self.run.journal.chain
+        when = "before its first step" if self.step == 0 else f"after step {self.step} of {chain.step}"
+        when = f"at its end, {when}" if self.step == chain.step and chain.closed else when
+        rolled_back = chain.known[self.step] != self.tensors.root
+        note = " (the run later rolled back and repeated that step)" if rolled_back else ""
+        return f"the state of {self.run.label} ({self.run.start.run.hex()[:16]}) {when}{note}"
+
+    def prove(self) -> tuple[StepProof, Segment]:
+        """Return the proof that the step's record is in its segment, and that segment.
+
+        Raises:
+            OperatingError: MODEL-07, no segment has the record.
+        """
+        place = self.run.places[self.tensors.root][1]
+        if place is None:
+            next_step = "wait until the run's next segment ends"
+            if self.step == 0:
+                next_step = "use the run's own attestation, which has its initial weights"
+            refuse("MODEL-07", f"step {self.step} of {self.run.label} is in no segment", next_step)
+        segment, records = self.run.journal.segments[place[0]]
+        return prove_step(records, place[1], self.run.ties or ""), segment

@@ -1,0 +1,205 @@
+"""Search recorded runs for the state that a model derives from, or explain why there is none (K13)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from glasslog.tensors import Tensor
+from glasslog_host.errors import OperatingError
+from glasslog_host.text_files import quote
+from glasslog_lab._derivation.lora_merges import RELEASE_ADAPTER
+from glasslog_lab._derivation.recipe_evaluation import MismatchError
+from glasslog_lab._derivation.recipe_planner import Draft, Planner, decide
+from glasslog_lab._derivation.recipe_verifier import Verdict
+from glasslog_lab._derivation.run_states import Run, State
+from glasslog_lab._derivation.tensor_matching import list_namesakes
+from glasslog_lab._derivation.tensor_names import STATISTICS, find_common_prefix, has_lora, parse_lora, plain
+from glasslog_lab._derivation.tensor_reader import Weights
+
+_SAVE_ADAPTER = (
+    "name the saved adapter or a Trainer checkpoint of that step (`publish --adapter`; for `attest model`, --made-from "
+    "for it and for the base model); if the script saves none, make it call save_pretrained before merge_and_unload "
+    "and train again"
+)
+_NAME_BASE = "name the base model that the run loaded (`publish --base`, `attest model --made-from`)"
+_OTHER_RUN = "name the run that produced this model, or save the model again without changing it after training"
+
+
+@dataclass(frozen=True)
+class StateMatch:
+    """A recorded state that a model derives from. ``verdict`` is None if their content roots are equal."""
+
+    state: State
+    draft: Draft
+    verdict: Verdict | None
+
+    @property
+    def rank(self) -> tuple[bool, bool]:
+        """Higher for a link that covers the whole model, and then for a state that a run produced."""
+        return not self.draft.missing, self.state.step > 0
+
+
+class _Failure(NamedTuple):
+    rank: tuple[float, bool, int, int]
+    error: OperatingError
+
+
+class Search:
+    """A search for one model's state. It can continue with more files, and keeps the most likely cause of failure."""
+
+    def __init__(self, model: Weights, runs: Sequence[Run], planner: Planner) -> None:
+        self._model, self._runs, self._planner = model, runs, planner
+        self._failure: _Failure | None = None
+
+    @property
+    def cause(self) -> OperatingError | None:
+        """The reason why the model has no link despite having a run's architecture; None if it resembles no run."""
+        return self._failure and self._failure.error
+
+    def find(self, files: Sequence[Weights], base: Weights | None = None) -> StateMatch | None:
+        """Return the best link that these files allow."""
+        model, found = self._model, list[StateMatch]()
+        sources = [*([base] if base else []), *files]
+        shapes = {tensor.shape for tensor in model.listed.tensors}
+        for run in self._runs:
+            if run.first and not any(tensor.shape in shapes for tensor in run.first.tensors.tensors):
+                continue
+            hints = [model, *(files if run.first else sources)]  # with a first list, the base adds nothing to a guess
+            for state in run.list_states(hints, self._planner.match_files([model, *sources])):
+                if link := self._try(state, sources, prefer_files=bool(files)):
+                    found.append(link)
+                    if all(link.rank):
+                        return link
+        return max(found, key=lambda link: link.rank, default=None)
+
+    def _try(self, state: State, files: Sequence[Weights], *, prefer_files: bool) -> StateMatch | None:
+        model = self._model
+        try:
+            draft = self._planner.from_state(model, state.tensors, state.twin, files, prefer_files=prefer_files)
+        except MismatchError as error:  # the state's own adapter is available but cannot be merged
+            self._note(_Failure((0, _is_last(state), len(state.tensors.tensors), 0), error))
+            return None
+        if model.listed.root == state.tensors.root:
+            return StateMatch(state, draft, None)
+        try:
+            self._check_complete(state, draft)
+            verdict = decide(draft.list_recipes(), model, files)
+            self._check_dropped(state, verdict)
+        except OperatingError as error:
+            if error.code not in ("MODEL-06", "MODEL-08"):
+                raise
+            if _resembles(state, draft):
+                self._note(_Failure(_rank(state, draft), error.with_traceback(None)))
+            return None
+        return StateMatch(state, draft, verdict)
+
+    def _note(self, failure: _Failure) -> None:
+        if self._failure is None or failure.rank > self._failure.rank:
+            self._failure = failure
+
+    def _check_complete(self, state: State, draft: Draft) -> None:
+        """Raise the cause if a tensor of the model has no expression, or a merge cannot be computed."""
+        label, missing, where = self._model.label, draft.missing, f"step {state.step} of {state.run.label}"
+        is_merged = has_lora(state.tensors.tensors) and not has_lora(draft.target.tensors)
+        awaiting = _list_adapted(state, missing, draft) if is_merged else set[Tensor]()
+        named = {tensor: list_namesakes(tensor, draft.pairs) for tensor in missing if tensor not in awaiting}
+        changed, unchecked = list[Tensor](), list[Tensor]()
+        for tensor, leaves in named.items():
+            if leaves and (is_merged and leaves[0].tensor.name in state.trained) and not draft.merges.weights:
+                awaiting.add(tensor)
+            elif leaves:
+                is_known = leaves[0].dtype == tensor.dtype or draft.evaluator.can_read(leaves[0])
+                is_known = is_known or (state.twin is not None and tensor.dtype == "BF16")
+                (changed if is_known or tensor.dtype in ("F32", "F64") else unchecked).append(tensor)
+        if (
+            changed
+            and all(".base_layer." in named[tensor][0].tensor.name for tensor in changed)
+            and not has_lora(state.tensors.tensors)
+        ):
+            fact = f"{label} looks like a merge of the adapter trained by {state.run.label}"
+            raise OperatingError("MODEL-06", f"{fact}, and only merges of LoRA adapters can be redone", RELEASE_ADAPTER)
+        if changed:
+            count = (
+                f" and {len(changed) - 1} more of its {len(draft.target.tensors)} tensors differ"
+                if changed[1:]
+                else " differs"
+            )
+            fact = f"{label} is found in no recorded step: {quote(changed[0].name)}{count} from {where}"
+            raise OperatingError("MODEL-06", fact, _OTHER_RUN)
+        if unread := [weight for weight in draft.merges.weights if not draft.evaluator.can_read(weight)]:
+            name = quote(plain(unread[0].tensor.name))
+            fact = f"the merge in {label} cannot be redone: none of the given weights has {name}"
+            raise OperatingError("MODEL-06", f"{fact} as {state.run.label} loaded it", _NAME_BASE)
+        if is_merged and missing and not draft.merges.weights:
+            fact = f"{label} looks like a merge of the adapter trained by {state.run.label}, which cannot be redone"
+            searched = f"no saved adapter of step {state.step} was found"
+            raise OperatingError("MODEL-06", f"{fact}: {searched}", _SAVE_ADAPTER)
+        if unchecked:
+            before, after = named[unchecked[0]][0].dtype, unchecked[0].dtype
+            fact = f"{label} is saved as {after} and {state.run.label} trained in {before}: the cast cannot be checked"
+            saved = f"save the trained model as {before} too" + (" or release it as BF16" if state.twin else "")
+            next_step = f"keep the checkpoint of step {state.step} (`attest model --made-from` names it), or {saved}"
+            raise OperatingError("MODEL-06", f"{fact} without the {before} weights", next_step)
+        if missing and not _is_part(state, draft):
+            fact = f"{label} is found in no recorded step: no tensor of {where} gives {quote(missing[0].name)}"
+            raise OperatingError("MODEL-06", fact, _OTHER_RUN)
+
+    def _check_dropped(self, state: State, verdict: Verdict) -> None:
+        """Refuse a model that lacks what the run trained, unless that is another adapter or outside of its module."""
+        used = {leaf.tensor.name for node in verdict.recipe.derived.values() for leaf in node.refs()}
+        where, module = f"step {state.step} of {state.run.label}", find_common_prefix(used)
+        lost = [tensor.name for tensor in verdict.dropped if tensor.name in state.trained]
+        lost = [name for name in lost if not name.endswith(STATISTICS)]  # PEFT does not save them with an adapter
+        if verdict.derivation.new_parameters == 0 and not any(map(parse_lora, state.trained)):
+            lost = [name for name in lost if name.startswith(module)] if state.trained & used else lost
+        elif adapters := {lora.adapter for name in used if (lora := parse_lora(name))}:
+            others = {lora.adapter for name in state.trained if (lora := parse_lora(name))} - adapters
+            lost = [name for name in lost if not others & set(name.split("."))]
+        if lost:
+            fact = f"{self._model.label} lacks {quote(lost[0])}, which was trained up to {where}"
+            raise OperatingError("MODEL-06", fact, "save the whole model again, or check that no file of it is missing")
+
+
+def _list_adapted(state: State, missing: Sequence[Tensor], draft: Draft) -> set[Tensor]:
+    """Return the missing tensors that a merge of an unavailable adapter would explain."""
+    if draft.merges.weights:
+        return set()
+    modules = {plain(f"{lora.module}.") for tensor in state.tensors.tensors if (lora := parse_lora(tensor.name))}
+    contents = {t.content for t in state.tensors.tensors if plain(t.name).rpartition(".")[0] + "." in modules}
+    return {
+        tensor for tensor in missing
+        if all(leaf.tensor.content in contents for leaf in list_namesakes(tensor, draft.pairs))
+    }  # fmt: skip
+
+
+def _is_part(state: State, draft: Draft) -> bool:
+    """Return whether the state is one module of the model, and everything else is outside of that module."""
+    names = {name: node.refs()[0].tensor.name for name, node in draft.derived.items()}
+    prefixes = {name.removesuffix(origin) for name, origin in names.items() if name.endswith(f".{origin}")}
+    if len(prefixes) != 1 or has_lora(state.tensors.tensors):
+        return False
+    prefix = prefixes.pop()
+    return all(name.startswith(prefix) for name in names) and not any(t.name.startswith(prefix) for t in draft.missing)
+
+
+def _resembles(state: State, draft: Draft) -> bool:
+    """Return whether at least half of the model's tensors, or of the state's, have a counterpart."""
+    count = sum(
+        tensor.name in draft.derived or bool(list_namesakes(tensor, draft.pairs)) for tensor in draft.target.tensors
+    )
+    weights = sum(not parse_lora(tensor.name) for tensor in state.tensors.tensors)
+    return 2 * count >= min(len(draft.target.tensors), weights)
+
+
+def _is_last(state: State) -> bool:
+    return state.step == max(saved.step for saved in (state, *state.run.saved.values()))
+
+
+def _rank(state: State, draft: Draft) -> tuple[float, bool, int, int]:
+    """Prefer a state whose trained tensors the model mostly has, then the last, then the best-informed attempt."""
+    used = {leaf.tensor.name for node in draft.derived.values() for leaf in node.refs()}
+    share = len(used & state.trained) / max(1, len(state.trained))
+    readable = sum(map(draft.evaluator.can_read, state.tensors.refs))
+    return share if share > 0.5 and state.step else 0, _is_last(state), readable, len(draft.derived)

@@ -1,0 +1,132 @@
+"""Encode fingerprints as attestations, and read them back from a log (F2, F5)."""
+
+from __future__ import annotations
+
+from base64 import b64decode, b64encode
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+
+import numpy as np
+
+from glasslog.claims import Claims
+from glasslog.predicates.base import Subject, list_subjects
+from glasslog.predicates.field_types import TENSORS
+from glasslog.predicates.fingerprint import MatricesLeftOut, MatrixSize, WeightFingerprint
+from glasslog.statement import Statement
+from glasslog_host.errors import refuse
+from glasslog_host.text_files import quote
+from glasslog_lab._detection.fingerprint.extraction import MATRICES_MAX, MatrixSigns, ModelFingerprint
+from glasslog_lab._detection.fingerprint.simhash import EPOCH, SIDE_MAX, TAKEN, count_signs
+from glasslog_lab._weights.dequantize import Array
+
+METHOD = "matrices-v1"
+_FIRST = "first weights"
+_LEFT_OUT_MAX = 256  # distinct shapes; few models have more, and this many fit in an attestation
+
+
+def make_fingerprint_attestation(
+    taken: ModelFingerprint, name: str, first: ModelFingerprint | None = None
+) -> Statement:
+    """Build the attestation of a model's fingerprint or, if ``first`` is given, of its initial weights' fingerprint.
+
+    Raises:
+        OperatingError: IMPRINT-05 if the initial weights equal the trained weights.
+    """
+    if first is not None and first.root == taken.root:
+        refuse("IMPRINT-05", f"the initial weights of {quote(name)} are identical to its trained weights")
+    source = first or taken
+    sides = [np.packbits(side, bitorder="little").tobytes() for matrix in source.matrices for side in matrix.signs]
+    rest = sorted(source.left_out.items(), key=lambda item: (-item[0][0] * item[0][1], item))[:_LEFT_OUT_MAX]
+    predicate = WeightFingerprint(
+        method=METHOD,
+        epoch=source.epoch,
+        of="trained" if first is None else "initial",
+        dimensions=source.dimensions,
+        matrices=tuple(MatrixSize(rows=matrix.rows, columns=matrix.columns) for matrix in source.matrices),
+        left_out=tuple(MatricesLeftOut(rows=rows, columns=columns, count=count) for (rows, columns), count in rest),
+        signs=b64encode(b"".join(sides)).decode(),
+    )
+    subjects = [Subject(name, {TENSORS: taken.root})]
+    if first is not None:
+        subjects.append(Subject(_FIRST, {TENSORS: first.root}))
+    return predicate.statement(*subjects)
+
+
+def decode_fingerprint(predicate: WeightFingerprint) -> Sequence[MatrixSigns] | None:
+    """Decode a fingerprint's matrices. Return None for an unknown method or a wrong number of sign bits."""
+    if (
+        predicate.method != METHOD
+        or predicate.epoch != EPOCH
+        or not predicate.dimensions
+        or len(predicate.matrices) > MATRICES_MAX
+    ):
+        return None
+    bits, found = np.frombuffer(b64decode(predicate.signs), np.uint8), list[MatrixSigns]()
+    for matrix in predicate.matrices:
+        if not 0 < min(matrix.rows, matrix.columns) <= max(matrix.rows, matrix.columns) <= SIDE_MAX:
+            return None
+        sides = list[Array]()
+        for count, size in ((matrix.rows, matrix.columns), (matrix.columns, matrix.rows)):
+            shape = min(count, TAKEN), count_signs(size, predicate.dimensions)
+            length = -(-shape[0] * shape[1] // 8)
+            if len(bits) < length:
+                return None
+            sides.append(np.unpackbits(bits[:length], bitorder="little")[: shape[0] * shape[1]].reshape(shape) > 0)
+            bits = bits[length:]
+        found.append(MatrixSigns(matrix.rows, matrix.columns, (sides[0], sides[1])))
+    return None if len(bits) else found
+
+
+@dataclass(frozen=True, slots=True)
+class LoggedFingerprint:
+    """A logged fingerprint: its log index, author, and the model's name and content root.
+
+    ``left_out`` has the shapes of the matrices that it omits. For a fingerprint of initial weights, ``first`` is their
+    content root.
+    """
+
+    index: int
+    author: str
+    name: str
+    root: bytes
+    matrices: Sequence[MatrixSigns]
+    left_out: frozenset[tuple[int, int]] = frozenset()
+    first: bytes | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class LoggedFingerprints:
+    """A log's fingerprints in log order. ``strange`` counts those that this release cannot compare."""
+
+    trained: Sequence[LoggedFingerprint]
+    initial: Sequence[LoggedFingerprint]
+    strange: int
+
+
+def list_fingerprints(claims: Claims, opened: Iterable[LoggedFingerprint] = ()) -> LoggedFingerprints:
+    """List a log's public fingerprints together with the revealed ones in ``opened``."""
+    found = [
+        read_logged(claims.statement(entry), entry.index, entry.author) for entry in claims.every(WeightFingerprint)
+    ]
+    known = sorted([*filter(None, found), *opened], key=lambda fingerprint: fingerprint.index)
+    trained, initial = (
+        [fingerprint for fingerprint in known if (fingerprint.first is None) is is_trained]
+        for is_trained in (True, False)
+    )
+    return LoggedFingerprints(trained, initial, found.count(None))
+
+
+def read_logged(statement: Statement, index: int, author: str) -> LoggedFingerprint | None:
+    """Decode a logged fingerprint attestation, or return None if it cannot be compared."""
+    predicate = WeightFingerprint.read(statement)
+    matrices = decode_fingerprint(predicate)
+    models = [
+        (subject.called, root)
+        for subject in list_subjects(statement)
+        if isinstance(root := subject.digest.get(TENSORS), bytes)
+    ]
+    if matrices is None or not models:
+        return None
+    left_out = frozenset((size.rows, size.columns) for size in predicate.left_out)
+    first = None if predicate.of == "trained" else models[-1][1]
+    return LoggedFingerprint(index, author, *models[0], matrices, left_out, first)

@@ -1,0 +1,127 @@
+"""Compute a model's fingerprint in the same pass as its content root, so that both cover the same bytes (F2)."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+
+from glasslog_host.errors import refuse
+from glasslog_host.text_files import quote
+from glasslog_lab._detection.fingerprint.formula_matrices import name_formula
+from glasslog_lab._detection.fingerprint.matrix_sampling import Matrix, Rows, Sample, flatten, list_matrices, spread
+from glasslog_lab._detection.fingerprint.significance import MATCH, compare_signs
+from glasslog_lab._detection.fingerprint.simhash import EPOCH, count_signs, read_signs
+from glasslog_lab._locations import Location, Where, as_location
+from glasslog_lab._weights.dequantize import Array
+from glasslog_lab._weights.model_digests import ModelMeasurement, measure
+from glasslog_lab._weights.model_files import Progress
+from glasslog_lab._weights.model_identity import require_tensors
+
+MATRICES_MAX = 24
+LEFT_MIN = 3  # minimum number of matrices for any conclusion
+PUBLIC, SEALED = 16, 2
+"""Row values per sign bit. A public fingerprint has fewer bits, so that it does not leak the rows."""
+_READ_MAX = 64  # matrices sampled before formulas and duplicates are dropped
+
+
+@dataclass(frozen=True, slots=True)
+class MatrixSigns:
+    """The sign bits of one matrix's rows and columns. ``name`` is not published."""
+
+    rows: int
+    columns: int
+    signs: tuple[Array, Array]
+    name: str = ""
+
+    def compare(self, other: MatrixSigns) -> float:
+        """Return the best z-score between two matrices' sign bits, also trying the transpose."""
+        found = list[float]()
+        if (self.rows, self.columns) == (other.rows, other.columns):
+            found += map(compare_signs, self.signs, other.signs)
+        if (self.rows, self.columns) == (other.columns, other.rows):
+            found += map(compare_signs, self.signs, other.signs[::-1])
+        return max(found, default=0.0)
+
+
+@dataclass(frozen=True, slots=True)
+class ModelFingerprint:
+    """A model's fingerprint and digests. ``left_out`` counts the omitted matrices by shape."""
+
+    measured: ModelMeasurement
+    root: bytes
+    matrices: Sequence[MatrixSigns]
+    left_out: Mapping[tuple[int, int], int]
+    dimensions: int
+    epoch: str = EPOCH
+
+
+def compute_fingerprint(
+    path: Where,
+    *,
+    dimensions: int = PUBLIC,
+    like: Collection[str] = (),
+    main: str | None = None,
+    follow: bool = False,
+    epoch: str = EPOCH,
+    on_read: Progress = lambda _count: None,
+) -> ModelFingerprint:
+    """Compute the content root and the fingerprint of the weights at ``path`` in one pass.
+
+    ``like`` names the matrices to prefer, so that initial weights get the same ones as the trained model.
+
+    Raises:
+        OperatingError: IMPRINT-01 if there are too few matrices; WEIGHTS-07 if no tensor is readable; as ``measure``.
+    """
+    path = as_location(path)
+    listed = list_matrices(path, main=main, follow=follow)
+    named = [matrix for matrix in listed if matrix.name in like]
+    candidates = named if len(named) >= LEFT_MIN else listed
+    read = {
+        matrix.source: (matrix, Sample(matrix, epoch))
+        for matrix in spread(candidates, _READ_MAX, lambda matrix: matrix.size)
+    }
+    watchers = {source: Rows(matrix, sample.take) for source, (matrix, sample) in read.items()}
+    measured = measure(path, digests={"tensors"}, main=main, follow=follow, on_read=on_read, watchers=watchers)
+    root = require_tensors(path, measured)
+    hashed = {(matrix.name, matrix.dtype, flatten(matrix.shape)) for matrix in measured.tensors}  # not duplicate files
+    found = [pair for pair in read.values() if (pair[0].name, pair[0].dtype, (pair[0].rows, pair[0].columns)) in hashed]
+    chosen = _choose([_compute_signs(matrix, sample, dimensions, epoch) for matrix, sample in found], epoch)
+    if len(chosen) < LEFT_MIN:
+        refuse("IMPRINT-01", _describe_few(path, measured, listed, len(chosen)))
+    left_out = Counter((matrix.rows, matrix.columns) for matrix in listed) - Counter(
+        (matrix.rows, matrix.columns) for matrix in chosen
+    )
+    return ModelFingerprint(measured, root, chosen, left_out, dimensions, epoch)
+
+
+def _compute_signs(matrix: Matrix, sample: Sample, dimensions: int, epoch: str) -> MatrixSigns:
+    first, second = (
+        read_signs(rows, epoch, count_signs(rows.shape[1], dimensions)) for rows in (sample.rows, sample.columns)
+    )
+    return MatrixSigns(matrix.rows, matrix.columns, (first, second), name=matrix.name)
+
+
+def _choose(found: Sequence[MatrixSigns], epoch: str) -> list[MatrixSigns]:
+    """Select the largest matrices, skipping formulas and duplicates because they prove nothing."""
+    left = list(found)
+    while True:
+        chosen = spread(left, MATRICES_MAX, lambda matrix: matrix.rows * matrix.columns)
+        gone = {id(matrix) for at, matrix in enumerate(chosen) if _is_uninformative(matrix, chosen[:at], epoch)}
+        if not gone:
+            return chosen
+        left = [matrix for matrix in left if id(matrix) not in gone]
+
+
+def _is_uninformative(matrix: MatrixSigns, before: Sequence[MatrixSigns], epoch: str) -> bool:
+    is_duplicate = any(matrix.compare(other) > MATCH for other in before)
+    return is_duplicate or name_formula(matrix.rows, matrix.columns, matrix.signs, epoch) is not None
+
+
+def _describe_few(path: Location, measured: ModelMeasurement, listed: Sequence[Matrix], count: int) -> str:
+    has = f"{quote(str(path))} has {count} matrices suitable for a fingerprint, but {LEFT_MIN} are needed"
+    if listed and measured.packing is None:
+        return has
+    kinds = ", ".join(sorted({tensor.dtype for tensor in measured.tensors}))
+    cause = "or its matrices are too small" if measured.packing is None else f"and {measured.packing}"
+    return f"{has}: its tensors have the types {kinds}, {cause}"

@@ -1,0 +1,173 @@
+"""Report fingerprint matches as text and as findings, which are leads at most (F9, F10)."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from glasslog.detection.grading import grade
+from glasslog.predicates.base import Subject
+from glasslog.predicates.examiner_results import FINGERPRINT_TEST, GradedFinding, Method, NullCalibration, TestedRule
+from glasslog.predicates.field_types import TENSORS, Organisation, Resource
+from glasslog.sentences import say
+from glasslog.statement import Statement
+from glasslog_host.installation import NAME, read_version
+from glasslog_lab._detection.fingerprint.attestations import METHOD
+from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN
+from glasslog_lab._detection.fingerprint.model_matching import ModelMatch, Outcome
+from glasslog_lab._detection.fingerprint.significance import MATCH
+
+_PAIRS, _RATE = "300", "0.01"  # unrelated pairs measured, and the false-positive bound (specs/fingerprint.md, F10)
+
+
+@dataclass(frozen=True, slots=True)
+class SearchedLog:
+    """The log whose fingerprints were searched.
+
+    ``is_confirmed`` means that it was read completely and verified against a trust policy, and ``is_whole`` that no
+    part was missing. ``strange`` counts unsupported fingerprints, and ``sealed`` entries with hidden content.
+    """
+
+    origin: str
+    size: int
+    root: bytes
+    is_confirmed: bool
+    authors: Mapping[int, str]  # the author of each fingerprint, by log index
+    strange: int = 0
+    sealed: int = 0
+    is_whole: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Suspect:
+    """The name and content root of the examined model, and the examiner's name."""
+
+    name: str
+    root: bytes
+    examiner: str
+
+    @property
+    def resource(self) -> Resource:
+        """The suspect as a resource of an attestation."""
+        return Resource(name=self.name, digest={TENSORS: self.root})
+
+
+def describe_outcome(traced: ModelMatch) -> str:
+    """Describe the outcome in one sentence, without claiming which model derives from which."""
+    fingerprint = traced.fingerprint
+    values: dict[str, object] = {"name": fingerprint.name, "index": fingerprint.index, "left": traced.left}
+    match traced.outcome:
+        case "linked":
+            origin = say("fingerprint.origin.or-start" if traced.start == "unknown" else "fingerprint.origin")
+            return say("fingerprint.linked", hits=traced.hits, origin=origin, **values)
+        case "not-linked":
+            return say("fingerprint.not-linked", hits=traced.hits, **values)
+        case "inconclusive":
+            return say("fingerprint.inconclusive", compared=traced.compared, **values)
+
+
+def describe_exclusions(traced: ModelMatch, log: SearchedLog, suspect: Suspect) -> Iterator[str]:
+    """Yield why matrices were excluded, and which other logged models also match."""
+    if traced.fingerprint.root == suspect.root:
+        yield say("fingerprint.same")
+    for exclusion, count in Counter(traced.excluded).items():
+        values: dict[str, object] = {"count": count}
+        if exclusion.reason in ("formula", "public", "older", "unseen"):
+            values["by"] = exclusion.by
+        if exclusion.reason == "public":
+            values["root"] = exclusion.root.hex()[:16]
+        if exclusion.reason in ("older", "unseen"):
+            values |= {"index": exclusion.index, "author": log.authors[exclusion.index or 0]}
+        yield say(f"fingerprint.struck.{exclusion.reason}", **values)
+    for model in traced.named:
+        if model.root != suspect.root:
+            kind = "own" if model.author == traced.fingerprint.author else "younger"
+            yield say(f"fingerprint.{kind}", name=model.name, index=model.index, author=model.author)
+
+
+def describe_no_match(traced: Sequence[ModelMatch], log: SearchedLog) -> str:
+    """Report that no fingerprint matches, and how many could be compared."""
+    compared = sum(result.compared > 0 for result in traced)
+    sentences = [say("fingerprint.none", count=len(traced), log=log.origin, size=log.size, compared=compared)]
+    sentences += [] if log.is_whole else [say("fingerprint.partial")]
+    sentences += [say("fingerprint.strange", count=log.strange)] if log.strange else []
+    sentences += [say("fingerprint.sealed", count=log.sealed)] if log.sealed else []
+    return " ".join(sentences)
+
+
+def describe_limits(traced: Sequence[ModelMatch]) -> Iterator[str]:
+    """Yield sentences on the strength and limits of the result."""
+    if any(result.outcome == "linked" for result in traced):
+        yield say("fingerprint.lead")
+    yield say("fingerprint.limits", limits=say("fingerprint.does-not-show"))
+
+
+def make_findings(traced: Sequence[ModelMatch], log: SearchedLog, suspect: Suspect) -> list[Statement]:
+    """Build a finding for each fingerprint with a matching matrix, or one for the whole log if there is none."""
+    matching = [result for result in traced if result.matching]
+    if matching:
+        return [_make_match_finding(result, log, suspect) for result in matching]
+    whole = Resource(name=f"the fingerprints in {log.origin}", digest={"sha256": log.root})
+    outcome: Outcome = "not-linked" if any(result.compared for result in traced) else "inconclusive"
+    return [_make_finding(suspect, whole, outcome, describe_no_match(traced, log), [_rule_log("F5", log)], None)]
+
+
+def _make_match_finding(traced: ModelMatch, log: SearchedLog, suspect: Suspect) -> Statement:
+    fingerprint = traced.fingerprint
+    rules = [TestedRule(rule="F6", state="held"), _rule_log("F7", log), _rule_start(traced)]
+    rules.append(TestedRule(rule="F10", state="unknown", note=say("fingerprint.rule.calibration")))
+    reference = Resource(name=fingerprint.name, digest={TENSORS: fingerprint.root})
+    says = ". ".join([describe_outcome(traced).rstrip("."), *describe_exclusions(traced, log, suspect)]) + "."
+    public = {
+        exclusion.root: Resource(name=exclusion.by, digest={TENSORS: exclusion.root})
+        for exclusion in traced.excluded
+        if exclusion.root
+    }
+    z = traced.z if traced.left >= LEFT_MIN else None
+    return _make_finding(suspect, reference, traced.outcome, says, rules, z, tuple(public.values()))
+
+
+def _rule_log(rule: str, log: SearchedLog) -> TestedRule:
+    if log.is_confirmed and not log.strange:
+        return TestedRule(rule=rule, state="held")
+    return TestedRule(rule=rule, state="unknown", note=say("fingerprint.rule.log"))
+
+
+def _rule_start(traced: ModelMatch) -> TestedRule:
+    if traced.start == "unknown":
+        return TestedRule(rule="F8", state="unknown", note=say("fingerprint.rule.start"))
+    return TestedRule(
+        rule="F8", state="held", note=say("fingerprint.rule.rebuilt") if traced.start == "rebuilt" else None
+    )
+
+
+def _make_finding(
+    suspect: Suspect,
+    reference: Resource,
+    outcome: Outcome,
+    says: str,
+    rules: list[TestedRule],
+    z: float | None,
+    evidence: tuple[Resource, ...] = (),
+) -> Statement:
+    finding = GradedFinding(
+        test=FINGERPRINT_TEST,
+        suspect=suspect.resource,
+        reference=reference,
+        access="weights",
+        method=Method(name=METHOD, program=Resource(name=f"{NAME} {read_version()}")),
+        outcome=outcome,
+        grade=grade(outcome, None, rules, at_best="lead"),
+        statistic=None if z is None else f"{z:.1f}",
+        threshold=f"{MATCH:.0f}",
+        null_calibration=NullCalibration(
+            pairs=_PAIRS, described=say("fingerprint.calibration"), false_positive_rate=_RATE
+        ),
+        rules=tuple(rules),
+        examiner=Organisation(name=suspect.examiner),
+        says=says[:2000],
+        does_not_show=say("fingerprint.does-not-show"),
+        evidence=evidence,
+    )
+    return finding.statement(Subject(suspect.name, {TENSORS: suspect.root}))

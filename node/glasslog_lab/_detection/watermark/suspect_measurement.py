@@ -1,0 +1,259 @@
+"""Build a suspect's score table from its weights, its API or a file of its outputs (specs/watermark.md, B10).
+
+No key is needed. The table records the settings actually used, so that the test can detect deviations from the plan.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from hashlib import sha256
+from pathlib import Path
+from typing import Any
+
+from glasslog.detection.watermark.score_table import Table
+from glasslog.predicates.field_types import TENSORS, Commitment
+from glasslog.predicates.watermark import WatermarkPlan
+from glasslog_host.errors import refuse
+from glasslog_host.file_io import write_atomically
+from glasslog_host.text_files import quote
+from glasslog_lab._cache import Cache
+from glasslog_lab._detection.watermark.api_client import SAMPLES_MAX, ApiEndpoint, collect_outputs
+from glasslog_lab._detection.watermark.candidate_scores import measure_labels, measure_versions
+from glasslog_lab._detection.watermark.language_models import LanguageModel
+from glasslog_lab._detection.watermark.logprob_alignment import align_logprobs
+from glasslog_lab._detection.watermark.measurement_plan import TOKENIZER, Plan, describe_plan, make_table_header
+from glasslog_lab._detection.watermark.model_outputs import (
+    SavedOutputs,
+    count_problems,
+    read_output,
+    read_usable_outputs,
+)
+from glasslog_lab._detection.watermark.pair_scores import Passage, Scorer, measure_passages
+from glasslog_lab._detection.watermark.tokenization import PASSAGE_TOKENS, Tokenizer, split_outputs, split_texts
+from glasslog_lab._locations import is_url
+from glasslog_lab._progress import Steps, ignore_progress
+from glasslog_lab._weights.readers.dispatch import is_weights
+
+_MODEL_NAME = re.compile(r"\w[\w.-]*(?:/\w[\w.-]*)?")
+_FILES = (".csv", ".gz", ".json", ".jsonl", ".ndjson", ".parquet", ".table", ".tsv", ".txt", ".zip")
+
+
+@dataclass(frozen=True)
+class Examination:
+    """A test plan with its tokenizer and loaded reference model. ``steps`` receives progress in token positions."""
+
+    plan: Plan
+    tokenizer: Tokenizer
+    reference: LanguageModel
+    root: bytes
+    steps: Steps = ignore_progress
+    note: Callable[[str], None] = lambda _words: None
+
+    @property
+    def longest(self) -> int:
+        """The maximum number of tokens in one forward pass."""
+        return min(PASSAGE_TOKENS, self.reference.longest)
+
+    def list_texts(self) -> Sequence[str]:
+        """Return the plan's texts, up to the plan's number of token positions."""
+        cuts = self.tokenizer.cut(self.plan.texts)
+        last = max((passage.text for passage in split_texts(cuts, self.plan.settings, self.longest)), default=-1)
+        return self.plan.texts[: last + 1]
+
+    def measure_weights(self, suspect: LanguageModel, root: bytes) -> Table:
+        """Build the score table of a local model that uses the plan's tokenizer.
+
+        Raises:
+            OperatingError: COINS-21 if the plan's texts are too short.
+        """
+        longest = min(self.longest, suspect.longest)
+        passages = split_texts(self.tokenizer.cut(self.plan.texts), self.plan.settings, longest)
+        about = self._describe({TENSORS: root}, "weights", describe_plan(self.plan))
+        return self._measure(passages, suspect, about)
+
+    def measure_answers(self, gathered: SavedOutputs, root: bytes | None = None, *, as_text: bool = False) -> Table:
+        """Build the score table of saved outputs, from their log-probabilities unless there are none or ``as_text``.
+
+        ``root`` is the suspect's content root. Without it, the outputs file's digest identifies the suspect.
+
+        Raises:
+            OperatingError: COINS-21, COINS-22.
+        """
+        settings, plan = self.plan.settings, describe_plan(self.plan)
+        digests = {"sha256": gathered.sha256} if root is None else {TENSORS: root}
+        is_echo = gathered.is_echo and not as_text
+        expected = self.list_texts() if is_echo else self.plan.prompts
+        gathered = gathered.arrange(expected)
+        asked, unscored = [output.prompt for output in gathered.answers], gathered.list_unscored(expected)
+        if Counter([*asked, *(prompt for prompt, _ in unscored)]) != Counter(expected):
+            other = _digest_texts(asked)
+            plan = replace(plan, texts=other) if is_echo else replace(plan, prompts=other)
+        if gathered.lacks_temperature and float(settings.temperature) != 1:
+            plan = replace(plan, temperature="1")  # the default of APIs that accept no other
+        counts = dict[str, Any]()
+        if unscored:
+            problems = [problem for _, problem in unscored]
+            counts["unscored"] = dict(sorted(Counter(problems).items()))
+            self.note(
+                f"warning: {len(unscored):,} of {len(expected):,} prompts have no usable output "
+                f"({count_problems(problems)}). Measuring at the API's address requests them again"
+            )
+        texts = asked if is_echo else [output.prompt + output.text for output in gathered.answers]
+        if is_echo:
+            passages = split_texts(self.tokenizer.cut(texts), settings, self.longest)
+        else:
+            passages = split_outputs(gathered.answers, self.tokenizer, settings, self.longest)
+        if as_text or not any(gathered.told):
+            return self._measure(passages, None, self._describe(digests, "text", plan) | counts)
+        recorded = align_logprobs(texts, [*self.tokenizer.cut(texts)], gathered.told, self.tokenizer)
+        return self._measure(passages, recorded, self._describe(digests, "logits", plan) | counts)
+
+    def _describe(self, suspect: Mapping[str, bytes], access: str, plan: WatermarkPlan) -> dict[str, Any]:
+        return make_table_header(suspect, access, plan) | {"reference": {TENSORS: self.root.hex()}}
+
+    def _measure(self, passages: Iterable[Passage], suspect: Scorer | None, about: Mapping[str, Any]) -> Table:
+        settings, read = self.plan.settings, [*passages]
+        total = sum(len(passage.tokens) - passage.first for passage in read)
+        if not total:
+            fact = f"no text is longer than the {settings.skipped} initial tokens that the plan skips"
+            refuse("COINS-21", fact, "measure with longer texts or outputs")
+
+        def on_progress(places: int) -> None:
+            self.steps("places", places, total)
+
+        words, kept = self.tokenizer.eligible, settings.kept
+        found = measure_passages(
+            read, reference=self.reference, suspect=suspect, kept=kept, words=words, on_progress=on_progress
+        )
+        return found.tabulate(about, settings.layers)
+
+
+def _digest_texts(texts: Iterable[str]) -> Commitment:
+    """Commit to texts that differ from the plan's, by the SHA-256 of their JSON Lines encoding."""
+    state = sha256()
+    for text in texts:
+        state.update(json.dumps(text, ensure_ascii=False).encode() + b"\n")
+    return Commitment(digest={"sha256": state.digest()})
+
+
+@dataclass(frozen=True)
+class SuspectMeasurement:
+    """A request to measure a suspect. ``suspect`` and ``reference`` are paths, URLs or model names.
+
+    ``root`` is the content root of the model behind an outputs file, if known. Generated outputs are saved to ``kept``,
+    so that the measurement is repeatable. ``note`` receives warnings, and ``steps`` progress.
+    """
+
+    plan: Plan
+    suspect: str
+    reference: str | None
+    kept: Path
+    as_text: bool = False
+    model: str | None = None
+    token: str | None = field(default=None, repr=False)
+    cache: Cache | None = None
+    root: bytes | None = None
+    note: Callable[[str], None] = lambda _words: None
+    steps: Steps = ignore_progress
+
+    def measure(self) -> Table:
+        """Measure the suspect and return its score table.
+
+        Raises:
+            OperatingError: FILE-01 if the suspect does not exist; COINS-21 if this plan cannot measure it; COINS-22 if
+                a file does not match the plan; COINS-23 if an API fails.
+        """
+        place, is_address = Path(self.suspect), self.suspect.startswith(("http://", "https://"))
+        is_model = place.is_dir() or (bool(_MODEL_NAME.fullmatch(self.suspect)) and place.suffix not in _FILES)
+        if not (is_url(self.suspect) or place.is_file() or is_model):
+            refuse(
+                "FILE-01",
+                f"{quote(self.suspect)} does not exist",
+                "name a folder, a file, a URL or a model on the Hugging Face Hub",
+            )
+        if place.is_file() and is_weights(place.name):
+            step = (
+                "name the folder that save_pretrained wrote; or serve the file, as llama.cpp does, and name its address"
+            )
+            refuse("COINS-21", f"{quote(self.suspect)} contains weights but no model configuration", step)
+        if self.plan.inputs:
+            if is_address:
+                step = "name the model's folder, or a file with a row for each of the plan's inputs"
+                refuse("COINS-22", "a plan with candidate pairs cannot be measured through an API", step)
+            if place.is_file():
+                baseline = None if self.reference is None else Path(self.reference)
+                return measure_labels(self.plan, place, baseline, self.root)
+            reference, other = self._open_reference()
+            suspect = LanguageModel.open(self.suspect)
+            return measure_versions(self.plan, suspect, suspect.find_root(self.cache), reference, other, self.steps)
+        examination = self._prepare()
+        if place.is_file():
+            return self._measure_answers(examination, place, self.root, as_text=self.as_text)
+        if is_address:
+            self._ask(examination)
+            return self._measure_answers(examination, self.kept, self.root, as_text=self.as_text)
+        return self._measure_model(examination)
+
+    def _prepare(self) -> Examination:
+        """Load the reference model, which must use the plan's tokenizer (specs/watermark.md, B11)."""
+        reference, root = self._open_reference()
+        tokenizer = Tokenizer(self.plan.folder / TOKENIZER)
+        if not reference.has_words_of(tokenizer):
+            fact = f"the reference {quote(reference.name)} has a different tokenizer than the plan"
+            refuse("COINS-21", fact, "name a reference with the plan's tokenizer; only the suspect may use another")
+        return Examination(self.plan, tokenizer, reference, root, self.steps, self.note)
+
+    def _open_reference(self) -> tuple[LanguageModel, bytes]:
+        if self.reference is None:
+            known = ", ".join(self.plan.references)
+            listed = f"; the plan's references have the content roots {known}" if known else ""
+            step = f"add --reference with the suspect's nearest ancestor that is older than the key{listed}"
+            refuse("COINS-21", "no reference model was given to compare the suspect with", step)
+        reference = LanguageModel.open(self.reference)
+        root = reference.find_root(self.cache)
+        if root.hex() not in self.plan.references:
+            self.note(f"{self.reference} is not in the plan: the log has to show that it is older than the key")
+        return reference, root
+
+    def _measure_model(self, examination: Examination) -> Table:
+        suspect = LanguageModel.open(self.suspect)
+        root = suspect.find_root(self.cache)
+        if self.plan.texts and not self.as_text:
+            if suspect.has_words_of(examination.tokenizer):
+                return examination.measure_weights(suspect, root)
+            self.note(f"{self.suspect} has a different tokenizer than the plan, so only its generated text is scored")
+        if not self.plan.prompts:
+            refuse("COINS-21", "the plan has no prompts for the suspect to continue", "use a plan with prompts")
+        rows, left = list[str](), self.plan.prompts
+        for seed in range(SAMPLES_MAX):  # an empty output is sampled again, as from an API
+            outputs = [*zip(left, self._count("prompts", suspect.write(left, self.plan.settings, seed)), strict=True)]
+            rows += [json.dumps({"prompt": prompt, "answer": text}, ensure_ascii=False) for prompt, text in outputs]
+            left = [prompt for prompt, text in outputs if read_output(prompt, text).problem]
+        write_atomically(self.kept, "".join(f"{row}\n" for row in rows).encode())
+        return self._measure_answers(examination, self.kept, root, as_text=True)
+
+    def _measure_answers(self, examination: Examination, path: Path, root: bytes | None, *, as_text: bool) -> Table:
+        gathered = read_usable_outputs(path, self.plan.settings.length, as_text=as_text)
+        for words in gathered.notes:
+            self.note(words)
+        return examination.measure_answers(gathered, root, as_text=as_text)
+
+    def _ask(self, examination: Examination) -> None:
+        if self.model is None:
+            refuse("COINS-23", "the API needs a model name", "add --model NAME, with the provider's name for the model")
+        interface = ApiEndpoint(self.suspect, self.model, self.token)
+        if self.kept.exists():
+            self.note(f"{self.kept} exists, so only missing outputs are requested; delete it to start again")
+        texts = () if self.as_text else examination.list_texts()
+        collect_outputs(
+            interface, texts, self.plan.prompts, self.plan.settings, self.kept, steps=self.steps, note=self.note
+        )
+
+    def _count(self, what: str, items: Iterable[str]) -> Iterable[str]:
+        for done, item in enumerate(items, 1):
+            self.steps(what, done, len(self.plan.prompts))
+            yield item

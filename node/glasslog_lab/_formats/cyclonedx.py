@@ -1,0 +1,331 @@
+"""Import CycloneDX ML-BOM 1.5 to 1.7 as self-reported facts, and export versions 1.6 and 1.7 (M16).
+
+An export omits training steps, territories and obligations, and has glasslog's digests and keys only as properties; the
+attestations remain authoritative. cyclonedx-python-lib 11 has no model cards, so the JSON is built directly, and tests
+validate it against the official schemas.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Literal
+
+from glasslog.predicates.base import Subject
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.field_types import ORDER, RECORDS, TENSORS, File, Resource
+from glasslog.predicates.model import Model
+from glasslog_host.errors import OperatingError
+from glasslog_lab._formats.bom import Bom, drop_empty, hex_digests, list_tested_on, list_trained_on, name_dataset, slug
+from glasslog_lab._formats.dsse import dump_json
+from glasslog_lab._formats.import_result import (
+    DatasetFacts,
+    Digests,
+    EvaluationFacts,
+    FileFact,
+    Imported,
+    ModelFacts,
+    Original,
+    Reference,
+)
+from glasslog_lab._formats.licences import note_unknown, read_licence, read_licences
+from glasslog_lab._formats.parsing import (
+    Cursor,
+    find_cycle,
+    format_decimal,
+    is_digest,
+    keep_valid_digests,
+    load_json,
+    refusal,
+)
+
+Version = Literal["1.6", "1.7"]
+PROPERTY_PREFIX = "glasslog:"
+ALGORITHMS = {
+    "sha256": "SHA-256", "sha384": "SHA-384", "sha512": "SHA-512", "sha3_256": "SHA3-256", "sha3_384": "SHA3-384",
+    "sha3_512": "SHA3-512", "blake2b_256": "BLAKE2b-256", "blake2b_384": "BLAKE2b-384", "blake2b": "BLAKE2b-512",
+    "blake3": "BLAKE3", "md5": "MD5", "sha1": "SHA-1",
+}  # fmt: skip
+VERSIONS = ("1.5", "1.6", "1.7")
+_MEDIA_TYPE = "application/vnd.cyclonedx+json"
+CONVERT_CYCLONEDX = "convert it with CycloneDX's tool: cyclonedx convert --input-file FILE --output-file bom.json"
+_COMPONENTS_MAX = 100_000
+
+
+def write_bom(bom: Bom, version: Version = "1.6") -> bytes:
+    """Export one model with its datasets and evaluations as an ML-BOM, deterministically.
+
+    Raises:
+        OperatingError: EXPORT-01 unless there is exactly one model; EXPORT-03 for an unsupported version.
+    """
+    if version not in ("1.6", "1.7"):
+        raise OperatingError("EXPORT-03", f"CycloneDX {version} cannot be exported", "choose 1.6 or 1.7")
+    subjects, model = bom.need_model()
+    names = [f"data-{number + 1}-{slug(dataset.name)}" for number, (_, dataset) in enumerate(bom.datasets)]
+    data = [_data(name, subjects, dataset) for name, (subjects, dataset) in zip(names, bom.datasets, strict=True)]
+    component = _model(bom, subjects, model, names)
+    return dump_json(
+        {
+            "$schema": f"http://cyclonedx.org/schema/bom-{version}.schema.json",
+            "bomFormat": "CycloneDX",
+            "specVersion": version,
+            "serialNumber": f"urn:uuid:{bom.uuid()}",
+            "version": 1,
+            "metadata": {"component": component},
+            "components": data,
+            "dependencies": [{"ref": "model", "dependsOn": _used(bom, names)}, *({"ref": name} for name in names)],
+        }
+    )
+
+
+def _used(bom: Bom, names: list[str]) -> list[str]:
+    """Return the references of the datasets that a training run or an evaluation uses."""
+    return [names[number] for number in sorted(list_trained_on(bom) | list_tested_on(bom))]
+
+
+def _model(bom: Bom, subjects: tuple[Subject, ...], model: Model, names: list[str]) -> dict[str, object]:
+    metrics = [
+        {"type": result.metric, "value": result.value, "slice": name_dataset(bom, result.dataset)}
+        for _, result in bom.evaluations
+    ]
+    relation = model.base_model_relation or "base"
+    card = {
+        "modelParameters": {
+            "datasets": [{"ref": name} for name in _used(bom, names)],
+            **drop_empty({"modelArchitecture": model.architecture}),
+        },
+        **({"quantitativeAnalysis": {"performanceMetrics": metrics}} if metrics else {}),
+    }
+    return _component(
+        "machine-learning-model", "model", model,
+        purl=bom.releases[0][1].purl if bom.releases else None,
+        pedigree={"ancestors": [_ancestor(base, relation) for base in model.base_model]} if model.base_model else None,
+        modelCard=card, properties=_properties(_own_digests(subjects)),
+    )  # fmt: skip
+
+
+def _component(kind: str, reference: str, asset: Model | Dataset, **fields: object) -> dict[str, object]:
+    """Return a component with the fields that models and datasets share, plus the given fields."""
+    fields = {
+        "version": asset.version, "description": asset.description,
+        "licenses": [{"expression": asset.license}] if asset.license is not None else None, **fields,
+        "components": [_file(reference, file) for file in asset.files],
+    }  # fmt: skip
+    return {"type": kind, "bom-ref": reference, "name": asset.name, **drop_empty(fields)}
+
+
+def _properties(values: Digests) -> list[dict[str, str]]:
+    return [{"name": PROPERTY_PREFIX + name, "value": value} for name, value in values.items()]
+
+
+def _ancestor(base: Resource, relation: str) -> dict[str, object]:
+    digests, uri = hex_digests(base.digest), base.uri
+    own = {name: value for name, value in digests.items() if name not in ALGORITHMS}
+    is_package = uri is not None and uri.startswith("pkg:")
+    fields = {
+        "hashes": _hashes(digests), "purl": uri if is_package else None,
+        "externalReferences": [{"type": "distribution", "url": uri}] if uri is not None and not is_package else None,
+        "properties": _properties({**own, "base_model_relation": relation}),
+    }  # fmt: skip
+    return {"type": "machine-learning-model", "name": base.name or uri or "unnamed", **drop_empty(fields)}
+
+
+def _data(reference: str, subjects: tuple[Subject, ...], dataset: Dataset) -> dict[str, object]:
+    described = {
+        "type": "dataset", "name": dataset.name, "contents": drop_empty({"url": dataset.identifier}),
+        "classification": dataset.confidentiality,
+    }  # fmt: skip
+    own = {**_own_digests(subjects), "sourceCategory": ", ".join(dataset.source_category)}
+    if dataset.declared_unverified:
+        own["declaredUnverified"] = ", ".join(dataset.declared_unverified)
+    return _component("data", reference, dataset, data=[drop_empty(described)], properties=_properties(own))
+
+
+def _file(parent: str, file: File) -> dict[str, object]:
+    return {
+        "type": "file", "bom-ref": f"{parent}/{file.name}", "name": file.name,
+        "hashes": _hashes(hex_digests(file.digest)), "properties": _properties({"bytes": str(file.bytes)}),
+    }  # fmt: skip
+
+
+def _hashes(digests: Digests) -> list[dict[str, str]]:
+    return [{"alg": ALGORITHMS[name], "content": value} for name, value in digests.items() if name in ALGORITHMS]
+
+
+def _own_digests(subjects: tuple[Subject, ...]) -> dict[str, str]:
+    return hex_digests(subjects[0].digest) if subjects else {}
+
+
+def import_bom(data: bytes, where: str) -> Imported:
+    """Import all models and datasets in an ML-BOM, with their lineage. Dependency cycles are allowed.
+
+    Raises:
+        OperatingError: IMPORT-02, IMPORT-03 or IMPORT-05 if it is malformed; IMPORT-04 for an unsupported version;
+            IMPORT-12 for a duplicate bom-ref; IMPORT-15 for a model that is its own ancestor.
+    """
+    top = Cursor(where, load_json(data, where))
+    if top.need("bomFormat").text() != "CycloneDX":
+        raise top.need("bomFormat").refuse("is not CycloneDX")
+    if (version := top.need("specVersion").text()) not in VERSIONS:
+        fact = f"is CycloneDX {version[:20]} as JSON; {VERSIONS[0]} to {VERSIONS[-1]} are supported"
+        raise refusal("IMPORT-04", where, fact, CONVERT_CYCLONEDX)
+    main = top.get("metadata", "component")
+    components = _walk([*([main] if main is not None else []), *top.list("components")])
+    by_reference = _index(components)
+    _check_ancestors(top, components)
+    models, datasets, evaluations = list[ModelFacts](), list[DatasetFacts](), list[EvaluationFacts]()
+    unknown = list[str]()
+    for component in components:
+        kind = component.need("type").text()
+        if kind == "machine-learning-model":
+            models.append(_read_model(component, by_reference, unknown))
+            evaluations += _read_metrics(component, models[-1])
+            datasets += _read_described(component)
+        elif kind == "data":
+            datasets.append(_read_data(component, unknown))
+    return Imported(
+        format="cyclonedx", evidence=(Original.of(data, _MEDIA_TYPE, where),), models=tuple(models),
+        datasets=tuple(datasets), evaluations=tuple(evaluations),
+        unchecked=("what it declares", "a signature inside the BOM"), notes=note_unknown(unknown, "licenses"),
+    )  # fmt: skip
+
+
+def _walk(roots: list[Cursor]) -> list[Cursor]:
+    found, waiting = list[Cursor](), list(reversed(roots))
+    while waiting:
+        component = waiting.pop()
+        found.append(component)
+        if len(found) > _COMPONENTS_MAX:
+            raise refusal("IMPORT-03", component.where, f"there are over {_COMPONENTS_MAX} components")
+        waiting += reversed(list(component.list("components")))
+    return found
+
+
+def _index(components: list[Cursor]) -> dict[str, Cursor]:
+    found = dict[str, Cursor]()
+    for component in components:
+        reference = component.text_of("bom-ref")
+        if reference is None:
+            continue
+        if reference in found:
+            raise component.refuse(f"bom-ref {reference[:60]!r} occurs twice", "IMPORT-12")
+        found[reference] = component
+    return found
+
+
+def _check_ancestors(top: Cursor, components: list[Cursor]) -> None:
+    """Reject an ancestry cycle; components are identified by package URL or by their longest hash."""
+    edges, waiting = dict[str, list[str]](), list(components)
+    while waiting:
+        component = waiting.pop()
+        ancestors = list(component.list("pedigree", "ancestors"))
+        waiting += ancestors
+        named = [name for parent in ancestors if (name := _identify(parent)) is not None]
+        if named and (itself := _identify(component)) is not None:
+            edges.setdefault(itself, []).extend(named)
+    if circle := find_cycle(edges):
+        raise top.refuse(f"{circle[:60]!r} is its own ancestor", "IMPORT-15")
+
+
+def _identify(component: Cursor) -> str | None:
+    return component.text_of("purl") or max(_read_hashes(component).values(), key=len, default=None)
+
+
+def _read_model(component: Cursor, by_reference: dict[str, Cursor], unknown: list[str]) -> ModelFacts:
+    ancestors = list(component.list("pedigree", "ancestors"))
+    relations = [value for item in ancestors if (value := _property(item, "base_model_relation")) is not None]
+    return ModelFacts(
+        name=component.need("name").text(), version=component.text_of("version"),
+        description=component.text_of("description"), license=_read_license(component, unknown),
+        architecture=component.text_of("modelCard", "modelParameters", "modelArchitecture"),
+        base_models=tuple(_read_reference(item) for item in ancestors),
+        base_model_relation=relations[0] if relations and relations[0] != "base" else None,
+        datasets=tuple(_read_used(item, by_reference) for item in _list_datasets(component)),
+        files=_read_files(component), digests=_read_digests(component),
+    )  # fmt: skip
+
+
+def _read_data(component: Cursor, unknown: list[str]) -> DatasetFacts:
+    addresses = (item.text_of("contents", "url") for item in component.list("data"))
+    return DatasetFacts(
+        name=component.need("name").text(), version=component.text_of("version"),
+        description=component.text_of("description"), license=_read_license(component, unknown),
+        uri=next(filter(None, addresses), None), files=_read_files(component), digests=_read_digests(component),
+    )  # fmt: skip
+
+
+def _list_datasets(component: Cursor) -> Iterator[Cursor]:
+    return component.list("modelCard", "modelParameters", "datasets")
+
+
+def _read_described(component: Cursor) -> list[DatasetFacts]:
+    """Return the datasets that a model card describes inline rather than by reference."""
+    return [
+        DatasetFacts(
+            name=item.text_of("name") or "unnamed", description=item.text_of("description"),
+            uri=item.text_of("contents", "url"),
+        )
+        for item in _list_datasets(component)
+        if item.text_of("ref") is None
+    ]  # fmt: skip
+
+
+def _read_metrics(component: Cursor, model: ModelFacts) -> Iterator[EvaluationFacts]:
+    for metric in component.list("modelCard", "quantitativeAnalysis", "performanceMetrics"):
+        value = metric.get("value")
+        number = None if value is None else format_decimal(value.value)
+        if number is not None:
+            yield EvaluationFacts(
+                model=Reference(name=model.name, digests=model.digests), metric=metric.text_of("type") or "unnamed",
+                value=number, dataset=Reference(name=metric.text_of("slice") or "unnamed"),
+            )  # fmt: skip
+
+
+def _read_used(dataset: Cursor, by_reference: dict[str, Cursor]) -> Reference:
+    reference = dataset.text_of("ref")
+    if reference is None:
+        return Reference(name=dataset.text_of("name") or "unnamed")
+    target = by_reference.get(reference)
+    return Reference(name=target.need("name").text() if target is not None else reference)
+
+
+def _read_reference(component: Cursor) -> Reference:
+    addresses = (link.text_of("url") for link in component.list("externalReferences"))
+    uri = component.text_of("purl") or next(filter(None, addresses), None)
+    return Reference(name=component.need("name").text(), uri=uri, digests=_read_hashes(component))
+
+
+def _read_files(component: Cursor) -> tuple[FileFact, ...]:
+    found = list[FileFact]()
+    for file in component.list("components"):
+        if file.text_of("type") == "file":
+            text = _property(file, "bytes") or ""
+            size = int(text) if text.isascii() and text.isdecimal() and len(text) < 20 else None
+            found.append(FileFact(name=file.need("name").text(), digests=_read_hashes(file), size=size))
+    return tuple(found)
+
+
+def _read_hashes(component: Cursor) -> Digests:
+    pairs = ((item.need("alg").text(), item.need("content").text()) for item in component.list("hashes"))
+    return keep_valid_digests(pairs, ALGORITHMS)
+
+
+def _read_digests(component: Cursor) -> Digests:
+    """Return a component's hashes and the glasslog digests in its properties."""
+    own = {name: value for name in (TENSORS, RECORDS, ORDER) if (value := _property(component, name)) is not None}
+    return {**_read_hashes(component), **{name: value for name, value in own.items() if is_digest("sha256", value)}}
+
+
+def _read_license(component: Cursor, unknown: list[str]) -> str | None:
+    names = list[str]()
+    for item in component.list("licenses"):
+        texts = (item.text_of("expression"), *(item.text_of("license", name) for name in ("id", "url", "name")))
+        stated = [text for text in texts if text is not None]
+        names += next(([text] for text in stated if read_licence(text) is not None), stated[-1:])
+    licence, others = read_licences(names)
+    unknown += others
+    return licence
+
+
+def _property(component: Cursor, name: str) -> str | None:
+    named = (item for item in component.list("properties") if item.text_of("name") == PROPERTY_PREFIX + name)
+    return next((item.text_of("value") for item in named), None)

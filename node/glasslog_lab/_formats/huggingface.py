@@ -1,0 +1,192 @@
+"""Import Hugging Face model cards, dataset cards and Git LFS pointers, and export model cards (M13).
+
+A card is self-reported and never verified. A pointer's SHA-256 is verified if the file is available.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import replace
+from pathlib import Path
+
+from glasslog.predicates.model import Model
+from glasslog_lab._formats.bom import drop_empty, hex_digests
+from glasslog_lab._formats.file_digests import find_file
+from glasslog_lab._formats.import_result import (
+    DatasetFacts,
+    EvaluationFacts,
+    FileFact,
+    Imported,
+    ModelFacts,
+    Original,
+    Reference,
+)
+from glasslog_lab._formats.licences import note_unknown, read_licence, read_licences
+from glasslog_lab._formats.parsing import Cursor, format_decimal, refusal
+from glasslog_lab._formats.safe_yaml import load_yaml, split_front_matter
+from glasslog_lab._locations import Where
+
+_RELATIONS = ("finetune", "adapter", "merge", "quantized")
+_POINTER_BYTES_MAX = 1024
+_POINTER = re.compile(
+    rb"version https://git-lfs\.github\.com/spec/v1\n(?:ext-[0-9]-\w+ sha256:[0-9a-f]{64}\n)*"
+    rb"oid sha256:([0-9a-f]{64})\nsize ([0-9]{1,20})\n"
+)
+_REPOSITORY = re.compile(r"[A-Za-z0-9][\w.-]*(/[A-Za-z0-9][\w.-]*)?")
+_HUB = "https://huggingface.co/"
+
+
+def import_card(data: bytes, where: str) -> Imported:
+    """Import a model card or a dataset card, distinguished by its front matter fields.
+
+    Raises:
+        OperatingError: IMPORT-02, IMPORT-03 or IMPORT-14 for bad YAML; IMPORT-05 for a field of the wrong type.
+    """
+    front, _ = split_front_matter(data, where)
+    if not front.strip():
+        raise refusal("IMPORT-05", where, "has no YAML front matter", "give a card that begins with ---")
+    top = Cursor(where, load_yaml(front, where))
+    unknown = note_unknown(_read_licence(top)[1], "license")
+    imported = Imported(
+        format="card", evidence=(Original.of(data, "text/markdown", where),), notes=unknown,
+        unchecked=("everything: a card is what its author writes",),
+    )  # fmt: skip
+    if _is_of_dataset(top):
+        return replace(imported, datasets=(_read_dataset(top, where),))
+    model = _read_model(top, where)
+    evaluations, skipped = _read_index(top, model)
+    return replace(imported, models=(model,), evaluations=evaluations, notes=(*unknown, *skipped))
+
+
+def import_pointer(data: bytes, where: str, files: Where | None = None) -> Imported:
+    """Import a Git LFS pointer, and verify its target if ``files`` is that file or a folder containing it.
+
+    Raises:
+        OperatingError: IMPORT-05 for an invalid pointer; IMPORT-13 if no file matches; FILE-01 on a read error.
+    """
+    found = read_pointer(data)
+    if found is None:
+        raise refusal("IMPORT-05", where, "is not a Git LFS pointer")
+    digest, size = found
+    if files is not None:
+        find_file(files, "sha256", digest, Path(where))
+    name, digests = Path(where).name, {"sha256": digest}
+    file = FileFact(name=name, digests=digests, size=size, is_rehashed=files is not None)
+    return Imported(
+        format="lfs", evidence=(Original.of(data, "text/plain", where),),
+        models=(ModelFacts(name=name, files=(file,), digests=digests),),
+        unchecked=() if files is not None else ("the file itself: it was not given",),
+    )  # fmt: skip
+
+
+def read_pointer(data: bytes) -> tuple[str, int] | None:
+    """Return the SHA-256 and size in a Git LFS pointer, or None if the data is not a pointer."""
+    found = _POINTER.fullmatch(data) if len(data) <= _POINTER_BYTES_MAX else None
+    return None if found is None else (found[1].decode(), int(found[2]))
+
+
+def write_card(model: Model, metrics: tuple[tuple[str, str, str], ...] = ()) -> bytes:
+    """Return a Hugging Face model card; ``metrics`` lists evaluation results as (dataset, metric, value)."""
+    shown = hex_digests(model.content_root.digest) if model.content_root is not None else {}
+    results = [
+        {
+            "task": {"type": "other"},
+            "dataset": {"name": dataset, "type": dataset},
+            "metrics": [{"type": metric, "value": _number(value), "verified": False}],
+        }
+        for dataset, metric, value in metrics
+    ]
+    front = drop_empty({
+        "license": model.license.lower() if model.license is not None else None,
+        "base_model": [base.name for base in model.base_model if base.name is not None],
+        "base_model_relation": model.base_model_relation if model.base_model_relation in _RELATIONS else None,
+        "model-index": [{"name": model.name, "results": results}] if results else None,
+    })  # fmt: skip
+    # JSON is valid YAML, so strings need no YAML-specific quoting.
+    lines = [f"{name}: {json.dumps(value, ensure_ascii=True)}" for name, value in front.items()]
+    body = [
+        f"# {model.name}",
+        "",
+        model.description or "",
+        "",
+        *(f"{name}: `{value}`" for name, value in shown.items()),
+    ]
+    return "\n".join(["---", *lines, "---", "", *body, ""]).encode()
+
+
+def _number(value: str) -> float | str:
+    """Return a decimal as a float if YAML 1.1 and 1.2 both read it back exactly, otherwise as a string."""
+    number = float(value)
+    return number if format_decimal(number) == format_decimal(value) and "e" not in repr(number) else value
+
+
+def _is_of_dataset(top: Cursor) -> bool:
+    fields = top.fields().keys()
+    of_models = fields & {"base_model", "model-index", "library_name", "pipeline_tag", "base_model_relation"}
+    of_datasets = fields & {
+        "task_categories", "size_categories", "configs", "dataset_info", "annotations_creators", "source_datasets",
+        "pretty_name", "multilinguality", "task_ids",
+    }  # fmt: skip
+    return bool(of_datasets) and not of_models
+
+
+def _read_model(top: Cursor, where: str) -> ModelFacts:
+    relation = top.get("base_model_relation")
+    kind = relation.text() if relation is not None else None
+    if relation is not None and kind not in _RELATIONS:
+        raise relation.refuse(f"is not one of {', '.join(_RELATIONS)}")
+    names = [item.text() for item in top.each("base_model")]
+    index = next(iter(top.list("model-index")), None)
+    name = (index.text_of("name") if index is not None else None) or Path(where).absolute().parent.name or "model"
+    return ModelFacts(
+        name=name, license=_read_licence(top)[0], base_models=tuple(_reference(item) for item in names),
+        base_model_relation=kind, datasets=tuple(_reference(item.text(), "datasets/") for item in top.each("datasets")),
+    )  # fmt: skip
+
+
+def _read_dataset(top: Cursor, where: str) -> DatasetFacts:
+    languages = tuple(item.text() for item in top.each("language"))
+    sources = [item.text() for item in top.each("source_datasets")]
+    name = top.text_of("pretty_name") or Path(where).absolute().parent.name or "dataset"
+    return DatasetFacts(
+        name=name, license=_read_licence(top)[0], languages=languages,
+        derived_from=tuple(_reference(item, "datasets/") for item in sources if item not in {"original", "extended"}),
+    )  # fmt: skip
+
+
+def _read_index(top: Cursor, model: ModelFacts) -> tuple[tuple[EvaluationFacts, ...], tuple[str, ...]]:
+    found, notes = list[EvaluationFacts](), list[str]()
+    for entry in top.list("model-index"):
+        for result in entry.list("results"):
+            dataset, task = result.need("dataset"), result.get("task")
+            for metric in result.list("metrics"):
+                value = format_decimal(metric.need("value").value)
+                if value is None:
+                    notes.append(f"{metric.path}: the value is not a single number")
+                    continue
+                found.append(
+                    EvaluationFacts(
+                        model=Reference(name=entry.text_of("name") or model.name),
+                        metric=metric.need("type").text(),
+                        value=value,
+                        dataset=Reference(name=dataset.text_of("name") or dataset.need("type").text()),
+                        task=task.text_of("type") if task is not None else None,
+                    )
+                )
+    return tuple(found), tuple(notes)
+
+
+def _read_licence(top: Cursor) -> tuple[str | None, tuple[str, ...]]:
+    """Return the card's SPDX expression (several licences are alternatives) and any unrecognised licences."""
+    names = [item.text() for item in top.each("license")]
+    if names == ["other"]:  # the Hub keeps the real name and URL in separate fields
+        link, name = top.text_of("license_link"), top.text_of("license_name")
+        is_known = link is not None and "://" in link and read_licence(link) is not None
+        names = [item for item in ((link,) if is_known else (name, link)) if item is not None][:1] or names
+    return read_licences(names, " OR ")
+
+
+def _reference(name: str, folder: str = "") -> Reference:
+    known = _REPOSITORY.fullmatch(name) is not None
+    return Reference(name=name, uri=f"{_HUB}{folder}{name}" if known and "/" in name else None)

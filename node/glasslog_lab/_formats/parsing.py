@@ -1,0 +1,328 @@
+"""Parse untrusted JSON, base64, paths and digests strictly, with one-line errors (specs/formats.md, M2).
+
+JSON must be RFC 8259 without duplicate keys, and is limited in size, depth and number range. A ``Cursor`` tracks the
+position of a value, so that every error names the file and the field.
+"""
+
+from __future__ import annotations
+
+import base64
+import binascii
+import json
+import math
+import os
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from decimal import Decimal, InvalidOperation
+from graphlib import CycleError, TopologicalSorter
+from pathlib import Path, PurePosixPath
+from typing import TypeAlias
+
+from glasslog_host.errors import OperatingError
+from glasslog_host.file_io import read_small
+from glasslog_host.text_files import in_utf8
+from glasslog_lab._file_names import escapes_folder, is_name
+from glasslog_lab._locations import list_link_targets
+
+Json: TypeAlias = "dict[str, Json] | list[Json] | str | int | float | bool | None"
+
+DOCUMENT_BYTES_MAX = 64 << 20
+_VALUE_BYTES_MAX = 16 << 20  # per file in a run folder
+DEPTH_MAX = 64
+_DIGITS_MAX = 40
+_EXACT_MAX = 2**53  # doubles above this cannot represent every integer
+_DECIMAL = re.compile(r"-?(0|[1-9][0-9]{0,40})(\.[0-9]{1,36})?")
+_URI = re.compile("[A-Za-z][A-Za-z0-9+.-]*:[!-~]+")
+_SURROGATE = re.compile("[\ud800-\udfff]")
+_URL_SAFE = str.maketrans("-_", "+/")
+_FACT_CHARACTERS = 400
+_RUNS_SHOWN = 8
+
+# Length in hex digits of each digest algorithm in in-toto, SPDX, CycloneDX and OMS.
+DIGEST_HEX = {
+    "md5": 32, "sha1": 40, "sha224": 56, "sha256": 64, "sha384": 96, "sha512": 128, "sha3_224": 56, "sha3_256": 64,
+    "sha3_384": 96, "sha3_512": 128, "blake2b": 128, "blake2s": 64, "blake2b_256": 64, "blake2b_384": 96, "blake3": 64,
+    "gitCommit": 40,
+}  # fmt: skip
+WEAK_DIGESTS = frozenset({"md5", "sha1", "gitCommit"})  # not collision resistant, so never used as identities
+
+
+def refusal(code: str, where: str, fact: str, next_step: str | None = None) -> OperatingError:
+    """Build the error for invalid input, formatted as ``CODE where: fact. Next: step``."""
+    return OperatingError(code, f"{where[:_FACT_CHARACTERS]}: {fact[:_FACT_CHARACTERS]}", next_step)
+
+
+def find_inside(folder: Path, path: Path) -> Path:
+    """Resolve a path, which need not exist; raise OperatingError IMPORT-11 if a link leads out of the folder."""
+    real = Path(os.path.realpath(path))
+    if not any(map(real.is_relative_to, list_link_targets(Path(os.path.realpath(folder))))):
+        raise refusal("IMPORT-11", str(path), "is a link out of the folder")
+    return real
+
+
+def read_inside(folder: Path, path: Path) -> bytes:
+    """Read a file in a run folder.
+
+    Raises:
+        OperatingError: FILE-01 on a read error; FILE-09 if it is too large; IMPORT-11 for a link out of the folder.
+    """
+    real = find_inside(folder, path)
+    if not real.is_file():
+        raise refusal("FILE-01", str(path), "is not a file", "give the run's complete folder")
+    return read_small(real, _VALUE_BYTES_MAX)
+
+
+def check_name(name: str, where: str) -> str:
+    """Return the name if it is a normalised relative POSIX path, or raise OperatingError IMPORT-11."""
+    if escapes_folder(name) or PurePosixPath(name).as_posix() != name or name == "." or not is_name(name):
+        raise refusal("IMPORT-11", where, f"the path {name[:80]!r} leads out of the folder or is not normalised")
+    return name
+
+
+def decode_utf8(data: bytes, where: str) -> str:
+    """Decode UTF-8, or raise OperatingError IMPORT-02."""
+    try:
+        return data.decode("utf-8")
+    except UnicodeDecodeError as error:
+        raise refusal("IMPORT-02", where, f"is not UTF-8 at byte {error.start}", "save it as UTF-8") from error
+
+
+def load_json(data: bytes, where: str) -> Json:
+    """Parse JSON strictly.
+
+    Raises:
+        OperatingError: IMPORT-02 for invalid JSON, a duplicate key, a lone surrogate or an out-of-range number;
+            IMPORT-03 for nesting deeper than 64.
+    """
+    try:
+        value: Json = json.loads(
+            decode_utf8(in_utf8(data), where), object_pairs_hook=_read_fields, parse_int=read_number,
+            parse_float=read_number, parse_constant=_refuse_constant,
+        )  # fmt: skip
+    except json.JSONDecodeError as error:
+        if not error.doc[error.pos :].strip() or error.msg.startswith("Unterminated string"):
+            fact = f"ends at line {error.lineno} before its JSON does"
+            raise refusal("IMPORT-02", where, fact, "fetch it again: the end is missing") from error
+        raise refusal("IMPORT-02", where, f"is not JSON: {error.msg.lower()} at line {error.lineno}") from error
+    except RecursionError as error:
+        raise refusal("IMPORT-03", where, f"is nested deeper than {DEPTH_MAX}") from error
+    except ValueError as error:
+        raise refusal("IMPORT-02", where, f"is ambiguous JSON: {error}") from error
+    check_tree(value, where)
+    return value
+
+
+def read_number(digits: str) -> int | float:
+    """Parse a JSON or YAML number; raise ValueError for an integer of over 40 digits or a float overflow."""
+    if digits.lstrip("+-").isdecimal():
+        if len(digits) > _DIGITS_MAX:
+            raise ValueError(f"the number {digits[:24]} has over {_DIGITS_MAX} digits")
+        return int(digits)
+    value = float(digits)
+    if not math.isfinite(value):
+        raise ValueError(f"the number {digits[:24]} overflows a double")
+    return value
+
+
+def format_decimal(value: Json) -> str | None:
+    """Format a number as a decimal without exponent (V3); return None if it is not a number or too long."""
+    if isinstance(value, bool) or not isinstance(value, int | float | str):
+        return None
+    try:
+        number = Decimal(str(value))
+        if not number.is_finite() or abs(number.adjusted()) > 80:
+            return None
+        text = format(number, "f")
+    except InvalidOperation:
+        return None
+    return text if _DECIMAL.fullmatch(text) else None
+
+
+def flatten(values: Mapping[str, Json], before: str = "") -> Iterator[tuple[str, Json]]:
+    """Yield the leaf values of nested objects, with dotted key paths."""
+    for name, value in values.items():
+        if isinstance(value, dict) and value:
+            yield from flatten(value, f"{before}{name}.")
+        else:
+            yield f"{before}{name}", value
+
+
+def check_tree(value: Json, where: str) -> None:
+    """Raise OperatingError IMPORT-02 for a lone surrogate, or IMPORT-03 for nesting deeper than 64."""
+    level: list[Json] = [value]
+    for _ in range(DEPTH_MAX + 1):
+        below: list[Json] = []
+        for item in level:
+            if isinstance(item, dict):
+                below += item.values()
+                below += item.keys()
+            elif isinstance(item, list):
+                below += item
+            elif isinstance(item, str) and _SURROGATE.search(item):
+                raise refusal("IMPORT-02", where, "contains half of a surrogate pair")
+        if not below:
+            return
+        level = below
+    raise refusal("IMPORT-03", where, f"is nested deeper than {DEPTH_MAX}")
+
+
+def decode_base64(text: str, where: str) -> bytes:
+    """Decode standard or URL-safe base64, with or without padding (DSSE 1.0.2).
+
+    Raises:
+        OperatingError: IMPORT-06 if it is invalid or not canonical (whitespace, mixed alphabets, stray bits).
+    """
+    mixed = ("-" in text or "_" in text) and ("+" in text or "/" in text)
+    plain = text.translate(_URL_SAFE)
+    bare = plain.rstrip("=")
+    try:
+        data = base64.b64decode(bare + "=" * (-len(bare) % 4), validate=True)
+    except (binascii.Error, ValueError) as error:
+        raise refusal("IMPORT-06", where, "is not base64") from error
+    again = base64.b64encode(data).decode()
+    if mixed or plain not in (again, again.rstrip("=")):
+        raise refusal("IMPORT-06", where, "is not canonical base64: mixed alphabets, wrong padding or stray bits")
+    return data
+
+
+def is_uri(text: str | None) -> bool:
+    """Return whether the text is an absolute URI that an attestation can contain."""
+    return text is not None and _URI.fullmatch(text) is not None
+
+
+def is_digest(algorithm: str, text: object) -> bool:
+    """Return whether the value is a lowercase hex digest of the right length for the algorithm."""
+    length = DIGEST_HEX.get(algorithm)
+    return isinstance(text, str) and len(text) == length and re.fullmatch("[0-9a-f]+", text) is not None
+
+
+def keep_valid_digests(pairs: Iterable[tuple[str, str]], algorithms: Mapping[str, str]) -> dict[str, str]:
+    """Return the valid digests among (algorithm, value) pairs; ``algorithms`` maps our names to the format's."""
+    names = {theirs: ours for ours, theirs in algorithms.items()}
+    return {names[name]: text.lower() for name, text in pairs if is_digest(names.get(name, ""), text.lower())}
+
+
+def find_cycle(edges: Mapping[str, Iterable[str]]) -> str | None:
+    """Return a node on a cycle of the directed graph, or None if it has no cycle."""
+    try:
+        TopologicalSorter(edges).prepare()
+    except CycleError as error:
+        return str(error.args[1][0])
+    return None
+
+
+def choose_run(runs: Mapping[str, str], requested: str | None, where: str) -> str:
+    """Return the ID of the run whose ID or name is ``requested``, or of the only run; ``runs`` maps IDs to names.
+
+    Raises:
+        OperatingError: IMPORT-17 if no run or several runs match.
+    """
+    found = [key for key, name in runs.items() if requested is None or requested in (key, name)]
+    if len(found) == 1:
+        return found[0]
+    listed = found or list(runs)
+    shown = ", ".join(key if runs[key] in ("", key) else f"{key} ({runs[key]})" for key in listed[:_RUNS_SHOWN])
+    more = f" and {len(listed) - _RUNS_SHOWN} more" if len(listed) > _RUNS_SHOWN else ""
+    counted = f"{len(listed)} run{'' if len(listed) == 1 else 's'}"
+    fact = f"has no run {requested!r}, but {counted}" if requested is not None and not found else f"has {counted}"
+    raise refusal("IMPORT-17", where, f"{fact}: {shown}{more}" if listed else "has no run", "choose with --run-id ID")
+
+
+@dataclass(frozen=True, slots=True)
+class Cursor:
+    """A JSON value with its file and path, for error messages.
+
+    Accessors take a sequence of nested field names, and raise OperatingError IMPORT-05 for a value of the wrong type.
+    """
+
+    file: str
+    value: Json
+    path: str = ""
+
+    @property
+    def where(self) -> str:
+        """The file and path of this value, for messages."""
+        return f"{self.file} at {self.path}" if self.path else self.file
+
+    def refuse(self, fact: str, code: str = "IMPORT-05") -> OperatingError:
+        """Build an error that points to this value."""
+        return refusal(code, self.where, fact)
+
+    def fields(self) -> Mapping[str, Json]:
+        """Return this value as an object."""
+        if not isinstance(self.value, dict):
+            raise self.refuse("is not an object")
+        return self.value
+
+    def items(self) -> Iterator[Cursor]:
+        """Yield a cursor for each element of this list."""
+        if not isinstance(self.value, list):
+            raise self.refuse("is not a list")
+        for index, item in enumerate(self.value):
+            yield Cursor(self.file, item, f"{self.path}[{index}]")
+
+    def get(self, *names: str) -> Cursor | None:
+        """Return a field, or None if it is missing or null."""
+        found = self
+        for name in names:
+            value = found.fields().get(name)
+            if value is None:
+                return None
+            found = Cursor(self.file, value, f"{found.path}.{name}".lstrip("."))
+        return found
+
+    def need(self, *names: str) -> Cursor:
+        """Return a required field, or raise OperatingError IMPORT-05 if it is missing or null."""
+        found = self
+        for name in names:
+            field = found.get(name)
+            if field is None:
+                raise found.refuse(f"has no {name}")
+            found = field
+        return found
+
+    def list(self, *names: str) -> Iterator[Cursor]:
+        """Yield the elements of a list field, or nothing if the field is missing."""
+        field = self.get(*names)
+        return iter(()) if field is None else field.items()
+
+    def each(self, name: str) -> Iterator[Cursor]:
+        """Yield a field's elements, treating a single value as a list of one, as JSON-LD and model cards do."""
+        field = self.get(name)
+        if field is None:
+            return iter(())
+        return field.items() if isinstance(field.value, list) else iter((field,))
+
+    def text(self) -> str:
+        """Return this value as a string."""
+        if not isinstance(self.value, str):
+            raise self.refuse("is not text")
+        return self.value
+
+    def text_of(self, *names: str) -> str | None:
+        """Return a string field, or None if it is missing or empty."""
+        field = self.get(*names)
+        return None if field is None else field.text() or None
+
+    def integer(self) -> int:
+        """Return this value as a non-negative integer; ``100.0`` is accepted because protobuf JSON writes it."""
+        value = self.value
+        if isinstance(value, float) and value.is_integer() and value < _EXACT_MAX:
+            value = int(value)
+        if type(value) is not int or value < 0:
+            raise self.refuse("is not a whole number")
+        return value
+
+
+def _read_fields(pairs: list[tuple[str, Json]]) -> dict[str, Json]:
+    fields = dict(pairs)
+    if len(fields) != len(pairs):
+        twice = Counter(name for name, _ in pairs).most_common(1)[0][0]
+        raise ValueError(f"field {twice[:60]!r} occurs twice in one object")
+    return fields
+
+
+def _refuse_constant(word: str) -> Json:
+    raise ValueError(f"{word} is not a number")

@@ -1,0 +1,175 @@
+"""Build the attestations for a recorded run, its segments and a replay from the run's journal.
+
+The run's attestation contains only the fields that its owner chooses to publish. The run ID commits to the rest, which
+can be revealed by sharing the journal's start record (specs/custody.md, C1).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from decimal import Decimal
+from fractions import Fraction
+from typing import Any, Literal, cast
+
+from glasslog.custody import Event, EventKind, Record, RunStart, Segment
+from glasslog.predicates.base import Subject
+from glasslog.predicates.examiner_results import Replay, ReplayedSegment
+from glasslog.predicates.field_types import HEAD, RECORDS, STEPS, TENSORS, Commitment, Resource
+from glasslog.predicates.training import BUILD_TYPE, BuildDefinition, Seam, TrainingRun, TrainingSegment
+from glasslog.statement import Statement
+from glasslog_lab.recorder._environment import DATASETS
+from glasslog_lab.recorder._journal import Journal
+from glasslog_lab.recorder._replay import ReplayOutcome
+
+PUBLISHABLE = "hyperparameters", "environment", "seed"
+_SEAMS: dict[EventKind, Literal["gap", "resume", "rollback"]] = {
+    EventKind.GAP: "gap", EventKind.RESUME: "resume", EventKind.ROLLBACK: "rollback",
+}  # fmt: skip
+_PROBABILITY_PLACES = 12
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunDetails:
+    """Facts about a run that are not in its journal. ``publish`` is a subset of ``PUBLISHABLE``."""
+
+    publish: Collection[str] = ()
+    datasets: tuple[Resource, ...] = ()
+    dependencies: tuple[Resource, ...] = ()
+    parent: Resource | None = None
+
+
+def run_statement(start: RunStart, facts: RunDetails | None = None) -> Statement:
+    """Return a run's ``training-run`` attestation, deterministically.
+
+    Raises:
+        DecodeError: PRED-nn or STMT-nn if a published value is invalid.
+        ValueError: ``publish`` has an unknown name.
+    """
+    facts = facts or RunDetails()
+    if not set(facts.publish) <= set(PUBLISHABLE):
+        raise ValueError(f"only these can be published: {', '.join(PUBLISHABLE)}")
+    chosen: dict[str, Any] = dict(start.hyperparameters) if "hyperparameters" in facts.publish else {}
+    if "seed" in facts.publish and start.seed is not None:
+        chosen["seed"] = str(start.seed)
+    roots = [bytes.fromhex(root) for root in start.environment.get(DATASETS, "").split()]
+    roots += [start.dataset] if start.dataset else []
+    recorded = tuple(Resource(digest={RECORDS: root}) for root in roots)
+    predicate = TrainingRun(
+        name=start.name,
+        build_definition=BuildDefinition(
+            build_type=BUILD_TYPE, external_parameters=chosen, resolved_dependencies=facts.dependencies
+        ),
+        level="L2" if start.level else "L0",
+        commits=cast("Any", start.commits),
+        initial_weights=_commit(TENSORS, start.initial_params),
+        parent=facts.parent,
+        datasets=facts.datasets or recorded,
+        data_order=_commit("sha256", start.data_order),
+        environment_facts=dict(start.environment) if "environment" in facts.publish else None,
+        world_size=start.world_size,
+        started=format_time(start.started),
+    )
+    return predicate.statement(Subject(start.name, {HEAD: start.run}))
+
+
+def segment_statement(start: RunStart, segment: Segment, records: Sequence[bytes]) -> Statement:
+    """Return a segment's ``training-segment`` attestation, deterministically; raises STEP-01 or PRED-nn.
+
+    At a checkpoint the weights are a second subject, so that a search for them finds the run.
+    """
+    events = [Record.decode(data).event for data in records]
+    at_checkpoint = bool(events) and events[-1].kind is EventKind.CHECKPOINT
+    optimizer = next(
+        (event.optimizer for event in reversed(events) if event.kind in (EventKind.STEP, EventKind.CHECKPOINT)), None
+    )
+    counts = segment.counts
+    predicate = TrainingSegment(
+        run=Commitment(digest={HEAD: segment.run}),
+        number=segment.index + 1,
+        first_step=segment.first_step,
+        last_step=segment.last_step,
+        previous_head=Commitment(digest={HEAD: segment.previous}),
+        head=Commitment(digest={HEAD: segment.head}),
+        steps_root=Commitment(digest={STEPS: segment.steps_root}),
+        params_root=_commit(TENSORS, segment.params),
+        optimizer_root=_commit(TENSORS, optimizer),
+        checkpoint=Resource(digest={TENSORS: segment.params}) if at_checkpoint and segment.params else None,
+        records=len(events),
+        skipped=counts.skips,
+        tokens=str(counts.tokens) if counts.tokens else None,
+        flop=str(counts.flop) if counts.flop else None,
+        seams=tuple(_seam(event) for event in events if event.kind in _SEAMS),
+        closed="finished" if segment.closed else "checkpoint" if at_checkpoint else "continues",
+        ended=format_time(segment.ended),
+    )
+    subjects = [Subject(f"{start.name}, segment {segment.index + 1}", {HEAD: segment.head})]
+    if (at_checkpoint or segment.closed) and segment.params:
+        subjects.append(Subject(f"{start.name}, weights after step {segment.last_step}", {TENSORS: segment.params}))
+    return predicate.statement(*subjects)
+
+
+def journal_statements(journal: Journal, facts: RunDetails | None = None) -> list[Statement]:
+    """Return the attestations of a run and its completed segments; raises as the two functions above."""
+    start = journal.chain.start
+    segments = [segment_statement(start, segment, records) for segment, records in journal.segments]
+    return [run_statement(start, facts), *segments]
+
+
+def replay_statement(
+    journal: Journal,
+    outcome: ReplayOutcome,
+    *,
+    same_environment: Literal["same", "different", "unknown"],
+    note: str = "",
+) -> Statement:
+    """Return the ``replay`` attestation for a replay's outcome; raises PRED-nn if the beacon is not a digest."""
+    run = journal.chain.start.run
+    heads = {segment.index: segment.head for segment, _ in journal.segments}
+    predicate = Replay(
+        run=Commitment(digest={HEAD: run}),
+        beacon=Resource(name="root of a checkpoint", digest={"sha256": outcome.beacon}),
+        segments=outcome.segments,
+        sampled=tuple(
+            ReplayedSegment(
+                segment=Commitment(digest={HEAD: heads[result.index]}),
+                outcome=result.state,
+                largest_difference=None if result.bound is None else _decimal(result.bound),
+                diverged_at=result.first_diverged,
+                reason=result.reason or None,
+            )
+            for result in outcome.outcomes
+        ),
+        detection_probability=format_probability(outcome.detection),
+        tolerance=_decimal(outcome.tolerance) if outcome.tolerance else None,
+        outcome=outcome.state,
+        same_environment=same_environment,
+        note=note or None,
+    )
+    return predicate.statement(Subject(journal.chain.start.name, {HEAD: run}))
+
+
+def format_probability(value: Fraction) -> str:
+    """Return a probability as a decimal of at most 12 places, never rounded up."""
+    scaled = value.numerator * 10**_PROBABILITY_PLACES // value.denominator
+    return _decimal(Decimal(scaled).scaleb(-_PROBABILITY_PLACES))
+
+
+def format_time(seconds: int) -> str:
+    """Return seconds since 1970 as RFC 3339 in UTC."""
+    return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def _seam(event: Event) -> Seam:
+    after = event.step + event.count if event.kind is EventKind.GAP else event.step
+    return Seam(kind=_SEAMS[event.kind], step=after, lost=event.count, reason=event.reason or None)
+
+
+def _commit(name: str, digest: bytes | None) -> Commitment | None:
+    return None if digest is None else Commitment(digest={name: digest})
+
+
+def _decimal(value: float | Decimal) -> str:
+    text = format(Decimal(repr(value)) if isinstance(value, float) else value, "f")
+    return text.rstrip("0").rstrip(".") if "." in text else text

@@ -1,0 +1,153 @@
+"""Hash in-memory tensors during training, without copying them (specs/custody.md, C2).
+
+Hashing runs on the calling thread: a snapshot for a background thread would cost as much and double the memory.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
+from functools import lru_cache
+from hashlib import sha256
+from math import prod
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, cast
+
+from glasslog import codec, merkle
+from glasslog.tensors import TENSOR_DOMAIN, Tensor
+from glasslog_lab._weights.readers.dtypes import BITS, byte_count
+
+if TYPE_CHECKING:
+    from blake3 import blake3
+    from typing_extensions import Buffer
+
+_TREE_PREFIX_BYTES = 1 + len(TENSOR_DOMAIN)
+WIDE_FLOATS = frozenset({"F32", "F64"})  # the types that a bfloat16 release casts
+
+
+class Memory(NamedTuple):
+    """A named tensor in host memory.
+
+    Attributes:
+        name: The tensor's name in a checkpoint.
+        dtype: The element type as safetensors writes it, such as ``F32``.
+        shape: The dimensions.
+        data: A contiguous buffer (bytes, memoryview, NumPy array), row-major and little-endian.
+    """
+
+    name: str
+    dtype: str
+    shape: tuple[int, ...]
+    data: Buffer
+
+
+Form: TypeAlias = dict[bytes, bytes]
+"""A map from each tensor's name to its encoded name, type and shape: the prefix of its Merkle leaf."""
+
+
+@dataclass(frozen=True, slots=True)
+class State:
+    """The digests of a set of tensors at one moment: the content root, the layout and each tensor's BLAKE3.
+
+    ``casts`` has the BLAKE3 of each float32 and float64 tensor cast to bfloat16; None if these were not computed.
+    """
+
+    root: bytes
+    form: Form
+    contents: dict[bytes, bytes]
+    casts: dict[bytes, bytes] | None = None
+
+    def list_tensors(self) -> tuple[tuple[Tensor, ...], tuple[Tensor, ...] | None]:
+        """Return the tensor list (K11), and that of the bfloat16 copy if it is known and differs."""
+        tensors = list[Tensor]()
+        for key in sorted(self.form):
+            described = self.form[key][_TREE_PREFIX_BYTES:]
+            name, dtype, shape = cast("list[Any]", codec.decode(described, size_max=len(described)))
+            tensors.append(Tensor(name, dtype, tuple(shape), self.contents[key]))
+        if not (casts := self.casts):
+            return tuple(tensors), None
+        return tuple(tensors), tuple(
+            replace(tensor, dtype="BF16", content=casts[tensor.name.encode()])
+            if tensor.dtype in WIDE_FLOATS
+            else tensor
+            for tensor in tensors
+        )
+
+    def list_changed(self, tensors: Iterable[Memory]) -> list[str]:
+        """Return the names of the tensors whose content differs from this state."""
+        hasher, found = new_hasher(), list[str]()
+        for tensor in tensors:
+            hasher.reset()
+            hasher.update(_in_bytes(tensor.data))
+            if self.contents.get(tensor.name.encode()) != hasher.digest():
+                found.append(tensor.name)
+        return found
+
+
+def content_root(tensors: Iterable[Memory]) -> bytes:
+    """Return the tensors' content root, equal to that of their checkpoint files; raises as ``read_state``."""
+    return read_state(tensors).root
+
+
+def read_state(tensors: Iterable[Memory], hash_cast: Callable[[Memory, bytes], bytes] | None = None) -> State:
+    """Hash tensors. ``hash_cast`` maps a wide float tensor and its digest to the digest of its bfloat16 cast.
+
+    Raises:
+        ValueError: A name is repeated, or a tensor's size does not match its shape.
+        TypeError, BufferError: A tensor's memory is not contiguous.
+    """
+    hasher = new_hasher()
+    leaves, form, contents = dict[bytes, bytes](), Form(), dict[bytes, bytes]()
+    casts = dict[bytes, bytes]()
+    for name, dtype, shape, data in tensors:
+        plain = _in_bytes(data)
+        key, prefix, size = _prefix(name, dtype, tuple(shape))
+        if size not in (None, len(plain)):
+            raise ValueError(f"the tensor {name!r} has {len(plain)} bytes, and {size} by its type and shape")
+        if key in leaves:
+            raise ValueError(f"two tensors named {name!r}")
+        hasher.reset()
+        hasher.update(plain)
+        contents[key] = hasher.digest()
+        leaves[key] = sha256(prefix + contents[key]).digest()
+        form[key] = prefix
+        if hash_cast is not None and dtype in WIDE_FLOATS:
+            casts[key] = hash_cast(Memory(name, dtype, shape, plain), contents[key])
+    root = merkle.root(b"".join([leaves[key] for key in sorted(leaves)]))
+    return State(root, form, contents, None if hash_cast is None else casts)
+
+
+def batch_digest(tensors: Iterable[Memory]) -> bytes:
+    """Return the commitment to one batch's tensors, in the order they are given; raises as ``content_root``."""
+    hasher = new_hasher()
+    for name, dtype, shape, data in tensors:
+        plain = _in_bytes(data)
+        _, prefix, size = _prefix(name, dtype, tuple(shape))
+        if size not in (None, len(plain)):
+            raise ValueError(f"the tensor {name!r} has {len(plain)} bytes, and {size} by its type and shape")
+        hasher.update(prefix[_TREE_PREFIX_BYTES:])
+        hasher.update(plain)
+    return bytes(hasher.digest())
+
+
+def new_hasher() -> blake3:
+    """Return a BLAKE3 state that uses the calling thread only."""
+    from blake3 import blake3
+
+    return blake3(max_threads=1)
+
+
+def _in_bytes(data: Buffer) -> bytes | memoryview:
+    if isinstance(data, bytes):
+        return data
+    view = memoryview(data)
+    if view.format == "B" and view.ndim == 1 and view.contiguous:
+        return view
+    return view.cast("B") if view.nbytes else b""  # memoryview cannot cast an empty shape
+
+
+@lru_cache(65_536)
+def _prefix(name: str, dtype: str, shape: tuple[int, ...]) -> tuple[bytes, bytes, int | None]:
+    """Return a tensor's sort key, its Merkle leaf prefix, and its size in bytes (None for an unknown type)."""
+    described: list[codec.Value] = [name, dtype, list[Any](shape)]
+    size = byte_count(dtype, prod(shape)) if dtype in BITS else None
+    return name.encode(), b"\x00" + TENSOR_DOMAIN + codec.encode(described), size

@@ -1,0 +1,183 @@
+"""Store the locations of a run's base model, datasets and outputs beside its journal (specs/custody.md, C12).
+
+The file holds local paths. It is private: nothing in it enters the journal or an attestation.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from importlib import import_module
+from pathlib import Path
+from typing import Any
+
+from glasslog_host.errors import OperatingError
+from glasslog_host.file_io import read_small, write_durably
+from glasslog_lab.recorder._journal import read_start
+
+FORMAT = "glasslog/run-inputs/v1"
+OUTPUTS_MAX = 1_000  # the most recent ones are kept
+_FILE_BYTES_MAX = 16 << 20
+_COMMIT = re.compile("[0-9a-f]{40}")
+_loaded = dict[str, str | None]()  # by ``name_or_path``: the location that ``from_pretrained`` last read
+
+
+@dataclass(frozen=True, slots=True)
+class BaseInput:
+    """The base model: an absolute path, ``hf://ORG/NAME@COMMIT`` or an object-store URL.
+
+    ``root`` is its content root before the run. It is None if the location is only what the model reported.
+    """
+
+    location: str
+    root: bytes | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class DatasetInput:
+    """A dataset and its blinded records root, with the ``index`` and ``secret`` that attest it without reading it."""
+
+    location: str
+    root: bytes
+    index: Path | None = None
+    secret: Path | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class RunInputs:
+    """A run's base model, datasets and ``outputs``: the folders it saved to, oldest first."""
+
+    base: BaseInput | None = None
+    datasets: tuple[DatasetInput, ...] = ()
+    outputs: tuple[str, ...] = ()
+
+    def to_value(self, folder: Path) -> dict[str, Any]:
+        """Return the JSON value. Indexes and secrets are relative to the records ``folder``, so that it can move."""
+        base = self.base
+
+        def relative(path: Path | None) -> str | None:
+            return None if path is None else str(path.relative_to(folder) if path.is_relative_to(folder) else path)
+
+        return {
+            "base": base and {"location": base.location, "root": None if base.root is None else base.root.hex()},
+            "datasets": [
+                {
+                    "location": dataset.location, "root": dataset.root.hex(),
+                    "index": relative(dataset.index), "secret": relative(dataset.secret),
+                }
+                for dataset in self.datasets
+            ],
+            "outputs": list(self.outputs),
+        }  # fmt: skip
+
+    @classmethod
+    def from_value(cls, value: Mapping[str, Any], folder: Path) -> RunInputs:
+        """Return the inputs of a JSON value; raises KeyError, TypeError or ValueError for another value."""
+        base = None
+        if (given := value["base"]) is not None:
+            base = BaseInput(_text(given["location"]), None if given["root"] is None else _root(given["root"]))
+
+        def absolute(name: str | None) -> Path | None:
+            return None if name is None else folder / name
+
+        datasets = tuple(
+            DatasetInput(
+                _text(item["location"]), _root(item["root"]), absolute(item["index"]), absolute(item["secret"])
+            )
+            for item in value["datasets"]
+        )
+        return cls(base, datasets, tuple(_text(output) for output in value["outputs"]))
+
+
+def inputs_path(journal_path: Path) -> Path:
+    """Return the file that holds a journal's inputs."""
+    return journal_path.with_suffix(".inputs")
+
+
+def read_inputs(journal_path: Path) -> RunInputs:
+    """Return the inputs of a journal's run; empty if none were stored.
+
+    Raises:
+        OperatingError: RECORD-14 the file is damaged or has another version; as ``read_journal``.
+    """
+    path = inputs_path(journal_path)
+    if not path.exists():
+        return RunInputs()
+    run = read_start(journal_path).run
+    try:
+        value = json.loads(read_small(path, _FILE_BYTES_MAX))
+        if value["format"] != FORMAT:
+            raise OperatingError("RECORD-14", f"{path} is not in the format {FORMAT}")
+        if value["run"] != run.hex():  # left by a deleted journal of the same name
+            return RunInputs()
+        return RunInputs.from_value(value, path.absolute().parent)
+    except (KeyError, TypeError, ValueError) as error:
+        raise OperatingError("RECORD-14", f"{path} is damaged: {type(error).__name__}: {error}") from error
+
+
+def add_inputs(journal_path: Path, added: RunInputs) -> None:
+    """Add to the stored inputs, atomically. A resumed run keeps the base and datasets that it started with.
+
+    Raises:
+        OSError: the file could not be written.
+        OperatingError: as ``read_inputs``.
+    """
+    stored = read_inputs(journal_path)
+    outputs = (*(output for output in stored.outputs if output not in added.outputs), *added.outputs)
+    merged = replace(
+        stored, base=stored.base or added.base, datasets=stored.datasets or added.datasets,
+        outputs=outputs[-OUTPUTS_MAX:],
+    )  # fmt: skip
+    if merged != stored:
+        run, folder = read_start(journal_path).run, journal_path.absolute().parent
+        value = {"format": FORMAT, "run": run.hex(), **merged.to_value(folder)}
+        write_durably(inputs_path(journal_path), f"{json.dumps(value, indent=2)}\n".encode(), mode=0o600)
+
+
+def _text(value: object) -> str:
+    if not isinstance(value, str):
+        raise TypeError("a location is not a string")
+    return value
+
+
+def _root(text: str) -> bytes:
+    root = bytes.fromhex(text)
+    if len(root) != 32:
+        raise ValueError("a root does not have 32 bytes")
+    return root
+
+
+def note_loaded(name: str, options: Mapping[str, Any]) -> None:
+    """Remember the location that ``from_pretrained`` read: a model keeps neither its revision nor its subfolder."""
+    _loaded[name] = _locate(name, options.get("revision"), options.get("cache_dir"), options.get("subfolder") or "")
+
+
+def find_base(model: Any) -> BaseInput | None:  # noqa: ANN401  torch is not installed where types are checked
+    """Return the unverified location that a transformers model says it was loaded from, without using the network."""
+    with suppress(Exception):  # any object may be called ``config``
+        for module in model.modules():
+            config = getattr(module, "config", None)
+            if name := str(getattr(config, "name_or_path", None) or ""):
+                location = _loaded[name] if name in _loaded else _locate(name, getattr(config, "_commit_hash", None))
+                return None if location is None else BaseInput(location)
+    return None
+
+
+def _locate(name: str, revision: str | None, cache: str | Path | None = None, subfolder: str = "") -> str | None:
+    if not name:
+        return None
+    if Path(name).exists():
+        return str(Path(name, subfolder).resolve())
+    hub: Any = import_module("huggingface_hub")
+    revision = getattr(revision, "resolved", revision)
+    config = Path(subfolder, "config.json")
+    cached = hub.try_to_load_from_cache(name, config.as_posix(), cache_dir=cache, revision=revision)
+    if not isinstance(cached, str):
+        return None
+    snapshot = Path(cached).parents[len(config.parts) - 1]
+    if subfolder or cache is not None or not _COMMIT.fullmatch(snapshot.name):
+        return str((snapshot / subfolder).absolute())
+    return f"hf://{name}@{snapshot.name}"

@@ -1,0 +1,238 @@
+"""Run an unmodified training command under the recorder, for ``glasslog record`` (specs/custody.md, C9, C13).
+
+The command replaces this process, so it keeps its own exit status and signals. Each Python that it starts loads
+``injected/sitecustomize.py``, which attaches the recorder when torch is imported.
+"""
+
+from __future__ import annotations
+
+import atexit
+import errno
+import json
+import os
+import shutil
+import sys
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from importlib.abc import Loader, MetaPathFinder
+from importlib.machinery import ModuleSpec
+from pathlib import Path
+from types import ModuleType
+from typing import TYPE_CHECKING, Any, NoReturn
+
+import glasslog
+import glasslog_lab
+from glasslog_host.errors import OperatingError
+from glasslog_lab.recorder._exit_report import NOTES, note, open_notes, report, take_notes, watch
+from glasslog_lab.recorder._inputs import RunInputs
+
+if TYPE_CHECKING:
+    from glasslog_lab.recorder.torch import Attached
+
+OPTIONS = "GLASSLOG_RECORD"
+SEARCH = "GLASSLOG_RECORD_PATH"
+_HUGGING_FACE = "transformers.trainer_callback", "transformers.modeling_utils", "peft.peft_model"
+_OTHERS = {"jax": "JAX", "tensorflow": "TensorFlow"}
+
+
+def launch(command: Sequence[str], options: Mapping[str, Any]) -> NoReturn:
+    """Exec ``command`` with recording enabled; raise RECORD-06 if it cannot be run.
+
+    ``options`` are ``folder``, ``inputs`` and those of ``torch.attach``.
+    """
+    notes = open_notes(Path(options["folder"]))
+    started = {"process": _name_process(), "program": command[0], "cwd": str(Path.cwd())}
+    environment = {**launch_environment(os.environ, {**options, "launch": started}), NOTES: str(notes)}
+    watch(notes, command)
+    try:
+        os.execvpe(command[0], list(command), environment)  # noqa: S606  the user's command
+    except OSError as error:
+        take_notes(notes)
+        raise _cannot_run(command, error.strerror) from error
+
+
+def check_command(command: Sequence[str]) -> None:
+    """Raise RECORD-06 if the command does not exist, before any input is hashed for it."""
+    if shutil.which(command[0]) is None:
+        exists = "/" in command[0] and Path(command[0]).exists()
+        raise _cannot_run(command, os.strerror(errno.EACCES if exists else errno.ENOENT))
+
+
+def _cannot_run(command: Sequence[str], reason: str | None) -> OperatingError:
+    return OperatingError("RECORD-06", f"{command[0]} cannot be run: {reason}", "check the command's name")
+
+
+def _name_process() -> str:
+    return f"{os.uname().nodename} {os.getpid()}"
+
+
+def launch_environment(environment: Mapping[str, str], options: Mapping[str, Any]) -> dict[str, str]:
+    """Return environment variables that make every Python process load the recorder."""
+    import blake3
+
+    own = {
+        Path(file).resolve().parents[1] for file in (glasslog.__file__, glasslog_lab.__file__, blake3.__file__) if file
+    }
+    injected = str(Path(__file__).resolve().parent / "injected")
+    before = [injected, *filter(None, [environment.get("PYTHONPATH")])]
+    return {
+        **environment,
+        "PYTHONPATH": os.pathsep.join(before),
+        SEARCH: os.pathsep.join(sorted(str(root) for root in own)),
+        OPTIONS: json.dumps(dict(options)),
+    }
+
+
+def read_options(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return options with their digests as bytes: JSON carries them in hexadecimal."""
+    return {
+        name: bytes.fromhex(value) if name in ("dataset", "data_order") and value else value
+        for name, value in options.items()
+    }
+
+
+def install() -> None:
+    """Attach the recorder once torch is imported; called by the injected ``sitecustomize``."""
+    if OPTIONS not in os.environ:
+        return
+    options, imports = json.loads(os.environ[OPTIONS]), _AfterImport()
+    note("python")
+    if options.get("launch", {}).get("process") == _name_process():
+        note("command")
+    atexit.register(_at_exit, options, os.getpid())  # registered first, so it runs after the runs are closed
+    sys.meta_path.insert(0, imports)
+    attached: list[Attached] = []
+    imports.add("torch", lambda _: attached.append(_attach(options)))
+    for name in _HUGGING_FACE:  # registered now, since one of them may be the first to import torch
+        imports.add(name, partial(_watch_hugging_face, attached))
+
+
+def _watch_hugging_face(attached: Sequence[Attached], module: ModuleType) -> None:
+    from glasslog_lab.recorder.huggingface import watch_module
+
+    watch_module(module, attached)
+
+
+def _at_exit(options: Mapping[str, Any], owner: int) -> None:
+    if os.getpid() != owner:
+        return
+    _declare_others(options)
+    launched = options.get("launch", {})
+    is_command = launched.get("process") == _name_process()
+    if (error := getattr(sys, "last_value", None)) is not None:
+        note("exception", type(error).__name__, replace=not is_command)  # a launcher only repeats its child's failure
+    if is_command and NOTES in os.environ:
+        report(Path(os.environ[NOTES]), [launched["program"]], Path(launched["cwd"]), orderly=True)
+
+
+def _declare_others(options: Mapping[str, Any]) -> None:
+    """Write a journal that declares unwatched training if JAX or TensorFlow was imported but not recorded."""
+    loaded = [name for module, name in _OTHERS.items() if module in sys.modules]
+    if not loaded:
+        return
+    from glasslog.custody import Level
+    from glasslog_lab.recorder._environment import UNWATCHED, WEIGHTS
+    from glasslog_lab.recorder._recording import Recorder
+
+    if Recorder.begun_here:
+        return
+    if "torch" not in sys.modules:
+        note("framework", " and ".join(loaded))
+    environment = {
+        WEIGHTS: f"what {' and '.join(loaded)} may have trained",
+        UNWATCHED: "it is recorded from Python alone",
+    }
+    recorder = Recorder(
+        options["folder"], options.get("shared_name", "run"), level=Level.L0, environment=environment
+    ).begin()
+    recorder.close()
+    sys.stderr.write(f"glasslog: {recorder.path}: {recorder.claim}\n")
+
+
+class _AfterImport(MetaPathFinder):
+    """An import hook that calls a function after a module is imported, but not after a mere ``find_spec``."""
+
+    def __init__(self) -> None:
+        self._waiting = dict[str, Callable[[ModuleType], None]]()
+        self._asking = threading.local()
+
+    def add(self, name: str, action: Callable[[ModuleType], None]) -> None:
+        """Call ``action`` with the module once it is imported; at once if it already is."""
+        self._waiting[name] = action
+        if (module := sys.modules.get(name)) is not None:
+            self._run(name, module)
+
+    def find_spec(
+        self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None
+    ) -> ModuleSpec | None:
+        """Return the spec from the other finders, with a loader that reports the import."""
+        if fullname not in self._waiting or getattr(self._asking, "name", None) == fullname:
+            return None
+        self._asking.name = fullname  # another import hook may ask all finders in turn too
+        try:
+            finders = [finder for finder in sys.meta_path if hasattr(finder, "find_spec")]
+            spec = next(filter(None, (finder.find_spec(fullname, path, target) for finder in finders)), None)
+        finally:
+            self._asking.name = None
+        if spec is not None and spec.loader is not None and spec.origin is not None:
+            spec.loader = _ReportingLoader(spec.loader, partial(self._run, fullname))
+        return spec
+
+    def _run(self, name: str, module: ModuleType) -> None:
+        try:
+            if (action := self._waiting.pop(name, None)) is not None:
+                action(module)
+        except Exception as error:  # noqa: BLE001  a training goes on without its recorder
+            fact = f"{type(error).__name__}: {error}"
+            note("fault", fact)
+            lost = "not recording" if name == "torch" else f"not noting what {name} loads and saves"
+            sys.stderr.write(f"RECORD-05 {lost}: {fact}\n")
+
+
+class _ReportingLoader(Loader):
+    def __init__(self, loader: Loader, on_loaded: Callable[[ModuleType], None]) -> None:
+        self._loader, self._on_loaded = loader, on_loaded
+
+    def __getattr__(self, name: str) -> object:
+        """Delegate to the real loader, for code that reads a package's files through its spec."""
+        return getattr(object.__getattribute__(self, "_loader"), name)
+
+    def create_module(self, spec: ModuleSpec) -> ModuleType | None:
+        """Delegate to the real loader."""
+        return self._loader.create_module(spec)
+
+    def exec_module(self, module: ModuleType) -> None:
+        """Load the module, then report it."""
+        if module.__spec__ is not None:
+            module.__spec__.loader = self._loader
+        module.__loader__ = self._loader
+        self._loader.exec_module(module)
+        self._on_loaded(module)
+
+
+def _attach(options: dict[str, Any]) -> Attached:
+    from multiprocessing.util import Finalize
+
+    from glasslog_lab.recorder.torch import attach
+
+    note("torch")
+    options = read_options(options)
+    folder, inputs = options.pop("folder"), options.pop("inputs", None)
+    options.pop("launch", None)
+    attached = attach(folder, **options)
+    if inputs is not None:
+        attached.inputs = RunInputs.from_value(inputs, Path(folder))
+    owner = os.getpid()
+
+    def end() -> None:
+        if attached.used:
+            sys.stderr.write(f"glasslog: {attached.close()}\n")
+
+    def end_at_exit() -> None:
+        if os.getpid() == owner:
+            end()
+
+    atexit.register(end_at_exit)
+    attached.at_fork = lambda: Finalize(None, end, exitpriority=0)  # multiprocessing children skip atexit
+    return attached
