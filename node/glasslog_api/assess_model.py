@@ -22,7 +22,7 @@ from glasslog_api.proof_bundles import Proof, require_policy, write_proofs
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import refuse
 from glasslog_host.shell_commands import format_command
-from glasslog_reader.auditing.auditor import Auditor, open_auditor, select_publisher
+from glasslog_reader._auditing.auditor import Auditor, open_auditor, select_publisher
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -33,9 +33,9 @@ from glasslog_api.fork_detection import require_distinct, write_evidence
 from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_log, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
-from glasslog_reader.auditing.auditor import AuditOptions, Auditor, open_auditor
-from glasslog_reader.sources import open_side, open_source
-from glasslog_reader.trust_files import load_policy
+from glasslog_reader._auditing.auditor import AuditOptions, Auditor, open_auditor
+from glasslog_reader._sources import open_side, open_source
+from glasslog_reader._trust_files import load_policy
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -20,8 +20,8 @@ from glasslog_api.model_digests import read_roots
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_write, read_small
-from glasslog_reader.auditing.auditor import measure_software, open_auditor
-from glasslog_reader.reporting.report_bundle import (
+from glasslog_reader._auditing.auditor import measure_software, open_auditor
+from glasslog_reader._reporting.report_bundle import (
     COPIES_MAX,
     REPLY_BYTES_MAX,
     TEXT_MAX,
@@ -32,9 +32,9 @@ from glasslog_reader.reporting.report_bundle import (
     open_bundle,
     write_bundle,
 )
-from glasslog_reader.reporting.signature import ExaminerKeys
-from glasslog_reader.sources import open_side, open_source
-from glasslog_reader.trust_files import about_file, read_policy_file
+from glasslog_reader._reporting.signature import ExaminerKeys
+from glasslog_reader._sources import open_side, open_source
+from glasslog_reader._trust_files import about_file, read_policy_file
 
 _EXAMINERS_MAX = 16
 

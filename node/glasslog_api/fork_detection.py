@@ -12,8 +12,8 @@ from glasslog.audit import Comparison
 from glasslog.audit.copy_comparison import collect_culprits, compare, find_earlier
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_write, write_atomically
-from glasslog_reader.sources import open_side
-from glasslog_reader.trust_files import load_policy
+from glasslog_reader._sources import open_side
+from glasslog_reader._trust_files import load_policy
 
 _CHECK = (
     "Both .note files are C2SP signed checkpoints: verify them with the trust policy's keys. If their sizes differ, "

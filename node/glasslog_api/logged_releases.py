@@ -16,7 +16,7 @@ from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.withdrawal import Withdrawal, withdrawal_applies
 from glasslog_api.verify.result import ReleaseFacts, WeightsClaim
 from glasslog_host.text_files import quote
-from glasslog_reader.searching.query import Entry
+from glasslog_reader._searching.query import Entry
 
 ATTESTATION_ONLY = ("error", "superseded")  # withdrawal reasons that do not affect the same weights under another name
 _P = TypeVar("_P", bound=Predicate)
@@ -120,7 +120,7 @@ class LoggedRelease:
             list_claimants,
             list_conflicts,
         )
-        from glasslog_reader.custody_precheck import make_claims
+        from glasslog_reader._custody_precheck import make_claims
 
         found = list_claimants(make_claims(entries, {}), self.root)
         claims = tuple(
@@ -137,7 +137,7 @@ class LoggedRelease:
         if self.root is None or not any(select(entries, Withdrawal)):
             return
         from glasslog.claims.lineage import follow  # lazy: it loads the custody rules
-        from glasslog_reader.custody_precheck import make_claims
+        from glasslog_reader._custody_precheck import make_claims
 
         lineage = follow(make_claims(entries, {}).effective().by(self.entry.author), self.root)
         for node in lineage.withdrawn_sources:

@@ -7,8 +7,8 @@ from glasslog.light.epoch_transitions import Epoch, follow_policy, verify_checkp
 from glasslog.light.errors import LightError
 from glasslog.policy import Policy, PolicyMember
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_reader.sources import Upstream, open_source
-from glasslog_reader.sources.entry_reader import SourceReader
+from glasslog_reader._sources import Upstream, open_source
+from glasslog_reader._sources.entry_reader import SourceReader
 
 
 def follow_epochs(log: str, policy: Policy) -> tuple[list[Epoch], int, int | None]:

@@ -15,9 +15,9 @@ from glasslog.errors import ProtocolError
 from glasslog_host.errors import RequestError, refuse
 from glasslog_host.file_io import cannot_write, write_atomically
 from glasslog_host.shell_commands import format_command
-from glasslog_reader.sources import open_source
-from glasslog_reader.sources.entry_reader import SourceReader
-from glasslog_reader.trust_files import load_policy
+from glasslog_reader._sources import open_source
+from glasslog_reader._sources.entry_reader import SourceReader
+from glasslog_reader._trust_files import load_policy
 
 _ID = re.compile("[0-9a-f]{64}")
 

@@ -222,7 +222,7 @@ def _check_node(node: str) -> str:
 
 
 def _check_log(log: str) -> str:
-    from glasslog_reader.sources import open_source
+    from glasslog_reader._sources import open_source
 
     if log.startswith(URL_PREFIXES):
         return _check_url(log, "--log")
@@ -234,7 +234,7 @@ def _check_log(log: str) -> str:
 
 
 def _check_policy(policy: Path) -> str:
-    from glasslog_reader.trust_files import load_policy
+    from glasslog_reader._trust_files import load_policy
 
     path = _require_file(policy)
     load_policy(Path(path))

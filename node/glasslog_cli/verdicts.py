@@ -27,7 +27,7 @@ def describe_claims(claims: ShownClaims | None, closing: str | None = None) -> l
     """Return the claims side by side. ``closing`` replaces the line that says which claim is followed."""
     if claims is None:
         return []
-    from glasslog_reader.reporting.shared_wording import tabulate_claims  # lazy, for start-up
+    from glasslog_reader._reporting.shared_wording import tabulate_claims  # lazy, for start-up
 
     heads, *rows = tabulate_claims(claims)
     lines = [claims.heading, *claims.notes]

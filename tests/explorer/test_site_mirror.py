@@ -17,9 +17,9 @@ from glasslog.policy import write_addresses
 from glasslog_explorer.page import find_network, make_page
 from glasslog_explorer.search_index import IndexState
 from glasslog_host.log_folder import LogFolder
-from glasslog_reader.mirror.explorer_site import SiteOptions
-from glasslog_reader.mirror.sync import sync_mirror
-from glasslog_reader.sources.static_tiles import TilesFolder
+from glasslog_reader._mirror.explorer_site import SiteOptions
+from glasslog_reader._mirror.sync import sync_mirror
+from glasslog_reader._sources.static_tiles import TilesFolder
 from reader.mirror.test_sync import Site as Served
 from support.audit_ledger import LAB, World, flip, make_validator, make_world
 from support.command_line import run_cli

@@ -26,9 +26,9 @@ from glasslog_node.api.public_routes import site_routes
 from glasslog_node.config import NodeConfig, parse_config
 from glasslog_node.operations.explorer_site import ExplorerIndexUpdater, IndexIntervals, Site, open_site
 from glasslog_node.submission.batches import batch_of
-from glasslog_reader.mirror.explorer_site import SiteOptions
-from glasslog_reader.mirror.sync import sync_mirror
-from glasslog_reader.sources import open_source
+from glasslog_reader._mirror.explorer_site import SiteOptions
+from glasslog_reader._mirror.sync import sync_mirror
+from glasslog_reader._sources import open_source
 from glasslog_store import Store
 from glasslog_store.published_log import PublishedLog
 from node.api_world import TOKEN, Api, with_api

@@ -16,7 +16,7 @@ from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.assess_model import read_claims
-from glasslog_reader.auditing.auditor import open_auditor
+from glasslog_reader._auditing.auditor import open_auditor
 from support.audit_ledger import LAB, OTHER_LAB, World, make_author, write_tiles_folder
 from support.claims_ledger import Said, Step, Story, model, names, root, subject
 from support.command_line import run_command

@@ -30,9 +30,9 @@ from glasslog.tiles import entries_path, join_entries
 from glasslog_cli.__main__ import run
 from glasslog_explorer.search_index import update_index
 from glasslog_host.errors import OperatingError
-from glasslog_reader import lookup as lookup_module
-from glasslog_reader.lookup import Lookup, open_lookup
-from glasslog_reader.searching import proved_log
+from glasslog_reader import _lookup as lookup_module
+from glasslog_reader._lookup import Lookup, open_lookup
+from glasslog_reader._searching import proved_log
 from support.audit_ledger import LAB, OTHER_LAB, World, flip, make_statement, make_validator
 from support.claims_ledger import Story, model, names, root, subject
 from support.long_log import Served, serve_folder

@@ -17,8 +17,8 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 from glasslog_lab.client import Client
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_reader.lookup import open_lookup
-from glasslog_reader.searching.query import Query
+from glasslog_reader._lookup import open_lookup
+from glasslog_reader._searching.query import Query
 from glasslog_trials.testnet import Testnet as Network
 from support.weights_files import Given, make_safetensors
 

@@ -18,8 +18,8 @@ from glasslog.membership import read_genesis
 from glasslog.merkle import hash_leaves
 from glasslog.tiles import Edge, split_entries
 from glasslog_host.key_files import Purpose, key_path, read_key
+from glasslog_reader._sources import open_source
 from glasslog_reader.light import LightClient
-from glasslog_reader.sources import open_source
 from support.audit_ledger import Keys, World, make_keys, write_tiles_folder
 from support.command_line import run_command
 from surface.outputs import TRUST

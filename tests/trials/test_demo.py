@@ -21,8 +21,8 @@ from glasslog.predicates.field_types import HEAD, STATEMENT
 from glasslog.statement import encode_statement, from_json
 from glasslog_cli.trials import demo as demo_command
 from glasslog_host.errors import OperatingError
-from glasslog_reader.mirror.site_check import check_site
-from glasslog_reader.trust_files import load_policy
+from glasslog_reader._mirror.site_check import check_site
+from glasslog_reader._trust_files import load_policy
 from glasslog_trials.demo import training
 from glasslog_trials.demo.lineage_trace import LineageWalker
 from glasslog_trials.demo.progress_bar import Screen

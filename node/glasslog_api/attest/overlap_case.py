@@ -51,7 +51,7 @@ def _read_stated(path: Path, policy: Policy | None) -> Iterator[CaseAttestation]
     """Yield the attestations in a file. Other files, such as a challenge, yield nothing."""
     from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, BUNDLE_HEADS
     from glasslog.detection.overlap.overlap_inputs import CaseAttestation, read_bundle
-    from glasslog_reader.trust_files import about_file
+    from glasslog_reader._trust_files import about_file
 
     with path.open("rb") as file:
         is_bundle = file.read(1) in BUNDLE_HEADS

@@ -27,7 +27,7 @@ from glasslog_lab._node_address import find_node
 
 if TYPE_CHECKING:
     from glasslog_lab.client import Receipt
-    from glasslog_reader.custody_precheck import Problem
+    from glasslog_reader._custody_precheck import Problem
 
 
 _UNKNOWN_AUTHOR = "unknown.invalid"
@@ -54,7 +54,7 @@ def list_warnings(statements: Sequence[Statement], node: str | None) -> list[str
         return []
     lines: list[str] = []
     try:
-        from glasslog_reader.custody_precheck import precheck
+        from glasslog_reader._custody_precheck import precheck
 
         try:
             problems, size = _check_against_log(statements, node)
@@ -73,11 +73,11 @@ def list_warnings(statements: Sequence[Statement], node: str | None) -> list[str
 
 def _check_against_log(statements: Sequence[Statement], node: str | None) -> tuple[list[Problem] | None, int | None]:
     """Return the problems and the log's size, or None for both if no node identifies the author."""
-    from glasslog_reader.custody_precheck import precheck
+    from glasslog_reader._custody_precheck import precheck
 
     if (own := resolve_node(node)) is None:
         return None, None
-    from glasslog_reader.lookup import open_lookup
+    from glasslog_reader._lookup import open_lookup
 
     log = policy = None
     if node is None:

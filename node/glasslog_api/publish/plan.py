@@ -39,10 +39,10 @@ from glasslog_host.text_files import quote
 from glasslog_lab._weights.attestation import make_model, make_model_attestation
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.recorder._attestations import RunDetails, journal_statements
-from glasslog_reader.searching.query import Entry
+from glasslog_reader._searching.query import Entry
 
 if TYPE_CHECKING:
-    from glasslog_reader.lookup import Lookup
+    from glasslog_reader._lookup import Lookup
 
 _RESULT = re.compile(
     r"(?P<metric>[^=]+)=(?P<value>[-+]?(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d{1,2})?)@(?P<data>.+)", re.ASCII

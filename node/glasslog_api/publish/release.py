@@ -52,7 +52,7 @@ from glasslog_lab._weights.attestation import check_facts
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_files import Progress, list_entries
 from glasslog_lab.client import Client
-from glasslog_reader.custody_precheck import precheck
+from glasslog_reader._custody_precheck import precheck
 
 TIMEOUT_SECONDS = 600.0
 _NEXT_STEPS = {

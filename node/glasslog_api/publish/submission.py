@@ -27,8 +27,8 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import pack
-from glasslog_reader.lookup import Lookup, open_lookup
-from glasslog_reader.searching.query import Entry
+from glasslog_reader._lookup import Lookup, open_lookup
+from glasslog_reader._searching.query import Entry
 
 _POLL_SECONDS = 10
 

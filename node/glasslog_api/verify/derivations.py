@@ -14,7 +14,7 @@ from glasslog_lab._derivation.model_linking import Weights, redo
 from glasslog_lab._derivation.recipe import Recipe
 from glasslog_lab._locations import resolve
 from glasslog_lab._weights.model_digests import measure
-from glasslog_reader.searching.query import Entry
+from glasslog_reader._searching.query import Entry
 
 
 def recompute_derivations(

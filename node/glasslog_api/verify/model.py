@@ -39,11 +39,11 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import read_small
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location, resolve
-from glasslog_reader.searching.query import Entry
-from glasslog_reader.trust_files import load_policy
+from glasslog_reader._searching.query import Entry
+from glasslog_reader._trust_files import load_policy
 
 if TYPE_CHECKING:
-    from glasslog_reader.lookup import Lookup
+    from glasslog_reader._lookup import Lookup
 
 
 @dataclass(frozen=True, slots=True)
@@ -215,7 +215,7 @@ def _open_proof(location: Location, given: StrPath | None, policy: Path, publish
 
 def _search_log(files: ModelFiles, given: StrPath | None, log: str, policy: Path, demands: Requirements) -> _Evidence:
     """Find the publisher's releases in the log. A proof file only helps to find them and to name what differs."""
-    from glasslog_reader.lookup import open_lookup
+    from glasslog_reader._lookup import open_lookup
 
     publisher, notes = demands.publisher, list[str]()
     try:

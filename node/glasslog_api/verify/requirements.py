@@ -11,7 +11,7 @@ from glasslog_api.logged_releases import LoggedRelease, find_withdrawals, list_s
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
-from glasslog_reader.searching.query import Entry
+from glasslog_reader._searching.query import Entry
 
 REQUIREMENTS = ("run", "evaluation", "replay")
 
@@ -95,7 +95,7 @@ def _check_run(released: LoggedRelease, entries: Sequence[Entry]) -> str | None:
         return "the release comes from no recorded training run of its publisher"
     from glasslog.claims.rules.training import find_break
     from glasslog.claims.weight_derivations import derive_start, derives, find_runs, list_outputs, list_segments
-    from glasslog_reader.custody_precheck import make_claims
+    from glasslog_reader._custody_precheck import make_claims
 
     author = released.entry.author
     claims = make_claims(entries, {}).effective().by(author)

@@ -203,7 +203,7 @@ def _search(
     from glasslog_lab._detection.fingerprint.findings import SearchedLog
     from glasslog_lab._detection.fingerprint.model_matching import list_committed
     from glasslog_lab.recorder._journal import read_journal
-    from glasslog_reader.auditing.auditor import open_auditor
+    from glasslog_reader._auditing.auditor import open_auditor
 
     with as_operating():  # an invalid bundle must not be reported as a broken log
         shown = {claim.index: claim for claim in [_read_revealed(path, policy) for path in opened]}
@@ -240,7 +240,7 @@ def _read_revealed(path: Path, policy: Path | None) -> LoggedFingerprint:
     from glasslog.bundle.verifier import verify_bundle
     from glasslog.predicates.fingerprint import WeightFingerprint
     from glasslog_lab._detection.fingerprint.attestations import read_logged
-    from glasslog_reader.trust_files import load_policy
+    from glasslog_reader._trust_files import load_policy
 
     if policy is None:
         refuse("VERIFY-02", "--revealed needs --policy to verify the bundle")

@@ -22,7 +22,7 @@ from glasslog_cli.verdicts import describe_claims
 from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.file_io import write_atomically
-from glasslog_reader.auditing.auditor import open_auditor, select_publisher
+from glasslog_reader._auditing.auditor import open_auditor, select_publisher
 
 
 class Format(Enum):
@@ -84,13 +84,13 @@ def _render(form: Format, lineage: Lineage, report: Report, claims: Claims, poli
             more = {"tested": links, "terms": terms_by_digest, "trust_policy": policy.to_value()}
             return json.dumps({**facts, **lineage.to_value(report.date), **more}) + "\n"
         case Format.SVG:
-            from glasslog_reader.lineage.svg import draw_svg
+            from glasslog_reader._lineage.svg import draw_svg
 
             return draw_svg(
                 truncate_lineage(lineage, report.date, tested), parts_max=PARTS_MAX, terms=terms, claims=competing
             )
         case Format.PROV_JSON:
-            from glasslog_reader.lineage.prov_json import write_prov_json
+            from glasslog_reader._lineage.prov_json import write_prov_json
 
             return write_prov_json(lineage, terms, report.date, tested, origin=report.origin or "", size=claims.size)
         case Format.TEXT:

@@ -93,7 +93,7 @@ def restore(
     """Replace a lost store with a copy of the log. The copy is audited first, and nothing is overwritten."""
     from glasslog.policy import make_policy
     from glasslog_host.genesis_file import load_genesis
-    from glasslog_reader.trust_files import load_policy
+    from glasslog_reader._trust_files import load_policy
     from glasslog_store.backup import stage_copy
 
     settings = load_config(config)
@@ -134,8 +134,8 @@ def restore(
 def follow_copy(folder: Path, founders: Policy) -> Policy:
     """Return the trust policy for a copy: the founders', followed through the copy's epoch transition proofs."""
     from glasslog.light.epoch_transitions import follow_policy, verify_checkpoint
-    from glasslog_reader.sources import open_source
-    from glasslog_reader.sources.entry_reader import SourceReader
+    from glasslog_reader._sources import open_source
+    from glasslog_reader._sources.entry_reader import SourceReader
 
     with (
         open_source(str(folder)) as source,
@@ -150,8 +150,8 @@ def follow_copy(folder: Path, founders: Policy) -> Policy:
 
 
 def _audit(folder: Path, policy: Policy) -> Report:
-    from glasslog_reader.auditing.auditor import open_auditor
-    from glasslog_reader.sources import open_source
+    from glasslog_reader._auditing.auditor import open_auditor
+    from glasslog_reader._sources import open_source
 
     log = str(folder)
     with open_auditor(log=log) as auditor, open_source(log) as source, show_progress("auditing", "audited") as show:

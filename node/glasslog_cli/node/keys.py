@@ -21,7 +21,7 @@ from glasslog_host.key_files import KeyEncryption, Purpose, check_private_folder
 from glasslog_host.passphrases import FILE_VARIABLE, ask_new_passphrase, read_passphrase
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
-from glasslog_reader.trust_files import read_policy_file
+from glasslog_reader._trust_files import read_policy_file
 
 if TYPE_CHECKING:
     from glasslog.scitt.receipt_keys import ReceiptSigner

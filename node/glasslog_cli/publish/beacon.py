@@ -29,8 +29,8 @@ from glasslog_lab._detection.watermark.randomness_beacon import (
     submit_beacon,
 )
 from glasslog_lab.client import Client
-from glasslog_reader.entry_listing import CheckedLog, EntryFilter, list_entries
-from glasslog_reader.sources import Upstream, open_source
+from glasslog_reader._entry_listing import CheckedLog, EntryFilter, list_entries
+from glasslog_reader._sources import Upstream, open_source
 
 
 @contextmanager

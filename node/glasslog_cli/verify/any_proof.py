@@ -369,7 +369,7 @@ def _verify_report(given: _ProofInput) -> Outcome:
 
 def verify_report(path: Path, expected: Sequence[str]) -> Outcome:
     """Verify a report against the signature beside it. ``expected`` lists keys that must have signed."""
-    from glasslog_reader.reporting.signature import SIGNATURE_BYTES_MAX, verify_signature
+    from glasslog_reader._reporting.signature import SIGNATURE_BYTES_MAX, verify_signature
 
     signature = read_small(path.with_name(path.name + ".sig"), SIGNATURE_BYTES_MAX)
     signers = verify_signature(read_small(path, _BYTES_MAX), signature, expected)
@@ -423,7 +423,7 @@ def _refuse_unknown(given: _ProofInput) -> None:
 
 def _parse_policy(given: _ProofInput) -> Policy:
     from glasslog.policy import Policy
-    from glasslog_reader.trust_files import read_policy_file
+    from glasslog_reader._trust_files import read_policy_file
 
     return Policy.parse(read_policy_file(given.trusted))
 
@@ -464,7 +464,7 @@ def _verify_transparent(given: _ProofInput) -> Outcome:
 def _verify_bundle(given: _ProofInput) -> Outcome:
     from glasslog.bundle.verifier import read_policy, verify_bundle
     from glasslog_cli.verify.bundle_output import bundle_to_json, describe_bundle
-    from glasslog_reader.trust_files import read_policy_file
+    from glasslog_reader._trust_files import read_policy_file
 
     verified = verify_bundle(given.data, read_policy(read_policy_file(given.trusted)))
     return bundle_to_json(verified), describe_bundle(verified)

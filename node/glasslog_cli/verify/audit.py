@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from glasslog.claims.verdicts import Judgement
     from glasslog.timestamps import Date
     from glasslog_api.arguments import OnProgress
-    from glasslog_reader.auditing.auditor import Auditor
+    from glasslog_reader._auditing.auditor import Auditor
 
 _DATED = 2  # the most log indices of a finding that are printed with dates; JSON dates all
 _SHOWN = 3  # findings printed per rule; JSON and reports have up to 100

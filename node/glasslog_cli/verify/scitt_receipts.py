@@ -15,7 +15,7 @@ from glasslog.scitt.receipt_keys import KEYRING_BYTES_MAX, ReceiptKey, parse_key
 from glasslog.scitt.transparent_statement import CWT_CLAIMS, ISS, SUB, TransparentStatement
 from glasslog_host.file_io import read_small
 from glasslog_host.shell_commands import format_command
-from glasslog_reader.trust_files import about_file, read_policy_file
+from glasslog_reader._trust_files import about_file, read_policy_file
 
 KEYS_FILE = "receipt-keys"
 

@@ -9,7 +9,7 @@ It needs only the base installation. Example::
 
 from glasslog.light.epoch_transitions import Head
 from glasslog.light.errors import Claim, EpochError, ForkError, LightError, RollbackError, UnknowableError
-from glasslog_reader.light.client import LightClient
+from glasslog_reader.light._client import LightClient
 
 __all__ = [
     "Claim",

@@ -19,8 +19,8 @@ from glasslog.predicates.watermark import Beacon, WatermarkCommitment, Watermark
 from glasslog.timestamps import format_timestamp
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._detection.watermark.plan_settings import find_root
-from glasslog_reader.entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
-from glasslog_reader.sources import open_source
+from glasslog_reader._entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
+from glasslog_reader._sources import open_source
 from glasslog_trials.watermark_demo.scenario import KEY_FILE, Suspect, WatermarkDemo
 
 _DESCRIPTIONS = {

@@ -18,7 +18,7 @@ from glasslog.sealing.openings import encode_openings
 from glasslog.statement import from_json
 from glasslog_cli.__main__ import run
 from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_reader.null_distribution import sample_null_distribution
+from glasslog_reader._null_distribution import sample_null_distribution
 from support.audit_ledger import seed, write_tiles_folder
 from support.watermark_ledger import EXAMINER, LIST, SUSPECT, Trial, answer, learn, measure, think
 

@@ -25,8 +25,8 @@ from glasslog_cli.app import build_app
 from glasslog_cli.investigate.log.list_entries import ENTRY_COLUMNS, to_row, write_csv
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import hold_lock
-from glasslog_reader.entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
-from glasslog_reader.sources import open_source
+from glasslog_reader._entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
+from glasslog_reader._sources import open_source
 from glasslog_store import SearchIndex, Store, create_guard, default_guard_path
 from glasslog_store.store import OWNER_FILE
 from support.audit_ledger import LAB, OTHER_LAB, START, World, make_sealed_entry, write_tiles_folder

@@ -14,7 +14,7 @@ from glasslog.bundle.encoding import Bundle
 from glasslog.identity import Ed25519Key, MlDsa44Key
 from glasslog.tensors import Tensor, content_root, prove_tensor
 from glasslog_cli.__main__ import run
-from glasslog_reader.reporting.signature import ExaminerKeys
+from glasslog_reader._reporting.signature import ExaminerKeys
 from support.audit_ledger import make_world
 from support.small_log import seed
 

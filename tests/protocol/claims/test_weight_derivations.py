@@ -18,7 +18,7 @@ from glasslog.predicates.rights import Rule as Term
 from glasslog.predicates.withdrawal import Withdrawal, withdrawal_applies
 from glasslog.report.builder import truncate_lineage
 from glasslog.statement import Statement
-from glasslog_reader.reporting.html_page import render_page
+from glasslog_reader._reporting.html_page import render_page
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, Story, fixes, names, root, subject, withdrawal_of

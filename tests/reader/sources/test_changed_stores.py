@@ -10,9 +10,9 @@ from glasslog.audit import Verdict, audit
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.light.epoch_transitions import follow_policy
 from glasslog_cli.node.backup_and_archive import follow_copy
-from glasslog_reader.mirror.sync import sync_mirror
-from glasslog_reader.sources import open_source
-from glasslog_reader.sources.entry_reader import SourceReader
+from glasslog_reader._mirror.sync import sync_mirror
+from glasslog_reader._sources import open_source
+from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_store.rollback_guard import create_guard, default_guard_path
 from glasslog_store.store import Store
 from support.audit_ledger import LAB, World, make_validator

@@ -15,7 +15,7 @@ from glasslog.identity import Ed25519Key
 from glasslog.policy import Policy
 from glasslog_cli.__main__ import run
 from glasslog_host import http_client
-from glasslog_reader.sources.entry_reader import SourceReader
+from glasslog_reader._sources.entry_reader import SourceReader
 from support.audit_ledger import seed
 from support.command_line import run_cli
 from support.small_log import SmallLog, make_checkpoint, make_validators

@@ -24,8 +24,8 @@ from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import write_atomically
 from glasslog_host.installation import advise_extra
-from glasslog_reader.reporting.shared_wording import name_verdict
-from glasslog_reader.reporting.signature import ExaminerKeys, open_examiner_keys
+from glasslog_reader._reporting.shared_wording import name_verdict
+from glasslog_reader._reporting.signature import ExaminerKeys, open_examiner_keys
 
 EXIT_DIFFERS = 3  # the reproduced report differs from the one in the bundle
 _HELP = "see glasslog log report --help"
@@ -179,12 +179,12 @@ class _Output:
             case Format.JSON:
                 return document.to_json()
             case Format.HTML:
-                from glasslog_reader.reporting.html_page import render_page
+                from glasslog_reader._reporting.html_page import render_page
 
                 return render_page(document, signature)
             case Format.PDF:
-                from glasslog_reader.reporting.fonts import describe_missing
-                from glasslog_reader.reporting.pdf import render_pdf
+                from glasslog_reader._reporting.fonts import describe_missing
+                from glasslog_reader._reporting.pdf import render_pdf
 
                 missing = set[str]()
                 data = render_pdf(document, signature, self.fonts, missing)

@@ -31,9 +31,9 @@ from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_error, p
 from glasslog_host.contexts import PolicyUsed, Setting, describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
-from glasslog_reader.entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
-from glasslog_reader.sources import open_source
-from glasslog_reader.trust_files import load_policy
+from glasslog_reader._entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
+from glasslog_reader._sources import open_source
+from glasslog_reader._trust_files import load_policy
 
 _SHOWN, _IN_JSON = 100, 10_000  # the default --limit for text and JSON; CSV has none
 _DAY_MS = 86_400_000

@@ -21,11 +21,11 @@ from glasslog_explorer.site import PAGE, POLICY
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.shell_commands import format_command, format_serve_command
-from glasslog_reader.mirror.explorer_site import Site, SiteOptions
-from glasslog_reader.mirror.site_check import CheckedSite, check_site
-from glasslog_reader.mirror.sync import SyncResult, sync_mirror
-from glasslog_reader.sources import open_source
-from glasslog_reader.trust_files import load_policy
+from glasslog_reader._mirror.explorer_site import Site, SiteOptions
+from glasslog_reader._mirror.site_check import CheckedSite, check_site
+from glasslog_reader._mirror.sync import SyncResult, sync_mirror
+from glasslog_reader._sources import open_source
+from glasslog_reader._trust_files import load_policy
 
 _STATUSES = {"sound": 0, "broken": EXIT_BROKEN, "incomplete": EXIT_UNABLE, "unconfirmed": EXIT_UNCONFIRMED}
 _FAULTS_SHOWN = 20

@@ -26,7 +26,7 @@ from glasslog_cli.verdicts import describe_claims, name_state
 from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.shell_commands import format_command
-from glasslog_reader.auditing.auditor import open_auditor
+from glasslog_reader._auditing.auditor import open_auditor
 
 _SHOWN = 200  # hits printed as text; JSON has up to 10,000
 

@@ -18,7 +18,7 @@ from glasslog_cli.output import print_document, print_json, print_line
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import write_atomically
 from glasslog_host.shell_commands import format_command
-from glasslog_reader.trust_files import read_policy_file
+from glasslog_reader._trust_files import read_policy_file
 
 _ADDRESS = re.compile(r"https?://[!\"$-~]+")  # excludes #, which starts a comment in a policy
 

@@ -21,10 +21,10 @@ from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.file_io import read_small
 from glasslog_host.shell_commands import format_command
-from glasslog_reader.mirror.side_files import locate_witnessed, read_witnessed
-from glasslog_reader.sources import Upstream, open_source
-from glasslog_reader.sources.entry_reader import SourceReader, read_published
-from glasslog_reader.trust_files import read_checkpoint, read_policy_file
+from glasslog_reader._mirror.side_files import locate_witnessed, read_witnessed
+from glasslog_reader._sources import Upstream, open_source
+from glasslog_reader._sources.entry_reader import SourceReader, read_published
+from glasslog_reader._trust_files import read_checkpoint, read_policy_file
 
 if TYPE_CHECKING:
     from glasslog_store.witness_config import Witnessing
@@ -58,8 +58,8 @@ def feed(
     from glasslog_host.log_folder import LogFolder
     from glasslog_node.config import load_config, load_witnessing
     from glasslog_node.operations.telemetry import configure_logging
-    from glasslog_reader.witnessing.feeder import Feeder
-    from glasslog_reader.witnessing.published_log import of_source, of_store
+    from glasslog_reader._witnessing.feeder import Feeder
+    from glasslog_reader._witnessing.published_log import of_source, of_store
     from glasslog_store.store import Store
 
     if (source is None) != (output is None):

@@ -32,8 +32,8 @@ from glasslog_lab._detection.watermark.plan_settings import find_given_model
 from glasslog_lab._detection.watermark.randomness_beacon import PERIOD_MS, BeaconSearch, find_first_beacon
 from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.client import Client
-from glasslog_reader.entry_listing import CheckedLog
-from glasslog_reader.trust_files import load_policy
+from glasslog_reader._entry_listing import CheckedLog
+from glasslog_reader._trust_files import load_policy
 
 _PlanOption = Annotated[
     Path,

@@ -47,11 +47,11 @@ from glasslog_host.file_io import read_small, write_private
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_reader.auditing.auditor import open_auditor
-from glasslog_reader.null_distribution import NullDistribution, sample_null_distribution
-from glasslog_reader.sources import open_source
-from glasslog_reader.sources.entry_reader import SourceReader
-from glasslog_reader.trust_files import about_file, load_policy
+from glasslog_reader._auditing.auditor import open_auditor
+from glasslog_reader._null_distribution import NullDistribution, sample_null_distribution
+from glasslog_reader._sources import open_source
+from glasslog_reader._sources.entry_reader import SourceReader
+from glasslog_reader._trust_files import about_file, load_policy
 
 EXIT_UNTESTED, EXIT_LEAD, EXIT_NOTHING = 1, 3, 4
 _LIST_BYTES_MAX = 16 << 20

@@ -175,7 +175,7 @@ def _read_day(bundle: Path, policy: Path | None) -> Callable[[Sequence[tuple[str
     from glasslog.detection.watermark.keyless_detection import DAY_METHOD, check_day
     from glasslog.predicates.registry import read_statement
     from glasslog.predicates.rights import ApiUsage
-    from glasslog_reader.trust_files import about_file, load_policy
+    from glasslog_reader._trust_files import about_file, load_policy
 
     if policy is None:
         refuse("COINS-18", "--day needs a trust policy to verify the bundle", "add --policy FILE")

@@ -137,7 +137,7 @@ def _print_logging_step(table: Path, plan: Path, watermark_id: str, examiner: st
 def _read_table(path: Path) -> Table | None:
     """Return the measurement table in a file, or None if the path is not a table."""
     from glasslog.detection.watermark.score_table import TABLE_BYTES_MAX, TABLE_HEAD, Table
-    from glasslog_reader.trust_files import about_file
+    from glasslog_reader._trust_files import about_file
 
     if not path.is_file():
         return None

@@ -33,7 +33,7 @@ from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._detection.watermark.randomness_beacon import PERIOD_MS, BeaconEntry, publish_hourly, submit_beacon
 from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.client import Client
-from glasslog_reader.entry_listing import CheckedLog
+from glasslog_reader._entry_listing import CheckedLog
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from support.command_line import run_command

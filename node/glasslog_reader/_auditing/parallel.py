@@ -1,0 +1,169 @@
+"""Audit ranges of a log in parallel, in local processes or on a Dask cluster (specs/auditing.md, Large logs).
+
+A range's result includes its attestations, so only a few ranges are in flight at a time to bound memory.
+"""
+
+from __future__ import annotations
+
+import os
+import pickle
+import zlib
+from collections import deque
+from collections.abc import Generator, Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from functools import lru_cache
+from typing import Any
+
+from glasslog.audit import RangeResult, RangeTask, Source, audit_range
+from glasslog.audit.listeners import AuditedBlock, ClosedHeight
+from glasslog.claims.attestation_index import ClaimsReader
+from glasslog.claims.claim_store import Batch
+from glasslog_host.errors import OperatingError
+from glasslog_host.task_executors import Executor, Task
+from glasslog_reader._sources import open_source
+
+RANGE_LEAVES = 1 << 16  # leaves per range, or one whole height if that is longer
+_SHORTEST = 1 << 13  # starting a range costs as much as auditing 1,500 leaves
+_AHEAD_LEAVES = 2 * RANGE_LEAVES  # leaves in flight per worker; finished results wait in memory for their turn
+PARALLEL_LEAVES_MIN = 1 << 17  # a smaller log is audited faster than a process is spawned
+
+
+_UNPACKED = 2_048  # rows kept as objects before packing, which makes them ten times smaller
+
+
+def pack(value: object) -> bytes:
+    """Pickle and compress a value for another process of the same audit."""
+    return zlib.compress(pickle.dumps(value), level=1)
+
+
+def unpack(packed: bytes) -> object:
+    """Unpickle a packed value. Use this only for data from the audit's own workers."""
+    return pickle.loads(zlib.decompress(packed))  # noqa: S301 - executors pickle their messages anyway
+
+
+class PackingReader(ClaimsReader):
+    """A claims reader that compresses its batches to save memory."""
+
+    def __init__(self, up_to: int | None = None) -> None:
+        super().__init__(up_to)
+        self._packed: list[bytes] = []
+
+    def take_block(self, block: AuditedBlock) -> None:
+        """Collect the attestations of the next block."""
+        super().take_block(block)
+        self._pack()
+
+    def close_height(self, closed: ClosedHeight) -> None:
+        """Record a height's log size, time and root."""
+        super().close_height(closed)
+        self._pack()
+
+    def batches(self) -> Iterator[Batch]:
+        """Yield the collected batches in log order."""
+        for packed in self._packed:
+            batch = unpack(packed)
+            assert isinstance(batch, Batch), "packed here"
+            yield batch
+        yield self.batch
+
+    def _pack(self) -> None:
+        if len(self.batch) >= _UNPACKED:
+            self._packed.append(pack(self.batch))
+            self.batch = Batch()
+
+
+@dataclass(slots=True)
+class ParallelRanges:
+    """A scheduler that audits ranges of a log of ``size`` leaves in parallel, ahead of the main audit.
+
+    ``main_pid`` is set for a local pool, whose tasks fall back to the main process if a worker dies.
+    """
+
+    target: str
+    size: int
+    executor: Executor
+    main_pid: int | None = None
+    _taken: int = 0  # the end of the last range whose result was consumed
+    _first: int = 0  # the first leaf of the next range to submit
+    _least: int = 0  # the length of the last height, if that exceeds a normal range
+    _has_no_workers: bool = False
+    _in_flight: deque[tuple[int, Task[bytes] | None]] = field(default_factory=deque[Any])
+
+    def audit_ranges(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
+        """Yield the end and result of every range after the genesis."""
+        return self.from_leaf(len(task.founding), task)
+
+    def keep(self, walked: RangeResult) -> None:
+        """Do nothing: progress is not saved without a state file."""
+
+    def from_leaf(self, first: int, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
+        """Yield the end and result of each range from leaf ``first`` on, in order; None if its worker failed."""
+        self._taken = self._first = first
+        self._send(task)  # submit now, so that the workers run while the caller does other work
+        return self._take(task)
+
+    @property
+    def _workers(self) -> int:
+        return max(1, self.executor.prefetch // 2)
+
+    def _send(self, task: RangeTask) -> None:
+        while self._first < min(self.size, self._taken + _AHEAD_LEAVES * self._workers):
+            # Ranges shrink towards the end, so that all workers finish together.
+            length = min(RANGE_LEAVES, max(_SHORTEST, (self.size - self._first) // (2 * self._workers)))
+            last, started = min(self._first + max(self._least, length), self.size), None
+            with self._tolerate_failure():
+                if not self._has_no_workers:
+                    started = self.executor.start(
+                        audit_range_packed, self.target, task, self._first, last, self.main_pid
+                    )
+            self._in_flight.append((last, started))
+            self._first = last
+
+    def _take(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
+        try:
+            while self._in_flight:
+                self._taken, started = self._in_flight.popleft()
+                result = self._wait(started)
+                if result is not None:
+                    leaves = result.end.edge.size - result.start.edge.size
+                    is_one_height = result.end.height == result.start.height + 1  # the next are probably as long
+                    self._least = leaves if is_one_height and leaves > RANGE_LEAVES else 0
+                self._send(task)
+                yield self._taken, result
+        finally:
+            self._in_flight.clear()
+
+    def _wait(self, started: Task[bytes] | None) -> RangeResult | None:
+        packed = b""
+        with self._tolerate_failure():
+            if started is not None and not self._has_no_workers:
+                packed = started()
+        result = unpack(packed) if packed else None
+        assert result is None or isinstance(result, RangeResult), "the worker packs a range result"
+        return result
+
+    @contextmanager
+    def _tolerate_failure(self) -> Generator[None]:
+        """Ignore a task's failure: the main audit then checks that range itself, and reports any real fault."""
+        try:
+            yield
+        except Exception as error:  # noqa: BLE001 - a worker may be killed, cut off or out of memory
+            self._has_no_workers |= isinstance(error, OperatingError) and error.code == "CLUSTER-02"
+
+
+def audit_range_packed(target: str, task: RangeTask, first: int, last: int, main_pid: int | None) -> bytes:
+    """Audit one range of the log at ``target`` in a worker, and return the result packed to save memory."""
+    if os.getpid() == main_pid:
+        return b""  # LMDB must not be opened twice in one process, so leave the range to the main audit
+    result = audit_range(_open(target), task, first, last)
+    return b"" if result is None else pack(result)
+
+
+_open_sources = ExitStack()
+
+
+@lru_cache(1)
+def _open(target: str) -> Source:
+    """Open a log once per worker process, and keep it open until the process exits."""
+    return _open_sources.enter_context(open_source(target, is_proven=True))  # the main process has validated the store

@@ -1,0 +1,177 @@
+"""Run the custody rules on attestations before they are submitted, or on a part of a log (specs/search.md, J17)."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Protocol, cast
+
+from glasslog.claims import CUSTODY_RULES, Claims, ClaimsReader, Outcome, Question, Severity
+from glasslog.claims.claim_store import Height, MemoryClaimStore
+from glasslog.claims.rule_engine import Case, CustodyRule, RuleInstance
+from glasslog.entry import STATEMENT_START, number_entry, read_prefix
+from glasslog.predicates.training import TrainingSegment
+from glasslog.rule_versions import NEWEST
+from glasslog.statement import Statement, decode_statement, encode_statement
+from glasslog_reader._searching.query import Entry
+from glasslog_reader._searching.related_attestations import RelatedEntries, find_related
+
+if TYPE_CHECKING:
+    from glasslog.audit.report import Report
+    from glasslog_reader._lookup import Lookup
+
+# A rule that is not listed here may fail only because an attestation is out of view.
+_DECIDED_BY_ANY_VIEW = frozenset((
+    "bar-changed", "contamination", "licence-widened", "overstated-finding", "release-unevaluated",
+    "released-below-bar", "replay-diverged", "reservation-ignored", "step-gap", "summary-mismatch", "terms-breached",
+    "undeclared-data", "unreadable-statement",
+))  # fmt: skip
+_DECIDED_BY_ONE_AUTHOR = frozenset(("bar-after-result", "output-mismatch", "parent-mismatch"))
+_SKIPPED = frozenset(("beacon-early", "seal-mismatch", "unopened-seals"))  # they need heights' roots or sealed entries
+
+
+@dataclass(frozen=True, slots=True)
+class Problem:
+    """A custody rule that fails or is undetermined.
+
+    Attributes:
+        rule: The rule's name.
+        fact: What was found.
+        severity: The rule's severity.
+        is_failure: False if the rule is undetermined.
+        is_certain: False if attestations that were not seen could resolve it.
+        indices: The log indices of the logged attestations that it is about.
+        pending: The positions, among the statements given to ``precheck``, of the pending ones that it is about.
+    """
+
+    rule: str
+    fact: str
+    severity: Severity
+    is_failure: bool
+    is_certain: bool
+    indices: tuple[int, ...] = ()
+    pending: tuple[int, ...] = ()
+
+    @property
+    def is_contradiction(self) -> bool:
+        """Whether an audit of the whole log would call the claims inconsistent."""
+        return self.is_failure and self.is_certain and self.severity.weighs
+
+
+class LoggedLeaf(Protocol):
+    """A leaf at its log index, such as a lookup's ``Entry`` or a verified bundle."""
+
+    @property
+    def index(self) -> int: ...  # noqa: D102 - as the class says
+
+    @property
+    def leaf(self) -> bytes: ...  # noqa: D102 - as the class says
+
+
+class _LeafReader(ClaimsReader):
+    def take_leaf(self, index: int, leaf: bytes) -> None:
+        if leaf.startswith(STATEMENT_START):
+            self._take(index, *read_prefix(leaf)[1:], leaf)
+
+
+def make_claims(entries: Iterable[LoggedLeaf], times: Mapping[int, int]) -> Claims:
+    """Return proved entries as ``Claims``, for ``trace`` and ``find_problems``.
+
+    ``times`` maps log indices to the times of their heights, in milliseconds since 1970. An entry without one gets
+    the time of the next entry that has one, or else of the last.
+    """
+    reader, store = _LeafReader(), MemoryClaimStore()
+    for index, leaf in sorted({entry.index: entry.leaf for entry in entries}.items()):
+        reader.take_leaf(index, leaf)
+    reader.batch.heights += [Height(index + 1, times[index], b"") for index in sorted(times)]
+    store.add(reader.batch)
+    return Claims(store)
+
+
+def find_problems(claims: Claims) -> list[Problem]:
+    """Run the custody rules on an arbitrary part of a log, such as a proof file."""
+    return [
+        _describe(rule, instance, is_certain=_is_decided(rule, instance))
+        for rule, instance in _run_rules(claims)
+        if rule.name != "dangling-reference"
+    ]
+
+
+def precheck(statements: Sequence[Statement | bytes], author: str, lookup: Lookup | None) -> list[Problem]:
+    """Return the problems that an author's statements would add to the log if they were submitted in this order.
+
+    A statement that the author has already logged counts once, at its logged index, unless it was withdrawn as an
+    error. Without ``lookup``, only failures that no logged attestation could resolve are contradictions.
+
+    Raises:
+        DecodeError: STMT-nn, a statement is malformed.
+        OperatingError: as ``Lookup.find``.
+    """
+    size = 0 if lookup is None else lookup.size
+    pending = [_make_entry(size + position, author, statement) for position, statement in enumerate(statements)]
+    if not pending:
+        return []
+    related = RelatedEntries([], []) if lookup is None else find_related(lookup, pending, author)
+    times = {pending[-1].index: max(time.time_ns() // 1_000_000, 0 if lookup is None else lookup.time_ms)}
+    if lookup is not None:  # no rule reads a segment's date, and there may be thousands
+        dated = (entry for entry in related.entries if not isinstance(entry.predicate, TrainingSegment))
+        times |= {entry.index: lookup.time_of(entry.index) for entry in dated}
+    before = make_claims(related.entries, times)
+    seen = {claim.id for claim in before.effective().all() if claim.author == author}
+    new = [entry for entry in {entry.id: entry for entry in reversed(pending)}.values() if entry.id not in seen]
+    after = make_claims([*related.entries, *new], times)
+    if lookup is None:
+        problems = find_problems(after)
+    else:
+        for claims in (before, after):
+            claims.store.add_foreign({entry.id: True for entry in related.entries if entry.predicate is None})
+        problems = _list_added(before, after, related, author)
+    return [_split_indices(problem, size) for problem in problems]
+
+
+def _make_entry(index: int, author: str, statement: Statement | bytes) -> Entry:
+    encoded = encode_statement(decode_statement(statement) if isinstance(statement, bytes) else statement, NEWEST)
+    entry = Entry.parse(index, number_entry(author, index, encoded))
+    assert entry is not None, "the statement was checked"
+    return entry
+
+
+def _list_added(before: Claims, after: Claims, related: RelatedEntries, author: str) -> list[Problem]:
+    """Return the author's problems that only ``after`` has. The view is complete, except where ``related`` omits."""
+    known = {(rule.name, instance) for rule, instance in _run_rules(before.by(author))}
+    others = {entry.index for entry in related.entries if entry.author != author}
+    problems: list[Problem] = []
+    for rule, instance in _run_rules(after.by(author)):
+        if (rule.name, instance) not in known:
+            is_own = rule.name in _DECIDED_BY_ONE_AUTHOR and others.isdisjoint(instance.indices)
+            is_certain = not related.omitted or is_own or _is_decided(rule, instance)
+            problems.append(_describe(rule, instance, is_certain=is_certain))
+    return problems
+
+
+def _run_rules(claims: Claims) -> Iterator[tuple[CustodyRule, RuleInstance]]:
+    """Yield each failed or undetermined instance once, the most severe rules first."""
+    case = Case(claims.effective(), cast("Report", None))  # only rules about the ledger and signers read the report
+    for severity in Severity:
+        for rule in CUSTODY_RULES.values():
+            if rule.severity is severity and rule.question is Question.CLAIMS and rule.name not in _SKIPPED:
+                for instance in dict.fromkeys(rule.check(case)):
+                    if instance.outcome in (Outcome.FAIL, Outcome.UNABLE):
+                        yield rule, instance
+
+
+def _is_decided(rule: CustodyRule, instance: RuleInstance) -> bool:
+    """Return whether a failure is certain whatever other attestations the log has, withdrawals aside."""
+    return instance.outcome is Outcome.FAIL and rule.name in _DECIDED_BY_ANY_VIEW
+
+
+def _describe(rule: CustodyRule, instance: RuleInstance, *, is_certain: bool) -> Problem:
+    return Problem(
+        rule.name, instance.fact, rule.severity, instance.outcome is Outcome.FAIL, is_certain, instance.indices
+    )
+
+
+def _split_indices(problem: Problem, size: int) -> Problem:
+    logged = tuple(index for index in problem.indices if index < size)
+    return replace(problem, indices=logged, pending=tuple(index - size for index in problem.indices if index >= size))

@@ -1,0 +1,302 @@
+"""List a log's entries newest first, reading backwards only as far as needed.
+
+Every returned leaf is verified against the published checkpoint (specs/mirror.md, P2). Block signatures and leaf order
+are not checked; that needs an audit.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property, lru_cache
+from hashlib import sha256
+from heapq import merge
+from itertools import chain
+from typing import TypeVar
+
+from glasslog import codec, merkle
+from glasslog.audit.tile_check import TrustedTiles
+from glasslog.block import decode_header_leaf
+from glasslog.bundle.builder import read_epoch_history
+from glasslog.claims.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
+from glasslog.cose import parse_signed_statement
+from glasslog.entry import (
+    ENDING_START,
+    HEADER_START,
+    MEMBERSHIP_START,
+    SEALED_START,
+    SIGNED_START,
+    STATEMENT_START,
+    HeightEnd,
+    MembershipLeaf,
+    decode_leaf,
+    entry_prefix,
+    read_prefix,
+)
+from glasslog.errors import DecodeError, MissingError, ProofError
+from glasslog.membership import list_validators, quorum_size
+from glasslog.predicates.base import Subject, read_subjects
+from glasslog.predicates.examiner_results import Finding, GradedFinding
+from glasslog.reconfiguration.epoch_history import EpochHistory
+from glasslog.scitt.transparent_statement import CWT_CLAIMS, SUB
+from glasslog.statement import Statement, decode_statement
+from glasslog.tiles import TILE_WIDTH, entries_path, split_entries, tile_width
+from glasslog.timestamps import ClockDeclaration, ClockRuleTracker, Date, Voting, read_clock_declaration
+from glasslog_reader._sources import Upstream
+from glasslog_reader._sources.entry_reader import SourceReader, read_published
+
+_T = TypeVar("_T")
+_ENTRIES = STATEMENT_START, SEALED_START, SIGNED_START
+_PREDICATE_TYPE = codec.encode("predicateType")
+_FINDINGS: Mapping[str, type[Finding | GradedFinding]] = {cls.type_uri(): cls for cls in (Finding, GradedFinding)}
+_KEPT = 4  # cached entry bundles: finding a height's end reads ahead of the current entry
+
+
+@dataclass(frozen=True, slots=True)
+class EntryFilter:
+    """A filter for entries by author, kind and time (from ``begins``, before ``ends``). Empty sequences match all.
+
+    Times are in milliseconds since 1970. Kinds are predicate types, ``SEALED_ENTRY`` and ``SIGNED_STATEMENT``.
+    """
+
+    authors: Sequence[str] = ()
+    kinds: Sequence[str] = ()
+    begins: int = 0
+    ends: int | None = None
+
+
+@dataclass(frozen=True)
+class ListedEntry:
+    """A listed log entry. ``date`` is None if the end of its height is not yet published.
+
+    The statement is decoded lazily, because counting entries needs only their kinds.
+    """
+
+    index: int
+    leaf: bytes
+    author: str
+    date: Date | None
+
+    @cached_property
+    def kind(self) -> str:
+        """The entry's predicate type, or ``SEALED_ENTRY`` or ``SIGNED_STATEMENT``."""
+        if not self.leaf.startswith(STATEMENT_START):
+            return SEALED_ENTRY if self.leaf.startswith(SEALED_START) else SIGNED_STATEMENT
+        parts = self.leaf.split(_PREDICATE_TYPE)
+        kind = codec.read_item(parts[-1], 0)[0] if len(parts) == 2 else self._statement["predicateType"]
+        return str(kind)
+
+    @property
+    def finding(self) -> Finding | GradedFinding | None:
+        """The entry's finding, if it is a well-formed finding attestation."""
+        predicate = _FINDINGS.get(self.kind)
+        with suppress(DecodeError):
+            return None if predicate is None else predicate.read(self._statement)
+        return None
+
+    @property
+    def subjects(self) -> Sequence[Subject]:
+        """The entry's subjects; none for a sealed entry."""
+        if self.leaf.startswith(STATEMENT_START):
+            return read_subjects(self._statement)
+        claims = (
+            None if self.leaf.startswith(SEALED_START) else parse_signed_statement(self.leaf).headers.get(CWT_CLAIMS)
+        )
+        about = claims.get(SUB) if isinstance(claims, dict) else None
+        return (Subject(about, {}),) if isinstance(about, str) else ()
+
+    @property
+    def id(self) -> bytes | None:
+        """The statement's id, which `log prove` accepts too; None for a sealed entry."""
+        if self.leaf.startswith(SEALED_START):
+            return None
+        return sha256(self._encoded if self.leaf.startswith(STATEMENT_START) else self.leaf).digest()
+
+    @cached_property
+    def _statement(self) -> Statement:
+        return decode_statement(self._encoded)
+
+    @cached_property
+    def _encoded(self) -> bytes:
+        return self.leaf[len(entry_prefix(*read_prefix(self.leaf))) :]
+
+
+class CheckedLog:
+    """A reader of a published log that verifies each bundle of 256 leaves against the checkpoint.
+
+    Raises:
+        OperatingError: SOURCE-03, nothing is published.
+        ProtocolError: NOTE-nn or CHECKPOINT-nn, the checkpoint is malformed; MIRROR-01, its tiles are missing.
+    """
+
+    def __init__(self, source: Upstream) -> None:
+        _, self.note, checkpoint = read_published(source)
+        self.origin, self.size = checkpoint.origin, checkpoint.size
+        self.by_tables = False  # whether entries were located through unsigned index tables
+        self._source = source
+        self._reader = SourceReader(source)
+        self._tiles = TrustedTiles(checkpoint.size, checkpoint.root, self._reader.tile)
+        self.leaves = lru_cache(_KEPT)(self._read)
+
+    def _read(self, number: int) -> list[bytes]:
+        """Return the verified leaves of the entry bundle that starts at log index ``256 * number``.
+
+        Raises:
+            MissingError: MIRROR-01, the bundle is missing.
+            ProtocolError: MIRROR-01 or TILE-03, the bundle does not match the checkpoint.
+        """
+        width = tile_width(self.size, 0, number)
+        bundle = self._source.entries(number, width)
+        if bundle is None:
+            raise MissingError("MIRROR-01", f"{entries_path(number, width)} is missing")
+        leaves = split_entries(bundle)
+        if merkle.hash_leaves(leaves) != self._tiles.tile(0, number):
+            raise ProofError(
+                "MIRROR-01", f"{entries_path(number, width)} has entries that are not in the checkpoint's tree"
+            )
+        return leaves
+
+    def read_on(self, start: int) -> Iterator[tuple[int, bytes]]:
+        """Yield each log index and leaf from ``start`` on."""
+        for number in range(start // TILE_WIDTH, -(-self.size // TILE_WIDTH)):
+            first = number * TILE_WIDTH
+            yield from ((at, leaf) for at, leaf in enumerate(self.leaves(number), first) if at >= start)
+
+    def find_ending(self, index: int) -> tuple[int, HeightEnd] | None:
+        """Return the index and content of the leaf that ends a leaf's height; None if that is not published."""
+        return next(
+            ((at, _read_ending(leaf)) for at, leaf in self.read_on(index) if leaf.startswith(ENDING_START)), None
+        )
+
+    def members(self) -> list[str]:
+        """Return the names of all past and present members."""
+        if self.epoch_history:
+            return sorted({member.name for epoch_info in self.epoch_history for member in epoch_info.members.members})
+        names: list[str] = []
+        for _, leaf in self.read_on(1):
+            if not leaf.startswith(MEMBERSHIP_START):
+                break
+            founding = decode_leaf(leaf)
+            names += [founding.member.name] if isinstance(founding, MembershipLeaf) else []
+        return names
+
+    @cached_property
+    def epoch_history(self) -> EpochHistory:
+        """The log's epochs; none while it is in its first one."""
+        return read_epoch_history(self._reader, self.size)
+
+    def followers(self) -> ClockRuleTracker | None:
+        """Return which validators had declared the clock rule (O5) at each log index; None if the source lacks that."""
+        if self._source.dates() is None:
+            return None
+        validators = list_validators(leaf for _, leaf in self.read_on(0))
+        followers = ClockRuleTracker(validators, quorum_size(len(validators)))
+        changes: list[tuple[int, ClockDeclaration | Voting]] = [
+            (epoch_info.begins - 1, epoch_info.voting) for epoch_info in self.epoch_history[1:]
+        ]
+        for index, _ in self._reader.votes_said(self.size):
+            declaration = read_clock_declaration(self.leaves(index // TILE_WIDTH)[index % TILE_WIDTH])
+            ending = None if declaration is None else self.find_ending(index)
+            if declaration is not None and ending is not None:
+                changes.append((ending[0], declaration))
+        for index, change in sorted(changes, key=lambda each: each[0]):
+            followers.add(index, change)
+        return followers
+
+    def find_blocks(self, authors: Sequence[str]) -> Iterator[range] | None:
+        """Yield the index ranges of the authors' blocks, newest first; None if the source has no author index."""
+        found = self._ask_tables(self._source.blocks_of, authors)
+        return None if found is None else merge(*found, key=lambda places: places.start, reverse=True)
+
+    def find_statements(self, kinds: Sequence[str]) -> Iterator[range] | None:
+        """Yield the index ranges that may have these attestation types, newest first; None without a type index."""
+        found = self._ask_tables(self._source.statements_of, kinds)
+        if found is None:
+            return None
+        covered = min(size for size, _ in found)
+        listed = merge(*(places for _, places in found), reverse=True)
+        return chain([range(covered, self.size)], (range(at, at + 1) for at in listed if at < covered))
+
+    def _ask_tables(self, ask: Callable[[str], _T | None], names: Sequence[str]) -> list[_T] | None:
+        """Look each name up in the source's index; None if there is no index or no name."""
+        found = [rows for name in dict.fromkeys(names) if (rows := ask(name)) is not None]
+        self.by_tables = bool(names) and len(found) == len({*names})
+        return found if self.by_tables else None
+
+
+def list_entries(log: CheckedLog, selection: EntryFilter, followers: ClockRuleTracker | None) -> Iterator[ListedEntry]:
+    """Yield the matching entries, newest first; ``followers`` determines which dates have a lower bound (O5).
+
+    Raises:
+        ProtocolError: MIRROR-01, the data does not match the checkpoint; LIST-02, an author's blocks are missing.
+        OperatingError: the log cannot be read.
+    """
+    stop = log.size if selection.ends is None else _find_end(log, selection.ends)
+    firsts: dict[str, int] = {}  # by author, the number of the first entry of the block that was read last
+    for places in _list_places(log, selection, stop):
+        found = log.find_ending(places.stop - 1)
+        ending = None if found is None else found[1]
+        author = ""
+        for at in reversed(places):
+            leaf = log.leaves(at // TILE_WIDTH)[at % TILE_WIDTH]
+            if leaf.startswith(ENDING_START):
+                ending = _read_ending(leaf)
+            if ending is not None and ending.time < selection.begins:
+                return
+            if leaf.startswith(HEADER_START):
+                author = _follow(leaf, at, firsts)
+            elif leaf.startswith(_ENTRIES):
+                by = author or ("" if leaf.startswith(SIGNED_START) else read_prefix(leaf)[1])
+                if selection.authors and by not in selection.authors:
+                    continue
+                date = None if ending is None else Date(ending.time, followers is not None and followers.is_bounded(at))
+                entry = ListedEntry(at, leaf, by, date)
+                if not selection.kinds or entry.kind in selection.kinds:
+                    yield entry
+
+
+def _list_places(log: CheckedLog, selection: EntryFilter, stop: int) -> Iterator[range]:
+    """Yield the index ranges to read below ``stop``, newest first: from an index if possible, else the whole log."""
+    kinds = () if {SEALED_ENTRY, SIGNED_STATEMENT} & {*selection.kinds} else selection.kinds
+    found = log.find_statements(kinds) or log.find_blocks(selection.authors) or iter([range(log.size)])
+    return (range(places.start, min(places.stop, stop)) for places in found if places.start < stop and places)
+
+
+def _find_end(log: CheckedLog, time: int) -> int:
+    """Return the log size at the end of the last height before ``time``, by binary search over the heights' times."""
+
+    def next_ending(number: int) -> int:
+        found = log.find_ending(number * TILE_WIDTH)
+        return time if found is None else found[1].time
+
+    bundles = range(-(-log.size // TILE_WIDTH))
+    later = bisect_right(bundles, time - 1, key=next_ending)
+    end = 0
+    for at, leaf in log.read_on(max(0, later - 1) * TILE_WIDTH):
+        if leaf.startswith(ENDING_START):
+            if _read_ending(leaf).time >= time:
+                break
+            end = at + 1
+    return end
+
+
+def _read_ending(leaf: bytes) -> HeightEnd:
+    ending = decode_leaf(leaf)
+    assert isinstance(ending, HeightEnd), "only a height's end has this prefix"
+    return ending
+
+
+def _follow(leaf: bytes, at: int, firsts: dict[str, int]) -> str:
+    """Return a block header's author, checking that its entry numbers join up with the author's next block."""
+    header = decode_header_leaf(leaf)[0]
+    following = firsts.get(header.author, header.first + header.count)
+    if header.first + header.count != following:
+        fact = (
+            f"entries of {header.author} before number {following} are missing: its previous block ends at log "
+            f"index {at}"
+        )
+        raise ProofError("LIST-02", fact)
+    firsts[header.author] = header.first
+    return header.author

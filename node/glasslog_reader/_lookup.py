@@ -1,0 +1,310 @@
+"""Find attestations in a log without reading all of it, and without trusting its server (specs/search.md, J15).
+
+Example::
+
+    with open_lookup("https://log.example", Path("policy")) as lookup:
+        withdrawals = lookup.find([root], types=[Withdrawal], author="lab-1.example")
+        print(lookup.basis)  # what an empty result rests on
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Generator, Iterable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import cached_property
+from pathlib import Path
+from string import ascii_lowercase, ascii_uppercase
+from typing import TYPE_CHECKING, TypeAlias, TypeVar
+
+from glasslog.bundle.builder import DatedBundles
+from glasslog.errors import DecodeError
+from glasslog.light.epoch_transitions import read_ending
+from glasslog.predicates.base import Predicate
+from glasslog.search_index.range_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexHead
+from glasslog.search_index.search_keys import list_words
+from glasslog.tiles import TILE_WIDTH, tile_width
+from glasslog.timestamps import format_timestamp
+from glasslog_host.errors import OperatingError, as_operating, refuse
+from glasslog_host.log_folder import LogFolder
+from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
+from glasslog_host.shell_commands import format_command
+from glasslog_reader._searching.attested_index import AttestedIndex, IndexFiles, ReadFile
+from glasslog_reader._searching.proved_log import ProvedLog
+from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Entry, Query
+from glasslog_reader._sources import Upstream, open_source
+from glasslog_reader._sources.entry_reader import read_published
+from glasslog_reader._sources.static_tiles import TlogSource
+from glasslog_reader.light._client import verify_checkpoint
+
+if TYPE_CHECKING:
+    from glasslog_host.http_client import ConnectionPool
+
+__all__ = ["Entry", "Lookup", "open_lookup"]
+
+_T = TypeVar("_T")
+Types: TypeAlias = Iterable[type[Predicate] | str]
+
+UNINDEXED_MAX = 1 << 17  # entries of a remote log that are read where the index cannot be used
+BUNDLES_MAX = 4_096  # entry bundles that the index may name for one search
+WAIT_SECONDS = 30.0
+_POLL_SECONDS = 0.1
+_CONNECTIONS = 6
+_LOWER_CASE = str.maketrans(ascii_uppercase, ascii_lowercase)
+
+
+class Lookup:
+    """Searches one checkpoint of a log. Made by ``open_lookup``; not thread-safe.
+
+    Every result is complete for that checkpoint and proved against it; otherwise an ``OperatingError`` is raised.
+
+    Attributes:
+        size: The checkpoint's number of entries.
+        origin: The log's name.
+        note: The signed checkpoint.
+        trusted: The epochs from the trust policy's to the present one, and the verified head; None without a policy.
+        source: The log's files.
+        omitted: What ``lineage`` left out of other members' attestations because there were too many, in sentences.
+    """
+
+    def __init__(self, opened: _OpenedLog, policy: Path | None) -> None:
+        self.source = opened.source
+        self.omitted: list[str] = []
+        self._opened = opened
+        self._policy = policy
+        self._log = ProvedLog(opened.source, opened.fetch)
+        self.note, self.size, self.origin = self._log.note, self._log.checkpoint.size, self._log.checkpoint.origin
+        self.trusted = None if policy is None else verify_checkpoint(policy, opened.source, self._log)
+        validators = None if self.trusted is None else self.trusted.epochs[-1].policy.bft()
+        files = IndexFiles(opened.source.label, opened.head, opened.read_index, opened.fetch)
+        self._index = AttestedIndex(self._log, files, validators)
+        self._log.may_close = self._index.may_close
+        self._bundles = DatedBundles(self._log)
+
+    @cached_property
+    def time_ms(self) -> int:
+        """When the checkpoint was cosigned; without a policy, the time of its last height. Milliseconds since 1970."""
+        if self.trusted is not None and self.trusted.head is not None:
+            return self.trusted.head.time * 1_000
+        return self.time_of(self.size - 1)
+
+    @property
+    def transferred(self) -> int:
+        """The bytes received from a remote log so far, HTTP headers included; 0 for a folder."""
+        return 0 if self._opened.connections is None else self._opened.connections.received
+
+    @property
+    def basis(self) -> str:
+        """A sentence that says how the log was searched, and so how reliable an empty result is."""
+        indexed = sum(span.leaves for span in self._index.ranges)
+        how = "by reading every entry"
+        if indexed:
+            names = ", ".join(self._index.attesters)
+            index = f"the search index attested by {names}" if names else "the log's own search index"
+            how = f"{indexed:,} through {index} and {self.size - indexed:,} by reading them"
+        trust = "; no trust policy was used" if self.trusted is None else ""
+        when = format_timestamp(self.time_ms)
+        return f"Searched all {self.size:,} entries of {self.origin} as of {when}, {how}{trust}."
+
+    def find(
+        self,
+        digests: Iterable[bytes],
+        *,
+        types: Types | None = None,
+        author: str | None = None,
+        subjects_only: bool = False,
+    ) -> list[Entry]:
+        """Return the attestations that have one of these digests, in log order.
+
+        A digest matches an attestation's id, a subject or, unless ``subjects_only``, any digest in its predicate,
+        under any algorithm name. ``types`` are predicate classes or type URIs.
+
+        Raises:
+            OperatingError: LOOKUP-01 to LOOKUP-03, the result would be incomplete; SOURCE-nn, the log cannot be read.
+        """
+        unique, roles = frozenset(digests), SUBJECT_ROLES if subjects_only else DIGEST_ROLES
+        return self.search(Query(unique, roles, types=_list_uris(types), author=author)) if unique else []
+
+    def find_named(self, name: str, *, types: Types, author: str) -> list[Entry]:
+        """Return an author's attestations whose names contain all words of ``name`` (J4). Errors as ``find``.
+
+        Words ignore case, order and punctuation: compare the results with the exact name.
+        """
+        words = frozenset(list_words(name.translate(_LOWER_CASE)))
+        return self.search(Query(words=words, types=_list_uris(types), author=author))
+
+    def lineage(self, root: bytes, author: str | None = None, *, segments: bool = True) -> list[Entry]:
+        """Return the attestations that make up the lineage of a content root, in log order (J16).
+
+        The part by ``author``, by default the first to attest the root, is complete. Other members' attestations are
+        included up to a limit; ``omitted`` says if it was reached. Without ``segments``, a run comes with only those
+        segments that attest a model of the lineage, so that its length costs nothing. Errors as ``find``.
+        """
+        from glasslog_reader._searching.related_attestations import find_lineage  # imports the custody rules
+
+        found = find_lineage(self, root, author, segments=segments)
+        self.omitted += [sentence for sentence in found.omitted if sentence not in self.omitted]
+        return found.entries
+
+    def search(self, query: Query) -> list[Entry]:
+        """Return every attestation that matches a query, in log order. Errors as ``find``."""
+        named, unindexed = self.plan(query)
+        if len(named) > BUNDLES_MAX:
+            fact = f"the search matches {len(named):,} entry bundles of {self.origin}, more than {BUNDLES_MAX:,}"
+            refuse("LOOKUP-03", fact)
+        return self.read(query, named | unindexed)
+
+    def plan(self, query: Query) -> tuple[set[int], set[int]]:
+        """Return the entry bundles that the index names for a query, and those that it does not cover."""
+        named, unindexed = self._index.search(query)
+        count = sum(tile_width(self.size, 0, number) for number in unindexed)
+        if count > UNINDEXED_MAX and self._opened.connections is not None:
+            label, causes = self.source.label, "; ".join(list(dict.fromkeys(self._index.problems))[:3])
+            fact = f"{count:,} of the {self.size:,} entries at {label} have no usable search index"
+            step = "use a node or mirror that serves an index (a node needs explorer.index = true), or "
+            if label.startswith(UNIX_PREFIX):
+                step += "give the node's data folder as the log"
+            else:
+                copy = format_command("log", "mirror", "sync", label, "log-copy", site=True, policy=self._policy)
+                step += f"download the log with `{copy}` and give log-copy as the log"
+            refuse("LOOKUP-01", f"{fact} ({causes or 'the index is behind the log'})", step)
+        return named, unindexed
+
+    def read(self, query: Query, bundles: Iterable[int]) -> list[Entry]:
+        """Return the attestations in these entry bundles that match a query."""
+        found = self._log.read_bundles(sorted(bundles), query.may_match)
+        return [entry for number, leaves in found for entry in query.select(number * TILE_WIDTH, leaves)]
+
+    def bundle(self, index: int) -> bytes:
+        """Return the dated proof bundle of an entry, under this lookup's checkpoint.
+
+        Raises:
+            OperatingError: BUNDLE-09, there is no author's entry at this index; or as ``find``.
+        """
+        if index < 0:
+            refuse("BUNDLE-09", f"{index} is not a log index")
+        with as_operating():
+            return self._bundles.make(index)
+
+    def time_of(self, index: int) -> int:
+        """Return the time of the height that contains an entry, in milliseconds since 1970."""
+        with as_operating():
+            return read_ending(self._log.ending_of(index)).time
+
+
+def _list_uris(types: Types | None) -> frozenset[str]:
+    if types is None:
+        return frozenset()
+    uris = frozenset(kind if isinstance(kind, str) else kind.type_uri() for kind in types)
+    if not uris:
+        raise ValueError("types is empty; pass None to search all types")
+    return uris
+
+
+@contextmanager
+def open_lookup(
+    log: str | Path, policy: Path | None, *, at_least: int = 0, wait: float = WAIT_SECONDS
+) -> Generator[Lookup]:
+    """Open the newest checkpoint of a log for searching.
+
+    Args:
+        log: The address of a node or mirror (``http://``, ``https://``, ``unix:``), a node's ``config.toml`` or its
+            folder, a mirror's folder, or a replica's folder.
+        policy: The trust policy. None trusts the log's checkpoint and index: only for a lab's own node.
+        at_least: The size that the checkpoint must have, such as the last submitted entry's index plus one.
+        wait: How many seconds to wait for that size.
+
+    Raises:
+        OperatingError: LIGHT-nn, the checkpoint does not satisfy the policy; LOOKUP-04, the log stays smaller than
+            ``at_least``; LOOKUP-02 or SOURCE-nn, it cannot be read.
+    """
+    with closing(_OpenedLog(_resolve(log))) as opened:
+        with as_operating():
+            opened.open(at_least, wait)
+            lookup = Lookup(opened, policy)
+        yield lookup
+
+
+def _resolve(log: str | Path) -> str:
+    """Return an address or a folder: for a node's configuration, the address that it listens on."""
+    if _is_address(str(log)):
+        return str(log)
+    path = Path(log)
+    with suppress(OSError):  # open_source reports it
+        for config in (path, path / "config.toml"):
+            if config.suffix == ".toml" and config.is_file():
+                return ConfiguredNode.read(config).url
+    return str(log)
+
+
+def _is_address(target: str) -> bool:
+    return target.startswith(("http://", "https://", UNIX_PREFIX))
+
+
+class _OpenedLog:
+    """A log source opened at one checkpoint, with a search index head that is not newer than it."""
+
+    source: Upstream
+    head: IndexHead | None
+    read_index: ReadFile
+
+    def __init__(self, target: str) -> None:
+        self.connections: ConnectionPool | None = None
+        self._target = target
+        self._source = ExitStack()
+        self._threads: ThreadPoolExecutor | None = None
+
+    def fetch(self, read: Callable[[_T], bytes | None], names: Sequence[_T]) -> Iterable[bytes | None]:
+        """Read several files; from a remote log, in parallel."""
+        if self.connections is None or len(names) < 2:
+            return map(read, names)
+        self._threads = self._threads or ThreadPoolExecutor(_CONNECTIONS)
+        return self._threads.map(read, names)
+
+    def open(self, at_least: int, wait: float) -> None:
+        deadline = time.monotonic() + wait
+        while (size := self._reopen(may_be_empty=at_least > 0)) < at_least:
+            if time.monotonic() >= deadline:
+                fact = f"{self._target} has published {size:,} entries, and {at_least:,} are required"
+                refuse("LOOKUP-04", fact)
+            time.sleep(_POLL_SECONDS)
+        try:
+            self.head = IndexHead.parse(self.read_index(HEAD_PATH, HEAD_BYTES_MAX) or b"")
+        except DecodeError:
+            self.head = None
+        if self.head is not None and self.head.read > size and self._reopen(may_be_empty=False) < size:
+            refuse("LOOKUP-04", f"{self._target} published {size:,} entries, and fewer a moment later")
+
+    def close(self) -> None:
+        if self._threads is not None:
+            self._threads.shutdown(cancel_futures=True)
+        if self.connections is not None:
+            self.connections.close()
+        self._source.close()
+
+    def _reopen(self, *, may_be_empty: bool) -> int:
+        """Open the source at its newest checkpoint, and return that checkpoint's size."""
+        self._source.close()
+        try:
+            self.source = source = self._open_source()
+            size = read_published(source)[2].size
+        except OperatingError as error:
+            if may_be_empty and error.code == "SOURCE-03":
+                return 0
+            raise
+        if isinstance(source, TlogSource):
+            self.read_index = lambda path, size_max: source.read(path, size_max=size_max)
+        else:
+            data = Path(self._target).resolve()
+            self.read_index = LogFolder(data.with_name(f"{data.name}.site")).read
+        return size
+
+    def _open_source(self) -> Upstream:
+        if not _is_address(self._target):
+            return self._source.enter_context(open_source(self._target))
+        from glasslog_host.http_client import ConnectionPool  # a folder needs no HTTP client
+        from glasslog_reader._sources.http_log import LogAddress, base_address
+
+        self.connections = self.connections or ConnectionPool(base_address(self._target))
+        return LogAddress(self._target, connections=self.connections)

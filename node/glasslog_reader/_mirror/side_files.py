@@ -1,0 +1,247 @@
+"""Copy and verify a mirror's date list, witnessed checkpoint and epoch transitions (specs/mirror.md, P8, P9, P10)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from itertools import pairwise
+from pathlib import Path
+
+from glasslog.audit.tile_check import TrustedTiles
+from glasslog.bundle.builder import read_epoch_history
+from glasslog.checkpoint import Checkpoint
+from glasslog.entry import Genesis, decode_leaf
+from glasslog.errors import MissingError, ProofError, ProtocolError
+from glasslog.light.epoch_transitions import (
+    HANDOVER_BYTES_MAX,
+    Epoch,
+    EpochTransitionProof,
+    change_path,
+    hand_over_path,
+    verify_checkpoint,
+)
+from glasslog.limits import MESSAGE_BYTES_MAX
+from glasslog.policy import Policy, make_policy
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, list_signing
+from glasslog.reconfiguration.messages import decode_decision
+from glasslog.reconfiguration.validation import check_approvals
+from glasslog.signed_note import NOTE_BYTES_MAX, Note
+from glasslog.tiles import TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
+from glasslog.timestamps import DATE_LIST_BYTES_MAX, DATES, DateList, find_clock_declarations, note_path
+from glasslog_host.log_folder import LogFolder
+from glasslog_reader._sources import Upstream
+from glasslog_reader._sources.entry_reader import SourceReader
+from glasslog_reader._sources.static_tiles import BUNDLE_BYTES_MAX, TilesFolder, TlogSource
+from glasslog_reader._trust_files import read_checkpoint
+
+WITNESSED = "witnessed/checkpoint"
+
+
+@dataclass(frozen=True)
+class Epochs:
+    """The epochs of a mirrored log, from its verified leaves; ``epoch_history`` is empty during the first epoch."""
+
+    genesis: Genesis
+    epoch_history: EpochHistory
+
+    def policy_of(self, epoch_info: EpochMembership) -> Policy:
+        """Return the trust policy of an epoch's members."""
+        return make_policy(self.genesis.origin, self.genesis.network, epoch_info.members)
+
+    def choose_policy(self, size: int, present: Policy) -> Policy:
+        """Return the trust policy for a checkpoint of this size: ``present``, or that of an earlier epoch."""
+        signing = list_signing(self.epoch_history, size) if self.epoch_history else ()
+        return present if not signing or signing[-1] is self.epoch_history[-1] else self.policy_of(signing[-1])
+
+
+def copy_epochs(upstream: Upstream, folder: LogFolder, trusted: TrustedTiles) -> Epochs | None:
+    """Copy the approvals and transition proofs of reconfigurations that the mirror lacks (P10).
+
+    Returns None if reading the membership needs newer software; the log is mirrored anyway.
+
+    Raises:
+        ProofError: MIRROR-01, a file is not of this log.
+        StoreError: MIRROR-06.
+    """
+    reader = SourceReader(TilesFolder(folder.path))
+    genesis = decode_leaf(reader.entry(0) or b"")
+    assert isinstance(genesis, Genesis), "the mirror was completed before"
+    try:
+        epochs = Epochs(genesis, read_epoch_history(reader, trusted.size))
+    except MissingError:
+        return None
+    for before, after in pairwise(epochs.epoch_history):
+        _copy_change(upstream, folder, before, after)
+        _copy_hand_over(upstream, folder, trusted, epochs, (before, after))
+    return epochs
+
+
+def _copy_change(upstream: Upstream, folder: LogFolder, before: EpochMembership, after: EpochMembership) -> None:
+    name = change_path(before.epoch)
+    data = None if folder.read(name, MESSAGE_BYTES_MAX) is not None else upstream.approved(before.epoch)
+    if data is not None:
+        check_change(before, after, data)
+        folder.put(name, data)
+
+
+def check_change(before: EpochMembership, after: EpochMembership, data: bytes) -> None:
+    """Verify the approved reconfiguration that ended an epoch. Raises ``ProofError`` MIRROR-01."""
+    name = change_path(before.epoch)
+    try:
+        approved = decode_decision(data)
+        check_approvals(approved.change, approved.approvals, before.members)
+    except ProtocolError as error:
+        raise _refuse(name, error) from error
+    if approved.change != after.change:
+        raise _refuse(name)
+
+
+def _copy_hand_over(
+    upstream: Upstream,
+    folder: LogFolder,
+    trusted: TrustedTiles,
+    epochs: Epochs,
+    around: tuple[EpochMembership, EpochMembership],
+) -> None:
+    """Copy an epoch transition proof. A proof without its closing checkpoint is fetched again, as that may follow."""
+    before, after = around
+    name = hand_over_path(before.epoch)
+    known = folder.read(name, HANDOVER_BYTES_MAX)
+    data = (
+        None if known is not None and EpochTransitionProof.decode(known).closing else upstream.hand_over(before.epoch)
+    )
+    if data is not None and data != known:
+        check_hand_over(trusted, epochs, before, after, data)
+        folder.put(name, data)
+
+
+def check_hand_over(
+    trusted: TrustedTiles, epochs: Epochs, before: EpochMembership, after: EpochMembership, data: bytes
+) -> None:
+    """Require the proof of the transition between two epochs. Raises ``ProofError`` MIRROR-01."""
+    name = hand_over_path(before.epoch)
+    try:
+        given = EpochTransitionProof.decode(data)
+        if given.closing:
+            given.follow(Epoch(before.epoch, epochs.policy_of(before)), before.members.genesis_hash)
+        stated = verify_checkpoint(given.opening, epochs.policy_of(after)).checkpoint
+    except ProtocolError as error:
+        raise _refuse(name, error) from error
+    root = trusted.prefix(after.begins).root()
+    if (stated.size, stated.root, given.members) != (after.begins, root, after.members.leaves()):
+        raise _refuse(name)
+
+
+def _refuse(name: str, error: ProtocolError | None = None) -> ProofError:
+    why = "" if error is None else f": {error.fact} ({error.code})"
+    return ProofError("MIRROR-01", f"{name} does not match the log that is served with it{why}")
+
+
+def copy_dates(
+    upstream: Upstream, folder: LogFolder, origin: str, trusted: TrustedTiles, choose: Callable[[int], Policy] | None
+) -> None:
+    """Update the mirror's date list from the new entries, and copy the daily checkpoints that it lacks.
+
+    ``trusted`` is the mirror's verified tree. ``choose`` returns the trust policy for a checkpoint of a given size.
+
+    Raises:
+        ProofError: MIRROR-01, a checkpoint is not of this log.
+        ProtocolError: NOTE-nn, CHECKPOINT-nn or POLICY-nn, a checkpoint is malformed or lacks a quorum of signatures.
+        StoreError: MIRROR-06.
+    """
+    data = folder.read(DATES, DATE_LIST_BYTES_MAX)
+    old = (None if data is None else DateList.decode(data)) or DateList()
+    listed = upstream.dates() or DateList()
+    notes = dict(old.notes)
+    for day, size in listed.notes.items():
+        is_kept = day in notes and folder.read(note_path(day), NOTE_BYTES_MAX) is not None
+        note = upstream.note_of_day(day) if not is_kept and 0 < size <= trusted.size else None
+        if note is not None:
+            check_note(note_path(day), size, origin, trusted, None if choose is None else choose(size), note)
+            folder.write(note_path(day), note)
+            notes[day] = size
+    votes = (*old.votes, *_find_rule_declarations(folder, old.size, trusted.size))
+    new = DateList(trusted.size, votes, dict(sorted(notes.items())))
+    if new != old:
+        folder.settle(*map(note_path, notes.keys() - old.notes.keys()))
+        folder.write(DATES, new.encode())
+        folder.settle(DATES)
+
+
+def check_note(
+    path: str,
+    size: int,
+    origin: str,
+    trusted: TrustedTiles,
+    policy: Policy | None,
+    data: bytes,
+    *,
+    strict: bool = False,
+) -> None:
+    """Require a signed checkpoint of the mirrored log at ``size``; if ``strict``, with no keys but the policy's."""
+    note, stated = read_checkpoint(data, path)
+    if stated != Checkpoint(origin, size, trusted.prefix(size).root()):
+        raise ProofError("MIRROR-01", f"{path} does not match the log that is served with it")
+    if policy is not None:
+        policy.check(note, strict=strict)
+
+
+def _find_rule_declarations(folder: LogFolder, start: int, size: int) -> list[int]:
+    """Return the indices, from ``start`` on, of the mirror's leaves that declare or withdraw voting rules."""
+    found: list[int] = []
+    for index in range(start // TILE_WIDTH, -(-size // TILE_WIDTH)):
+        bundle = folder.read(entries_path(index, tile_width(size, 0, index)), BUNDLE_BYTES_MAX)
+        leaves = [] if bundle is None else split_entries(bundle)
+        found += [at for at, _ in find_clock_declarations(leaves, index * TILE_WIDTH) if at >= start]
+    return found
+
+
+def read_witnessed(upstream: Upstream) -> bytes | None:
+    """Return a source's witnessed checkpoint; for a node's store, from the folder next to it."""
+    if isinstance(upstream, TlogSource):
+        return upstream.read(WITNESSED, size_max=NOTE_BYTES_MAX)
+    return LogFolder(Path(locate_witnessed(upstream))).read("checkpoint", NOTE_BYTES_MAX)
+
+
+def locate_witnessed(upstream: Upstream) -> str:
+    """Return the URL prefix or folder of a log's witnessed checkpoint."""
+    label = upstream.label.rstrip("/")
+    return f"{label}/witnessed" if isinstance(upstream, TlogSource) else f"{label}.witnessed"
+
+
+def read_witnessed_size(folder: LogFolder) -> int:
+    """Return the size of the mirror's own witnessed checkpoint; 0 where it has none."""
+    data = folder.read(WITNESSED, NOTE_BYTES_MAX)
+    return 0 if data is None else Checkpoint.parse(Note.parse(data).text).size
+
+
+def copy_witnessed(upstream: Upstream, folder: LogFolder, origin: str, trusted: TrustedTiles) -> None:
+    """Copy a newer witnessed checkpoint, writing its partial tiles first. ``trusted`` is the mirror's verified tree.
+
+    Raises:
+        ProofError: MIRROR-01, the checkpoint is not of this log.
+        StoreError: MIRROR-06.
+    """
+    data = read_witnessed(upstream)
+    if data is None:
+        return
+    _, checkpoint = read_checkpoint(data, WITNESSED)
+    if not read_witnessed_size(folder) < checkpoint.size <= trusted.size:
+        return  # a checkpoint that is ahead of this mirror is copied by the next sync
+    edge = trusted.prefix(checkpoint.size)
+    if (checkpoint.origin, checkpoint.root) != (origin, edge.root()):
+        raise ProofError("MIRROR-01", f"{WITNESSED} does not match the log that is served with it")
+    for level, hashes in enumerate(edge.partials):
+        if hashes:
+            folder.write(tile_path(level, checkpoint.size >> 8 * (level + 1), len(hashes) // 32), hashes)
+    index, width = divmod(checkpoint.size, TILE_WIDTH)
+    if width:
+        longer = min(TILE_WIDTH, trusted.size - index * TILE_WIDTH)
+        bundle = folder.read(entries_path(index, longer), BUNDLE_BYTES_MAX)
+        assert bundle is not None, "the mirror was completed before"
+        folder.write(entries_path(index, width), join_entries(split_entries(bundle)[:width]))
+    folder.write(WITNESSED, data)
+    folder.settle(WITNESSED)
+    with suppress(OSError):  # the link exists, or the file system has no links and the web server must rewrite
+        (folder.path / WITNESSED).with_name("tile").symlink_to("../tile")

@@ -1,0 +1,117 @@
+"""Format the labels, verdicts and dates that the HTML and PDF reports share."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from datetime import UTC, datetime
+
+from glasslog.report.document import (
+    CustodyRuleResult,
+    ExaminedLog,
+    ReportDocument,
+    ShownAttestation,
+    ShownClaims,
+    TestGroup,
+    VerdictAnswer,
+)
+from glasslog.sentences import format_log_indices, say
+from glasslog.timestamps import CLAIMED
+from glasslog_reader._reporting.safe_text import show
+
+SECTIONS = ("stated", "tested", "log", "rules", "lineage", "record", "keys", "not", "reply", "again")
+DRAWN_MAX, ABREAST_MAX = 24, 3  # lineage nodes drawn in total and per row; a table lists the rest
+_GRADES = {
+    "intact": "good", "known": "good", "consistent": "good", "broken": "bad", "contradictory": "bad",
+    "contested": "contested",
+}  # fmt: skip
+_MONTHS = (
+    "January", "February", "March", "April", "May", "June", "July", "August", "September", "October", "November",
+    "December",
+)  # fmt: skip
+_TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ", re.ASCII)
+RESULTS = {"fail": "fails", "unable": "undetermined", "pass": "passes", "not-applicable": "not applicable"}
+COMPARED = {
+    "same": "same history", "prefix": "same history", "fork": "fork", "undecided": "undetermined",
+}  # fmt: skip
+_ORDER = {"fail": 0, "unable": 1, "pass": 2, "not-applicable": 3}
+_WEIGHT = {"critical": 0, "major": 1, "minor": 2, "note": 3}
+
+
+def title_section(name: str) -> str:
+    """Return the heading of a section, with its number."""
+    return f"{SECTIONS.index(name) + 1} {say(f'section.{name}')}"
+
+
+def describe_about(rule: CustodyRuleResult) -> str:
+    """Return the verdict that a rule contributes to, with the rule's severity if it failed."""
+    about = say(f"verdict.{rule.verdict}").lower()
+    return f"{rule.severity}, {about}" if rule.result == "fail" else about
+
+
+def order_rules(rules: Sequence[CustodyRuleResult]) -> list[CustodyRuleResult]:
+    """Sort rules by result (failed first, then undetermined), then by severity."""
+    return sorted(rules, key=lambda rule: (_ORDER[rule.result], _WEIGHT[rule.severity], rule.rule))
+
+
+def grade(answer: VerdictAnswer) -> str:
+    """Return how a verdict is coloured: ``good``, ``bad``, ``contested`` or ``open``."""
+    return _GRADES.get(answer.result or answer.word, "open")
+
+
+def title_tests(examined: TestGroup) -> str:
+    """Return the heading of one examiner's tests of one suspect."""
+    suspect = show(examined.suspect, 80) or f"{(examined.digest or '')[:16]}…"
+    return say("finding.group", suspect=suspect, examiner=show(examined.examiner, 80), author=show(examined.author, 80))
+
+
+def list_tests(document: ReportDocument) -> list[str]:
+    """Return the distinct kinds of test in a report, which its introduction explains."""
+    return list(dict.fromkeys(test.test for examined in document.examined for test in examined.tests))
+
+
+def name_verdict(answer: VerdictAnswer) -> str:
+    """Return a verdict's display name."""
+    if answer.result is not None:
+        return say(f"result.{answer.result}")
+    return "undetermined" if answer.word == "unable" else answer.word
+
+
+def title_points(answer: VerdictAnswer) -> str:
+    """Return the heading of a verdict's points: missing information is not called a contradiction."""
+    return say(f"claims.points.{answer.result}")
+
+
+def tabulate_claims(claims: ShownClaims) -> list[tuple[str, ...]]:
+    """Return the table of several authors' claims: the headings, then a row for each claim."""
+    heads = [say(f"model.claims.{head}") for head in ("author", "name", "licence", "date", "origin", "withdrawal")]
+    rows = [tuple(heads)]
+    for row in claims.rows:
+        entered = f"{show_date(row.date)}, {row.date_basis}{format_log_indices([row.index])}"
+        rows.append((row.author, row.name, row.licence, entered, row.origin, row.withdrawal))
+    return rows
+
+
+def describe_date(stated: ShownAttestation) -> str:
+    """Format an attestation's date and its basis, adding the proven upper bound if only the leader claims the date."""
+    by = stated.no_later_than if stated.date_basis == CLAIMED else None
+    return f"{show_date(stated.date)}, {stated.date_basis}{'' if by is None else f'; logged by {show_date(by)}'}"
+
+
+def describe_newest(log: ExaminedLog) -> str:
+    """Return the date of a log's last height."""
+    return "none" if log.date is None else f"{show_date(log.date)}, {log.date_basis}"
+
+
+def read_dates(sentence: str) -> str:
+    """Reformat the RFC 3339 times in a sentence for people."""
+    return _TIME.sub(lambda found: show_date(found[0]), sentence)
+
+
+def show_date(text: str) -> str:
+    """Format an RFC 3339 UTC time for people. Any other text, which a bundle may contain, is only made safe."""
+    try:
+        time = datetime.strptime(text, "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC)
+    except ValueError:
+        return show(text)
+    return f"{time.day} {_MONTHS[time.month - 1]} {time.year}, {time:%H:%M:%S} UTC"

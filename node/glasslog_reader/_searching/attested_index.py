@@ -1,0 +1,241 @@
+"""Query the validator-attested part of a log's search index for candidate entry bundles (specs/search.md, J15)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
+from hashlib import sha256
+from typing import TypeAlias
+
+from glasslog.errors import ProtocolError
+from glasslog.merkle import hash_leaf
+from glasslog.policy import Bft
+from glasslog.predicates.network_members import SearchIndex
+from glasslog.search_index.parser import (
+    LIST_BYTES_MAX,
+    SHARD_BYTES_MAX,
+    Shard,
+    agree_on_ranges,
+    parse_list,
+    shard_number,
+    verify_shard,
+)
+from glasslog.search_index.range_lists import (
+    HEAD_PATH,
+    IndexAttestation,
+    IndexHead,
+    RangeSummary,
+    list_path,
+    read_index_attestation,
+)
+from glasslog.search_index.search_keys import TYPE_BYTES, Role, make_key
+from glasslog.search_index.shards import LARGE, SMALL, Range
+from glasslog.tiles import TILE_WIDTH
+from glasslog_host.errors import refuse
+from glasslog_reader._searching.proved_log import Fetch, ProvedLog
+from glasslog_reader._searching.query import Query
+
+ReadFile: TypeAlias = Callable[[str, int], bytes | None]
+"""A function from a path and a size limit to the file's bytes, or None if there is no such file."""
+
+_WORDS_MAX = 4
+_SHARDS_PER_BUNDLE = 16  # an entry bundle is at least as large as this many ordinary shards
+
+
+@dataclass(frozen=True, slots=True)
+class IndexFiles:
+    """Access to a log's search index files. ``head`` is None if it is missing or malformed."""
+
+    label: str
+    head: IndexHead | None
+    read: ReadFile
+    fetch: Fetch[str]
+
+
+@dataclass(frozen=True, slots=True)
+class _Term:
+    """A search term that matches any of several keys in any of several roles."""
+
+    keys: frozenset[bytes]
+    roles: frozenset[Role]
+
+    @classmethod
+    def of(cls, values: Iterable[bytes], *roles: Role) -> _Term:
+        return cls(frozenset(make_key(roles[0], value) for value in values), frozenset(roles))
+
+
+class AttestedIndex:
+    """The search index ranges that more than f validators attested, so that at least one honest validator built them.
+
+    Without ``validators`` the source is trusted, and its newest list is used. ``problems`` says why parts of the index
+    could not be used, and ``attesters`` names the validators whose lists were.
+    """
+
+    def __init__(self, log: ProvedLog, files: IndexFiles, validators: Bft | None) -> None:
+        self.problems: list[str] = [] if files.head else [f"{HEAD_PATH} is missing or malformed"]
+        self.attesters: list[str] = []
+        self._log = log
+        self._files = files
+        self._validators = validators
+        self._lists: dict[int, bytes | None] = {}
+        self._shards: dict[str, Shard | None] = {}
+
+    @cached_property
+    def ranges(self) -> dict[Range, RangeSummary]:
+        """The usable ranges, which do not overlap."""
+        size = self._log.checkpoint.size
+        if size < SMALL:
+            return {}
+        found = self._read_newest() if self._validators is None else self._read_attested(self._validators)
+        found = {span: listed for span, listed in found.items() if span.end <= size}
+        return {
+            span: listed
+            for span, listed in sorted(found.items())
+            if span.leaves == LARGE or Range(span.start - span.start % LARGE, LARGE) not in found
+        }
+
+    def search(self, query: Query) -> tuple[set[int], set[int]]:
+        """Return the entry bundles that may contain matches, and those that the index says nothing about.
+
+        Raises:
+            OperatingError: LOOKUP-02, a shard does not lead to its range's root.
+        """
+        tags = {make_key(Role.TYPE, uri.encode())[:TYPE_BYTES] for uri in query.types}
+        candidates = {span: set(span.bundles) for span in self.ranges}
+        answered = set[Range]()
+        for term in _list_terms(query):
+            asked = [span for span, bundles in candidates.items() if self._is_worth_asking(span, term, bundles)]
+            self._load((span, key) for span in asked for key in term.keys)
+            for span in asked:
+                if (named := self._list_bundles(span, term, tags)) is not None:
+                    candidates[span] &= named
+                    answered.add(span)
+                elif span not in answered:
+                    del candidates[span]
+        indexed = {number for span in candidates for number in span.bundles}
+        return set[int]().union(*candidates.values()), set(range(self._log.bundle_count)) - indexed
+
+    def may_close(self, bundle: int, kind: bytes) -> bool:
+        """Return whether an entry bundle can contain a block header or the end of a height."""
+        index, term = bundle * TILE_WIDTH, _Term.of([kind], Role.CLOSING)
+        for span in (Range(index - index % leaves, leaves) for leaves in (LARGE, SMALL)):
+            if span in self.ranges:
+                self._load((span, key) for key in term.keys)
+                named = self._list_bundles(span, term, ())
+                return named is None or bundle in named
+        return True
+
+    # --- shards -----------------------------------------------------------------------------------
+
+    def _is_worth_asking(self, span: Range, term: _Term, bundles: set[int]) -> bool:
+        """Return whether a term's shards cost less than the bundles that they could rule out."""
+        shards = {_shard_path(span, key) for key in term.keys} - self._shards.keys()
+        unread = sum(not self._log.is_cached(number) for number in bundles)
+        return len(shards) <= unread * _SHARDS_PER_BUNDLE
+
+    def _load(self, needed: Iterable[tuple[Range, bytes]]) -> None:
+        places = {_shard_path(span, key): (span, shard_number(span, key)) for span, key in needed}
+        paths = [path for path in places if path not in self._shards]
+        files = self._files.fetch(lambda path: self._files.read(path, SHARD_BYTES_MAX), paths)
+        for path, data in zip(paths, files, strict=True):
+            span, number = places[path]
+            if data is None:
+                self.problems.append(f"{path} is missing")
+            try:
+                self._shards[path] = None if data is None else verify_shard(data, span, number, self.ranges[span].root)
+            except ProtocolError as error:
+                refuse("LOOKUP-02", f"{path} of {self._files.label} does not match the index's list: {error.fact}")
+
+    def _list_bundles(self, span: Range, term: _Term, tags: Collection[bytes]) -> set[int] | None:
+        """Return the bundles that the rows of a term name; None if one of its shards is missing."""
+        found = set[int]()
+        for key in term.keys:
+            shard = self._shards[_shard_path(span, key)]
+            if shard is None:
+                return None
+            for row in shard.get(key[1:], ()):
+                if row.role in term.roles and (not tags or row.type_tag in tags):
+                    found |= row.bundles
+        return found
+
+    # --- lists ------------------------------------------------------------------------------------
+
+    def _read_newest(self) -> dict[Range, RangeSummary]:
+        head = self._files.head
+        if head is None:
+            return {}
+        last = self._log.entry(head.read - 1)
+        if last is None or hash_leaf(last) != head.last_hash:
+            self.problems.append(f"{HEAD_PATH} belongs to another log")
+            return {}
+        return self._read_list(head.size, None) or {}
+
+    def _read_attested(self, validators: Bft) -> dict[Range, RangeSummary]:
+        least = len(validators.members) - validators.quorum + 1
+        lists: dict[str, dict[Range, RangeSummary]] = {}
+        agreed: dict[Range, RangeSummary] = {}
+        for hint in self._list_hints({member.name for member in validators.members}):
+            if hint.size <= max((span.end for span in agreed), default=0):
+                break
+            if hint.author in lists:
+                continue
+            if read_index_attestation(hint.index, self._log.entry(hint.index) or b"") != hint:
+                self.problems.append(f"{HEAD_PATH} names entry {hint.index}, which is not that attestation")
+            elif (ranges := self._read_list(hint.size, hint)) is not None:
+                lists[hint.author] = ranges
+                agreed = agree_on_ranges(lists.values(), least)
+        self.attesters = sorted(name for name, ranges in lists.items() if ranges.items() & agreed.items())
+        newest = max((span.end for span in agreed), default=0)
+        if newest == 0:
+            self.problems.append(f"no list was found that {least} validators attested")
+        elif self._log.checkpoint.size - newest > LARGE:
+            self.problems.append(f"the newest list found that {least} validators attested covers {newest:,} entries")
+        return agreed
+
+    def _list_hints(self, validators: Collection[str]) -> list[IndexAttestation]:
+        """Return the attestations that the head names and those in the last, unindexed entries, largest list first."""
+        size, head = self._log.checkpoint.size, self._files.head
+        hints = {*(head.last.values() if head else ()), *self._read_tail(size - size % SMALL)}
+        usable = [hint for hint in hints if hint.author in validators and hint.is_possible and hint.index < size]
+        return sorted(usable, key=lambda hint: (hint.size, hint.index), reverse=True)
+
+    def _read_tail(self, start: int) -> Iterator[IndexAttestation]:
+        query = Query(types=frozenset([SearchIndex.type_uri()]))
+        for number, leaves in self._log.read_bundles(range(start // TILE_WIDTH, self._log.bundle_count)):
+            for entry in query.select(number * TILE_WIDTH, leaves):
+                if (stated := read_index_attestation(entry.index, entry.leaf)) is not None:
+                    yield stated
+
+    def _read_list(self, size: int, stated: IndexAttestation | None) -> dict[Range, RangeSummary] | None:
+        path = list_path(size)
+        if size not in self._lists:
+            self._lists[size] = self._files.read(path, LIST_BYTES_MAX)
+        data = self._lists[size]
+        if data is None:
+            self.problems.append(f"{path} is missing")
+        elif stated is not None and sha256(data).digest() != stated.digest:
+            self.problems.append(f"{path} is not the list that {stated.author} attested in entry {stated.index}")
+        else:
+            with suppress(ProtocolError):
+                return parse_list(data, size)
+            self.problems.append(f"{path} is malformed")
+        return None
+
+
+def _shard_path(span: Range, key: bytes) -> str:
+    return f"{span.folder}/{shard_number(span, key)}"
+
+
+def _list_terms(query: Query) -> Sequence[_Term]:
+    """Return the terms that all have to match, starting with the one whose shards later queries can reuse."""
+    terms: list[_Term] = []
+    if query.author is not None:
+        terms.append(_Term.of([query.author.encode()], Role.AUTHOR))
+    elif query.types and not 0 < len(query.digests) <= len(query.types):
+        terms.append(_Term.of(map(str.encode, query.types), Role.TYPE))
+    if query.digests:
+        terms.append(_Term.of(query.digests, *query.roles))
+    longest = sorted(query.words, key=lambda word: (-len(word), word))[:_WORDS_MAX]
+    return [*terms, *(_Term.of([word.encode()], Role.WORD) for word in longest)]

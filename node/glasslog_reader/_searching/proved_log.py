@@ -1,0 +1,165 @@
+"""Read and cache entry bundles, verifying each against one checkpoint with a Merkle inclusion proof."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cache, cached_property
+from hashlib import sha256
+from typing import TypeAlias, TypeVar
+
+from glasslog import merkle
+from glasslog.entry import ENDING_START, HEADER_START, MEMBERSHIP_START
+from glasslog.errors import ProtocolError
+from glasslog.tiles import TILE_WIDTH, HashReader, entries_path, split_entries, tile_width
+from glasslog_host.errors import refuse
+from glasslog_reader._sources import Upstream
+from glasslog_reader._sources.entry_reader import SourceReader, read_published
+
+_T = TypeVar("_T")
+Fetch: TypeAlias = Callable[[Callable[[_T], bytes | None], Sequence[_T]], Iterable[bytes | None]]
+"""Like ``map``; for a remote log it reads several files at once."""
+
+_CACHED_BYTES_MAX = 128 << 20
+_BATCH = 16  # entry bundles that are requested together
+
+
+class ProvedLog(SourceReader):
+    """A log reader that returns entries only from complete bundles proved against the source's checkpoint.
+
+    The caller verifies the checkpoint's signatures. ``may_close`` says whether an entry bundle can contain a block
+    header (``b"header"``) or the end of a height (``b"ending"``), so that a search for one can skip the others.
+    """
+
+    def __init__(self, source: Upstream, fetch: Fetch[int]) -> None:
+        super().__init__(source)
+        self.note, _, self.checkpoint = read_published(source)
+        self.may_close: Callable[[int, bytes], bool] = lambda _bundle, _kind: True
+        self._fetch = fetch
+        self._bundles: dict[int, list[bytes]] = {}
+        self._cached_bytes = 0
+        self._proved: dict[int, bytes] = {}  # the SHA-256 of each bundle that was proved
+        self._tile = cache(self._read_tile)
+        self._starting_with = cache(self._scan_bundle)
+        self._subtree_hash = cache(HashReader(self.checkpoint.size, self._tile).subtree_hash)
+
+    @property
+    def _size(self) -> int:
+        return self.checkpoint.size  # a replica may hold entries that are not published yet
+
+    @property
+    def bundle_count(self) -> int:
+        """The number of entry bundles under the checkpoint, a partial one included."""
+        return -(-self.checkpoint.size // TILE_WIDTH)
+
+    def is_cached(self, number: int) -> bool:
+        """Return whether an entry bundle can be read without a request."""
+        return number in self._bundles
+
+    def read_bundles(
+        self, numbers: Sequence[int], may_match: Callable[[bytes], bool] = bool
+    ) -> Iterator[tuple[int, list[bytes]]]:
+        """Yield each entry bundle's number and leaves.
+
+        A bundle that was proved before and has left the cache is skipped if ``may_match`` rejects its bytes.
+
+        Raises:
+            OperatingError: LOOKUP-02, a file is missing or does not lead to the checkpoint; or as the source.
+        """
+        for start in range(0, len(numbers), _BATCH):
+            batch = {number: self._bundles.get(number) for number in numbers[start : start + _BATCH]}
+            absent = [number for number, leaves in batch.items() if leaves is None]
+            fetched = iter(self._fetch(self._read_bundle, absent))
+            for number, leaves in batch.items():
+                if leaves is not None:
+                    yield number, leaves
+                    continue
+                data = next(fetched)
+                if data is None or not self._is_proved(number, data) or may_match(data):
+                    yield number, self._keep(number, data)
+
+    def entry(self, index: int) -> bytes | None:
+        """Return a proved leaf; None beyond the checkpoint."""
+        if not 0 <= index < self.checkpoint.size:
+            return None
+        return self._leaves_of(index // TILE_WIDTH)[index % TILE_WIDTH]
+
+    def tile(self, level: int, index: int, width: int) -> bytes | None:
+        """Return the first ``width`` hashes of a tile."""
+        whole = tile_width(self.checkpoint.size, level, index)
+        return self._tile(level, index, whole)[: width * merkle.HASH_BYTES] if whole else None
+
+    def ending_of(self, index: int) -> bytes:
+        """Return the leaf that ends an entry's height; nothing if the checkpoint covers none."""
+        ending = self._find(range(index, self.checkpoint.size), (ENDING_START,))
+        return b"" if ending is None else self.entry(ending) or b""
+
+    def kept_note(self, size: int) -> bytes | None:  # noqa: ARG002 - overrides a method that uses it
+        """Return None, so that every proof is made under the one checkpoint."""
+        return None
+
+    def _leaves_of(self, number: int) -> list[bytes]:
+        return self._bundles.get(number) or self._keep(number, self._read_bundle(number))
+
+    def _read_bundle(self, number: int) -> bytes | None:
+        return self._source.entries(number, tile_width(self.checkpoint.size, 0, number))
+
+    def _read_tile(self, level: int, index: int, width: int) -> bytes:
+        if level == 0 and index in self._bundles:
+            return merkle.hash_leaves(self._bundles[index])
+        return self._source.tile(level, index, width) or b""
+
+    def _keep(self, number: int, data: bytes | None) -> list[bytes]:
+        width = tile_width(self.checkpoint.size, 0, number)
+        path, label = entries_path(number, width), self._source.label
+        if data is None:
+            refuse("LOOKUP-02", f"{label} does not have {path}, which its checkpoint covers")
+        try:
+            leaves = split_entries(data)
+            if len(leaves) != width:
+                refuse("LOOKUP-02", f"{path} of {label} has {len(leaves)} entries instead of {width}")
+            if not self._is_proved(number, data):
+                self._prove(number, leaves)
+                self._proved[number] = sha256(data).digest()
+        except ProtocolError as error:
+            refuse("LOOKUP-02", f"{path} of {label} cannot be proved against the checkpoint: {error.fact}")
+        if self._cached_bytes > _CACHED_BYTES_MAX:
+            self._bundles, self._cached_bytes = {}, 0
+        self._bundles[number] = leaves
+        self._cached_bytes += len(data)
+        return leaves
+
+    def _is_proved(self, number: int, data: bytes) -> bool:
+        return number in self._proved and self._proved[number] == sha256(data).digest()
+
+    def _prove(self, number: int, leaves: list[bytes]) -> None:
+        """Prove a bundle as one leaf of the tree of bundle roots, which has the same root as the log."""
+        size, count = self.checkpoint.size, self.bundle_count
+        path = merkle.inclusion_proof(
+            number, count, lambda start, end: self._subtree_hash(start * TILE_WIDTH, min(end * TILE_WIDTH, size))
+        )
+        merkle.verify_inclusion(number, count, merkle.root(merkle.hash_leaves(leaves)), path, self.checkpoint.root)
+
+    def _find(self, places: range, starts: tuple[bytes, ...]) -> int | None:
+        if not places:
+            return None
+        first, last = places[0], places[-1]
+        kind = b"header" if starts == (HEADER_START,) else b"ending"
+        for number in range(first // TILE_WIDTH, last // TILE_WIDTH + places.step, places.step):
+            is_needed = self.is_cached(number) or (len(starts) > 1 and number <= self._last_founding_bundle)
+            if is_needed or self.may_close(number, kind):
+                for index in self._starting_with(number, starts)[:: places.step]:
+                    if index in places:
+                        return index
+        return None
+
+    @cached_property
+    def _last_founding_bundle(self) -> int:
+        """The last entry bundle with genesis leaves, which precede the first height and are not in the index."""
+        number = 0
+        while (self.entry((number + 1) * TILE_WIDTH - 1) or b"").startswith(MEMBERSHIP_START):
+            number += 1
+        return number
+
+    def _scan_bundle(self, number: int, starts: tuple[bytes, ...]) -> list[int]:
+        leaves = enumerate(self._leaves_of(number), number * TILE_WIDTH)
+        return [index for index, leaf in leaves if leaf.startswith(starts)]

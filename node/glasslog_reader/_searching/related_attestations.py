@@ -1,0 +1,265 @@
+"""Collect the attestations that a lineage, or a set of pending attestations, depends on (specs/search.md, J16).
+
+The search goes upward only: from a model to its runs, datasets and bases, never to their other users.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import Protocol
+
+from glasslog.claims.typed_attestation import list_mentions
+from glasslog.predicates.base import TYPE_PREFIX, read_subjects
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
+from glasslog.predicates.training import TrainingRun, TrainingSegment
+from glasslog.search_index.search_keys import Role
+from glasslog.tiles import TILE_WIDTH
+from glasslog_reader._searching.query import DIGEST_ROLES, Entry, Query
+
+OTHERS_BUNDLES_MAX = 32  # entry bundles read for all other members' attestations together
+OTHERS_ENTRIES_MAX = 4_096
+OTHERS_DIGESTS_MAX = 128
+EARLIEST_BUNDLES = 4  # read for one search across all authors
+EARLIEST_ENTRIES = 16  # kept of each type and subject from such a search
+
+
+def _uris(*names: str) -> frozenset[str]:
+    return frozenset(f"{TYPE_PREFIX}{name}:v1" for name in names)
+
+
+_ORIGINS = _uris("model", "dataset", "training-run", "training-segment", "release")
+_WORKS, _RIGHTS, _ANY = _uris("model", "dataset"), _uris("rights"), _uris()
+_RESULTS = _uris("evaluation", "evaluation-bar", "imprint", "content-summary")
+_FOLLOWED = _ORIGINS | _uris("evaluation", "content-summary")
+_MODEL, _RUN, _SEGMENT = _uris("model"), _uris("training-run"), _uris("training-segment")
+_REPLAY, _WITHDRAWAL = _uris("replay"), _uris("withdrawal")
+_BASES = ("parent", "base_model")  # fields in which even a pinned base may have been attested by a member
+_SUBJECT, _ID = frozenset([Role.SUBJECT]), frozenset([Role.ID])
+
+
+class Searcher(Protocol):
+    """The part of ``Lookup`` that is used here."""
+
+    def search(self, query: Query) -> list[Entry]:
+        """Return every match."""
+        ...
+
+    def plan(self, query: Query) -> tuple[set[int], set[int]]:
+        """Return the entry bundles that the index names, and those that it does not cover."""
+        ...
+
+    def read(self, query: Query, bundles: Iterable[int]) -> list[Entry]:
+        """Return the matches in these entry bundles."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class RelatedEntries:
+    """Entries in log order. ``omitted`` is empty unless a limit on other members' attestations was reached."""
+
+    entries: list[Entry]
+    omitted: list[str]
+
+
+def find_lineage(log: Searcher, root: bytes, author: str | None, *, segments: bool) -> RelatedEntries:
+    """Return the attestations in a content root's lineage; ``author`` defaults to the first who attested the root."""
+    for types in (_MODEL, _ORIGINS | _RESULTS) if author is None else ():
+        query = Query(frozenset([root]), _SUBJECT, types=types)
+        named, unindexed = log.plan(query)
+        first = next((entry for number in sorted(named | unindexed) for entry in log.read(query, [number])), None)
+        if first is not None:
+            author = first.author
+            break
+    if author is None:
+        return RelatedEntries([], [])
+    walk = _Walk(log, author, segments=segments)
+    walk.start([root])
+    return walk.finish()
+
+
+def find_related(log: Searcher, pending: Sequence[Entry], author: str) -> RelatedEntries:
+    """Return the logged attestations that the custody rules need to check pending ones, and their logged copies."""
+    walk = _Walk(log, author, segments=True)
+    ids, types = frozenset(entry.id for entry in pending), frozenset(entry.type for entry in pending)
+    walk.add(log.search(Query(ids, _ID, types=types, author=author)))
+    whole = [entry for entry in pending if entry.type not in _SEGMENT]
+    walk.start([digest for entry in whole for digest in _list_subjects(entry)])
+    if datasets := frozenset(digest for entry in whole for digest in _list_subjects(entry, (RECORDS,))):
+        walk.add(log.search(Query(datasets, types=_RUN, author=author)))  # a dataset must precede its runs
+    for entry in pending:
+        walk.follow(entry, is_pending=True)
+    return walk.finish()
+
+
+def _list_subjects(entry: Entry, algorithms: Sequence[str] = (TENSORS, RECORDS, HEAD)) -> list[bytes]:
+    digests = (subject.digest.get(name) for subject in read_subjects(entry.statement) for name in algorithms)
+    return [digest for digest in digests if isinstance(digest, bytes)]
+
+
+@dataclass(slots=True)
+class _Frontier:
+    """The digests that one author's attestations refer to and that are still to be searched.
+
+    ``subjects`` are searched among that author's attestations, ``shared`` among everybody's, and ``heads`` and ``ids``
+    among everybody's if the author has none. ``runs`` are the runs whose segments and replays are needed.
+    """
+
+    subjects: set[bytes] = field(default_factory=set[bytes])
+    shared: set[bytes] = field(default_factory=set[bytes])
+    heads: set[bytes] = field(default_factory=set[bytes])
+    ids: set[bytes] = field(default_factory=set[bytes])
+    runs: set[bytes] = field(default_factory=set[bytes])
+
+
+class _Walk:
+    """A traversal that collects one author's attestations completely, and other members' up to fixed limits."""
+
+    def __init__(self, log: Searcher, author: str, *, segments: bool) -> None:
+        self._log = log
+        self._wants_segments = segments
+        self._author = author
+        self._entries: dict[int, Entry] = {}
+        self._waiting: dict[str, _Frontier] = defaultdict(_Frontier)
+        self._known: set[tuple[str, bytes]] = set()  # the ids and heads of the entries so far
+        self._own: set[tuple[str, bytes]] = set()  # their authors and ids
+        self._shared: set[bytes] = set()  # of these, others' model and dataset attestations are the earliest only
+        self._cited_ids: set[bytes] = set()  # what the author cites by id, and what those whom it cites do
+        self._cited: dict[str, None] = {author: None}  # searched first: no third party can use up their limits
+        self._asked: set[tuple[Query, bytes]] = set()
+        self._omitted: list[str] = []
+        self._bundles: set[int] = set()
+        self._others_entries = self._others_digests = 0
+
+    def start(self, subjects: Sequence[bytes]) -> None:
+        """Begin with these models or datasets, whose evaluations and fingerprints belong to the result too."""
+        self.add(self._by_author(self._author, subjects, _SUBJECT, _RESULTS))
+        self._waiting[self._author].subjects.update(subjects)
+        self._waiting[self._author].shared.update(subjects)
+
+    def add(self, entries: Iterable[Entry]) -> None:
+        """Keep entries, and queue their references."""
+        for entry in entries:
+            if entry.index not in self._entries:
+                self._entries[entry.index] = entry
+                self.follow(entry)
+            if entry.id in self._cited_ids:
+                self._cited[entry.author] = None
+
+    def follow(self, entry: Entry, *, is_pending: bool = False) -> None:
+        """Queue the digests that an entry refers to."""
+        predicate, frontier = entry.predicate, self._waiting[entry.author]
+        self._known |= {(STATEMENT, entry.id), *((HEAD, head) for head in _list_subjects(entry, (HEAD,)))}
+        self._own |= set() if is_pending else {(entry.author, entry.id)}
+        if predicate is None or not (is_pending or entry.type in _FOLLOWED):
+            return
+        if isinstance(predicate, TrainingRun):
+            frontier.runs.update(_list_subjects(entry, (HEAD,)))
+        for mention in list_mentions(predicate):
+            is_inside_run = isinstance(predicate, TrainingSegment) and mention.member != "run"
+            if mention.algorithm == HEAD and (is_pending or not is_inside_run):
+                frontier.heads.add(mention.digest)
+            if not is_inside_run:  # a run's states and heads come with its segments
+                (frontier.ids if mention.algorithm == STATEMENT else frontier.subjects).add(mention.digest)
+            if mention.algorithm in (TENSORS, RECORDS) and (mention.names or mention.member in _BASES):
+                frontier.shared.add(mention.digest)
+
+    def finish(self) -> RelatedEntries:
+        """Follow all references, then add the withdrawals of what was found."""
+        while self._waiting:
+            author = next(name for name in (*self._cited, *self._waiting) if name in self._waiting)
+            if (frontier := self._waiting.pop(author)) != _Frontier():
+                self._expand(author, frontier)
+        by_author: dict[str, list[Entry]] = defaultdict(list)
+        for entry in self._entries.values():
+            by_author[entry.author].append(entry)
+        found: dict[int, Entry] = {}
+        for author, entries in by_author.items():
+            digests = {entry.id for entry in entries}
+            digests.update(
+                digest for entry in entries if entry.type not in _SEGMENT for digest in _list_subjects(entry)
+            )
+            withdrawals = self._search_within_limits(Query(frozenset(digests), types=_WITHDRAWAL, author=author))
+            if withdrawals is not None:  # an attestation is never returned without its withdrawal
+                found |= {entry.index: entry for entry in (*entries, *withdrawals)}
+        return RelatedEntries([found[index] for index in sorted(found)], list(dict.fromkeys(self._omitted)))
+
+    def _expand(self, author: str, frontier: _Frontier) -> None:
+        self._shared |= frontier.shared
+        shared = set[bytes]() if author == self._author else frontier.subjects & self._shared
+        self.add(self._by_author(author, frontier.subjects - shared, _SUBJECT, _ORIGINS))
+        self.add(self._by_author(author, shared, _SUBJECT, _ORIGINS - _WORKS))
+        self.add(self._by_author(author, frontier.subjects, DIGEST_ROLES, _RIGHTS))
+        runs = frontier.runs | self._waiting[author].runs  # now, so that their segments' heads are known below
+        self.add(self._by_author(author, runs if self._wants_segments else (), DIGEST_ROLES, _SEGMENT))
+        self._cited_ids |= frontier.ids if author in self._cited else set()
+        self.add([entry for entry in self._entries.values() if entry.id in frontier.ids])
+        ids = [digest for digest in frontier.ids if (author, digest) not in self._own]  # another's copy is not enough
+        self.add(self._by_author(author, ids, _ID, _ORIGINS | _RESULTS | _RIGHTS))
+        searches = (
+            (frontier.shared, _SUBJECT, _WORKS),
+            (frontier.shared, DIGEST_ROLES, _RIGHTS),
+            ({digest for digest in frontier.heads if (HEAD, digest) not in self._known}, _SUBJECT, _ANY),
+            ({digest for digest in frontier.ids if (STATEMENT, digest) not in self._known}, _ID, _ANY),
+            (runs, DIGEST_ROLES, _REPLAY),
+        )
+        for digests, roles, types in searches:
+            for digest in sorted(digests):
+                if query := self._new_query([digest], roles, types, None):
+                    self.add(self._search_earliest(query, author))
+
+    def _new_query(
+        self, digests: Iterable[bytes], roles: frozenset[Role], types: frozenset[str], author: str | None
+    ) -> Query | None:
+        """Return the query for those digests that were not searched in this way before."""
+        kind = Query(roles=roles, types=types, author=author)
+        new = frozenset(digest for digest in digests if (kind, digest) not in self._asked)
+        self._asked.update((kind, digest) for digest in new)
+        return Query(new, roles, types=types, author=author) if new else None
+
+    def _by_author(
+        self, author: str, digests: Iterable[bytes], roles: frozenset[Role], types: frozenset[str]
+    ) -> list[Entry]:
+        query = self._new_query(digests, roles, types, author)
+        return [] if query is None else self._search_within_limits(query) or []
+
+    def _search_within_limits(self, query: Query) -> list[Entry] | None:
+        """Return all matches by one author, or None: part of a run's segments would look like a gap in it."""
+        if query.author == self._author:
+            return self._log.search(query)
+        is_withdrawal = query.types == _WITHDRAWAL  # no member can use up what another's withdrawals need
+        if is_withdrawal or self._may_search(len(query.digests)):
+            named, unindexed = self._log.plan(query)
+            left = max(OTHERS_BUNDLES_MAX - len(self._bundles), EARLIEST_BUNDLES if is_withdrawal else 0)
+            if len(named - self._bundles) <= left:
+                self._bundles |= named
+                found = self._log.read(query, named | unindexed)
+                if len(found) <= OTHERS_ENTRIES_MAX - (0 if is_withdrawal else self._others_entries):
+                    self._others_entries += len(found)
+                    return found
+        self._omitted.append(f"{query.author} has too many related attestations; some are left out")
+        return None
+
+    def _may_search(self, digests: int) -> bool:
+        self._others_digests += digests
+        return self._others_digests <= OTHERS_DIGESTS_MAX
+
+    def _search_earliest(self, query: Query, referrer: str) -> list[Entry]:
+        """Return the earliest matches by any author: the first attester matters, and anybody can add later ones."""
+        if referrer != self._author and not (len(self._bundles) < OTHERS_BUNDLES_MAX and self._may_search(1)):
+            self._omitted.append(f"{referrer} has too many related attestations; some are left out")
+            return []
+        named, unindexed = self._log.plan(query)
+        known = {index // TILE_WIDTH for index in self._entries}
+        unread = sorted(named - known)
+        self._bundles.update(unread[:EARLIEST_BUNDLES] if referrer != self._author else ())
+        found = self._log.read(query, {*unread[:EARLIEST_BUNDLES], *(named & known), *unindexed})
+        by_type: dict[str, list[Entry]] = defaultdict(list)
+        for entry in found:
+            if entry.index not in self._entries:
+                by_type[entry.type].append(entry)
+        if unread[EARLIEST_BUNDLES:] or any(entries[EARLIEST_ENTRIES:] for entries in by_type.values()):
+            digest = min(query.digests).hex()[:16]
+            self._omitted.append(f"many attestations refer to {digest}; only the earliest are included")
+        return [entry for entries in by_type.values() for entry in entries[:EARLIEST_ENTRIES]]

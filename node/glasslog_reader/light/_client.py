@@ -1,0 +1,355 @@
+"""Fetch and verify checkpoints and entries, keeping the trusted state in one file (specs/light-client.md).
+
+The checks themselves are in ``glasslog.light``. A failed check raises ``LightError`` and an I/O problem
+``OperatingError``; both have ``code``, ``fact`` and ``next_step``.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Generator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import replace
+from hashlib import sha256
+from pathlib import Path
+from time import time
+from typing import TypeVar
+
+from glasslog.bundle.builder import make_dated_bundle
+from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
+from glasslog.bundle.verifier import Verified, read_policy
+from glasslog.errors import ProtocolError
+from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, Head, find_transitions, warn_of_retired_keys
+from glasslog.light.errors import Claim, ForkError, LightError, RollbackError
+from glasslog.light.trusted_state import TRUSTED_BYTES_MAX, TrustedLog, decode_trusted, encode_trusted
+from glasslog.policy import POLICY_BYTES_MAX
+from glasslog_host.errors import OperatingError, StoreError
+from glasslog_host.file_io import describe_os_error, hold_lock, write_atomically
+from glasslog_host.genesis_file import load_genesis
+from glasslog_host.shell_commands import format_command
+from glasslog_host.text_files import plain_lines
+from glasslog_reader._sources import Upstream, open_source
+from glasslog_reader._sources.entry_reader import SourceReader
+from glasslog_reader._trust_files import read_note_file
+
+PATIENCE_SECONDS = 60.0
+_TRIES = 16
+_T = TypeVar("_T")
+
+
+@contextmanager
+def _translate_errors(path: str | Path, code: str = "LIGHT-13") -> Generator[None]:
+    """Report file errors under the given error code, which the released API promises to callers."""
+    try:
+        yield
+    except OSError as error:
+        fact = f"{path}: {describe_os_error(error)}"
+        raise StoreError(code, fact, "check the path, its permissions and the disk") from error
+    except OperatingError as error:
+        if not error.code.startswith("FILE-"):
+            raise
+        raise StoreError(code, error.fact, error.next_step) from error
+
+
+def _read_file(path: str | Path, size_max: int) -> bytes:
+    """Read at most ``size_max`` + 1 bytes of a file, so that the parser can detect and refuse an oversized one."""
+    with _translate_errors(path), Path(path).open("rb") as file:
+        return file.read(size_max + 1)
+
+
+class StateFile:
+    """A file that is updated by atomic compare-and-swap, so that several processes can share it (U8).
+
+    A lock file is held only during a write. I/O errors raise ``StoreError`` LIGHT-13.
+    """
+
+    def __init__(self, path: Path) -> None:
+        self.path = Path(os.path.realpath(path))  # resolve links, so that each file has exactly one lock
+
+    def read(self) -> bytes | None:
+        """Return the file's content; None if it does not exist."""
+        with _translate_errors(self.path):
+            try:
+                with self.path.open("rb") as file:
+                    return file.read(TRUSTED_BYTES_MAX + 1)
+            except FileNotFoundError:
+                return None
+
+    def swap(self, old: bytes | None, new: bytes) -> bool:
+        """Atomically and durably write ``new`` if the file still contains ``old``, and return whether it did."""
+        with self._locked():
+            if self.read() != old:
+                return False
+            write_atomically(self.path, new)
+            return True
+
+    def keep(self, name: str, files: Mapping[str, bytes]) -> Path:
+        """Save evidence files in the folder ``name`` next to the state file, and return that folder."""
+        folder = self.path.with_name(f"{self.path.name}.{name}")
+        with self._locked():
+            for place, data in files.items():
+                (folder / place).parent.mkdir(parents=True, exist_ok=True)
+                write_atomically(folder / place, data)
+        return folder
+
+    @contextmanager
+    def _locked(self) -> Generator[None]:
+        with _translate_errors(self.path):
+            self.path.parent.mkdir(parents=True, exist_ok=True)
+            with hold_lock(self.path.with_name(f".{self.path.name}.lock"), wait=True):
+                yield
+
+
+class LightClient:
+    """A client that verifies a log's entries without storing the log. Create it with ``open``.
+
+    Several clients may share one state file. A ``log`` argument is the URL of a node or mirror, a mirror's folder, or a
+    node's data folder.
+    """
+
+    def __init__(self, state: StateFile, patience: float) -> None:
+        self._state = state
+        self._patience = patience
+
+    @classmethod
+    def open(
+        cls,
+        state: str | Path,
+        *,
+        policy: str | Path | None = None,
+        genesis: str | Path | None = None,
+        checkpoint: str | Path | None = None,
+        patience: float = PATIENCE_SECONDS,
+    ) -> LightClient:
+        """Resume from a state file, or create one that trusts a policy or genesis, a checkpoint, or both (U1, U2).
+
+        The named files are read on every call, and must match the state file.
+
+        Args:
+            state: The state file. It is created if it does not exist.
+            policy: A trust policy file with the validators' keys.
+            genesis: The network's genesis. With ``policy``, it only identifies the network.
+            checkpoint: A file with a signed checkpoint, bundle or tlog-proof that the log must extend.
+            patience: The time limit for reading from a URL in one call, in seconds.
+
+        Returns:
+            The client.
+
+        Raises:
+            LightError: LIGHT-01, there is no valid state file or trust anchor; LIGHT-02, the state file has another
+                trust anchor.
+            OperatingError: a file cannot be read or written.
+        """
+        named = _begin(policy, genesis, checkpoint)
+        client = cls(StateFile(Path(state)), patience)
+        if client._state.read() is None:
+            if named == TrustedLog():
+                fact = f"{state} does not exist, and no trust policy, genesis or checkpoint was given"
+                raise LightError("LIGHT-01", fact, "give a trust policy: LightClient.open(state, policy=FILE)")
+            client._state.swap(None, encode_trusted(named))
+        client._read()[1].check_begun_with(named)
+        return client
+
+    def update(self, log: str | Path, *, max_age: float | None = None, hand_overs: Sequence[str | Path] = ()) -> Head:
+        """Fetch the log's latest checkpoint, verify that it extends the trusted one, and trust it (U3 to U5).
+
+        Args:
+            log: The URL or folder of the log.
+            max_age: Refuse a checkpoint that the validators cosigned more than this many seconds ago.
+            hand_overs: Files with epoch transition proofs, for a log that does not serve them itself.
+
+        Returns:
+            The new trusted checkpoint. Its ``caution`` is set if retired keys could have forged the path to it.
+
+        Raises:
+            LightError: LIGHT-03 to LIGHT-09, LIGHT-12 or LIGHT-14; the trusted state is unchanged. After a fork or
+                rollback, the conflicting checkpoints are saved next to the state file.
+            OperatingError: the log or a file cannot be read, or not in time.
+        """
+        files = [_read_file(each, HANDOVER_BYTES_MAX) for each in hand_overs]
+
+        def follow(trusted: TrustedLog) -> tuple[TrustedLog, Head]:
+            with self._open(log) as source:
+                after = _follow(trusted, source, files)
+            assert after.head is not None
+            if max_age is not None and time() - after.head.time > max_age:
+                fact = f"the latest checkpoint is {time() - after.head.time:.0f} s old, but max_age is {max_age:g} s"
+                raise LightError("LIGHT-12", fact)
+            has_crossed = len(after.epochs) > max(
+                1, len(trusted.epochs)
+            )  # a state with only a checkpoint gains its first epoch here
+            seen = 0 if trusted.head is None else trusted.head.time
+            caution = warn_of_retired_keys(seen, int(time())) if has_crossed else ""
+            return after, replace(after.head, caution=caution)
+
+        return self._step(follow)
+
+    def fetch(self, log: str | Path, index: int) -> Verified:
+        """Update to the log's latest checkpoint, then fetch one entry and verify its inclusion.
+
+        Args:
+            log: The URL or folder of the log.
+            index: The entry's log index, from 0.
+
+        Returns:
+            The verified entry, with its author and date.
+
+        Raises:
+            LightError: as ``update`` and ``verify``; LIGHT-10, there is no published entry at this index.
+            OperatingError: as ``update``.
+        """
+        if index < 0:
+            raise LightError("LIGHT-10", f"{index} is not a log index", "give a log index of 0 or more")
+
+        def prove(trusted: TrustedLog) -> tuple[TrustedLog, Verified]:
+            with self._open(log) as source:
+                reader = SourceReader(source)
+                after = _follow(trusted, source)
+                try:
+                    bundle = make_dated_bundle(reader, index)
+                except ProtocolError as error:
+                    fact = f"cannot build a proof for log index {index}: {error.fact} ({error.code})"
+                    raise LightError(
+                        "LIGHT-10", fact, "give the index of a published entry, or try another node or mirror"
+                    ) from error
+                return after.verify(bundle, reader)
+
+        return self._step(prove)
+
+    def verify(self, bundle: bytes | str | Path, log: str | Path | None = None) -> Verified:
+        """Verify a proof bundle against the trusted state (U6, U7).
+
+        Args:
+            bundle: The bundle's bytes, or the path of its file.
+            log: The URL or folder of the log. With it, the bundle's checkpoint is proved consistent with the trusted
+                one. Without it, the two are compared only if they have the same size.
+
+        Returns:
+            The verified entry, with its author and date.
+
+        Raises:
+            LightError: LIGHT-02, LIGHT-04, LIGHT-06 to LIGHT-08, LIGHT-10 or LIGHT-11; with ``log`` also as ``update``.
+            OperatingError: as ``update``.
+        """
+        data = bundle if isinstance(bundle, bytes) else _read_file(bundle, BUNDLE_BYTES_MAX)
+
+        def check(trusted: TrustedLog) -> tuple[TrustedLog, Verified]:
+            if log is None:
+                return trusted.verify(data)
+            with self._open(log) as source:
+                return _follow(trusted, source).verify(data, SourceReader(source))
+
+        return self._step(check)
+
+    def require(self, claim: Claim, said: Verified) -> None:
+        """Check that a verified entry proves a claim, to guard against concluding too much from it (U9).
+
+        Args:
+            claim: The conclusion that the caller wants to rely on.
+            said: An entry returned by ``fetch`` or ``verify``.
+
+        Raises:
+            UnknowableError: LIGHT-20 to LIGHT-25, the entry does not prove the claim; ``next_step`` says what could.
+        """
+        TrustedLog.require(claim, said)
+
+    @contextmanager
+    def _open(self, log: str | Path) -> Generator[Upstream]:
+        with ExitStack() as stack:
+            with _translate_errors(log, "SOURCE-01"):
+                source = stack.enter_context(open_source(str(log), patience=self._patience))
+            yield source
+
+    def _step(self, work: Callable[[TrustedLog], tuple[TrustedLog, _T]]) -> _T:
+        """Apply ``work`` to the trusted state and save the result, retrying if another process changed the state."""
+        for _ in range(_TRIES):
+            data, before = self._read()
+            try:
+                after, result = work(before)
+            except (ForkError, RollbackError) as error:
+                self._keep(error, before)
+                raise
+            if after == before or self._state.swap(data, encode_trusted(after)):
+                return result
+        fact = f"other processes changed {self._state.path} during each of {_TRIES} attempts"
+        raise StoreError("LIGHT-13", fact)
+
+    def _read(self) -> tuple[bytes, TrustedLog]:
+        data = self._state.read()
+        if data is None:
+            raise LightError("LIGHT-01", f"{self._state.path} no longer exists")
+        try:
+            return data, decode_trusted(data)
+        except LightError as error:
+            raise LightError(error.code, f"{self._state.path}: {error.fact}") from error
+
+    def _keep(self, error: ForkError | RollbackError, trusted: TrustedLog) -> None:
+        """Save the evidence of a fork or rollback for ``glasslog log compare``, and put that command in the error."""
+        files = {"policy": trusted.epochs[-1].policy.format()} if trusted.epochs else {}
+        if isinstance(error, ForkError):
+            files |= {"smaller.note": error.fork.smaller, "larger/checkpoint": error.fork.larger}
+            files |= {f"larger/{path}": tile for path, tile in error.tiles.items()}
+            # Name the folder by the checkpoint's text, because its signatures are renewed every few seconds.
+            stated = error.fork.larger.rpartition(b"\n\n")[0]
+            folder = self._state.keep(f"fork-{sha256(stated).hexdigest()[:12]}", files)
+            sides = (folder / "smaller.note", folder / "larger")
+            error.next_step = f"trust neither checkpoint, and run: {_compare_command(files, folder, *sides)}"
+        elif b"\n\n" in error.seen:  # a pinned checkpoint may be unsigned, and then proves no misbehaviour
+            folder = self._state.keep("older", files | {"seen.note": error.seen, "served.note": error.served})
+            step = _compare_command(files, folder, folder / "seen.note", folder / "served.note", "LOG")
+            error.next_step = f"compare with another node or mirror: {step}, where LOG is its address"
+
+
+def verify_checkpoint(policy: Path, source: Upstream, reader: SourceReader) -> TrustedLog:
+    """Verify a log's checkpoint against a trust policy, following epoch transitions, and keep no state.
+
+    Raises:
+        LightError: as ``LightClient.update``.
+        OperatingError: the policy or the log cannot be read.
+    """
+    return _follow(_begin(policy, None, None), source, reader=reader)
+
+
+def _follow(
+    trusted: TrustedLog, source: Upstream, hand_overs: Sequence[bytes] = (), reader: SourceReader | None = None
+) -> TrustedLog:
+    """Advance the trusted state to a log's checkpoint, fetching and verifying epoch transition proofs if needed."""
+    reader = reader or SourceReader(source)
+    try:
+        return trusted.follow(reader, hand_overs)
+    except LightError as error:
+        if error.code not in ("LIGHT-04", "LIGHT-08") or hand_overs:
+            raise
+        try:
+            lead = find_transitions(trusted.epochs[-1] if trusted.epochs else None, source, reader.read_epoch())
+        except LightError as missing:
+            raise missing if missing.code == "LIGHT-14" else error from None
+        if not lead.hand_overs:
+            raise
+        return trusted.follow(reader, lead.hand_overs)
+
+
+def _compare_command(files: Mapping[str, bytes], folder: Path, *sides: Path | str) -> str:
+    """Return the command that compares the saved checkpoints, with a POLICY placeholder if no policy was saved."""
+    return format_command("log", "compare", *sides, policy=folder / "policy" if "policy" in files else "POLICY")
+
+
+def _begin(policy: str | Path | None, genesis: str | Path | None, checkpoint: str | Path | None) -> TrustedLog:
+    """Build the initial trusted state. Given both, keys come from the policy and the network from the genesis."""
+    trusted = TrustedLog()
+    if genesis is not None:
+        with _translate_errors(genesis, "GENESIS-06"):
+            trusted = TrustedLog.from_genesis(load_genesis(Path(genesis)).leaves)
+    try:
+        if policy is not None:
+            data = plain_lines(_read_file(policy, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
+            trusted = replace(TrustedLog.from_policy(read_policy(data)), genesis_hash=trusted.genesis_hash)
+        if checkpoint is not None:
+            with _translate_errors(checkpoint, "STORE-05"):
+                note = read_note_file(Path(checkpoint))
+            trusted = trusted.pin(note)
+    except LightError:
+        raise
+    except ProtocolError as error:
+        raise LightError("LIGHT-01", f"the trust policy or checkpoint is invalid: {error}") from error
+    return trusted

@@ -1,1 +1,0 @@
-"""The parts of ``glasslog_reader.lookup``: proved entry bundles, the attested index, and lineages (specs/search.md)."""
