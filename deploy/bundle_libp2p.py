@@ -2,7 +2,7 @@
 
 libp2p requires fastecdsa, which has no Linux wheel and needs a C compiler and GMP. A node never uses it, but pip cannot
 leave out a requirement of a requirement. So glasslog does not require libp2p: the wheel carries its modules and
-licences, and the extra ``node`` lists what those modules import. ``glasslog_node.network.libp2p_imports`` loads the copy.
+licences, and the extra ``node`` lists what those modules import. ``glasslog_node.network.libp2p_imports`` loads it.
 
 The files come from the build environment if it has the locked version (``deploy/run release``). Otherwise pip downloads
 that one wheel and checks it against the SHA-256 in ``requirements-libp2p.lock``. Both ways give the same bytes.

@@ -63,10 +63,10 @@ class LoggedLeaf(Protocol):
     """A leaf at its log index, such as a lookup's ``Entry`` or a verified bundle."""
 
     @property
-    def index(self) -> int: ...  # noqa: D102 - as the class says
+    def index(self) -> int: ...
 
     @property
-    def leaf(self) -> bytes: ...  # noqa: D102 - as the class says
+    def leaf(self) -> bytes: ...
 
 
 class _LeafReader(ClaimsReader):

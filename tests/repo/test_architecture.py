@@ -11,9 +11,11 @@ import subprocess
 import sys
 from pathlib import Path
 
+import networkx as nx
 import pytest
 
 from support.paths import ROOT
+from surface.modules import MODULES, NAMES
 
 PROTOCOL = ROOT / "protocol" / "glasslog"
 
@@ -54,6 +56,42 @@ def test_layers_hold() -> None:
     linter = Path(sys.executable).with_name("lint-imports")
     done = subprocess.run([linter, "--no-cache"], cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+def read_sources() -> dict[str, str]:
+    """Return the text of each source module, by its dotted name."""
+    paths = [*PROTOCOL.rglob("*.py"), *ROOT.glob("node/glasslog_*/**/*.py")]
+    names = {path: ".".join(path.relative_to(ROOT).with_suffix("").parts[1:]) for path in paths}
+    return {
+        name.removesuffix(".__init__"): path.read_text() for path, name in names.items() if "node_modules" not in name
+    }
+
+
+def find_circles(sources: dict[str, str]) -> list[set[str]]:
+    """Return the groups of modules that import each other, also inside functions or only for type checking."""
+    edges = list[tuple[str, str]]()
+    for module, source in sources.items():
+        for node in ast.walk(ast.parse(source)):
+            if isinstance(node, ast.Import):
+                edges += [(module, alias.name) for alias in node.names]
+            elif isinstance(node, ast.ImportFrom):
+                names = [f"{node.module}.{alias.name}" for alias in node.names]
+                edges += [(module, name if name in sources else str(node.module)) for name in names]
+    return [group for group in nx.strongly_connected_components(nx.DiGraph(edges)) if len(group) > 1]
+
+
+def test_no_modules_import_each_other() -> None:
+    sources = read_sources()
+    del sources["glasslog"]  # the lazy table of the Python API
+    assert find_circles(sources) == []
+    assert find_circles({"a": "import p.b", "p.b": "def f():\n    from a import x"}) == [{"a", "p.b"}]
+
+
+def test_a_module_without_an_underscore_is_promised() -> None:
+    mixed = [name for name in read_sources() if name.startswith(("glasslog_lab.", "glasslog_reader."))]
+    packages = {"glasslog_lab.coins", "glasslog_lab.watermark"}
+    others = {"glasslog_lab.errors", "glasslog_lab.recorder.injected.sitecustomize"}  # a released alias; Python's name
+    assert {name for name in mixed if "._" not in name} - {*MODULES, *NAMES} == packages | others
 
 
 def test_protocol_imports_nothing_impure() -> None:

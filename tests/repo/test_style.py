@@ -20,6 +20,7 @@ FUNCTION_LINES_MAX = 70
 NAMES_BANNED = {"utils", "util", "helpers", "helper", "common", "manager", "misc"}
 # Spelt with escapes so that this file does not hold what it looks for.
 UNFINISHED = re.compile("\\b(?:T\x4fDO|FI\x58ME|X\x58X|H\x41CK|NotImpl\x65mentedError)\\b")
+RETIRED = re.compile(r'^"""(What|Who|Which|Whether)\b|\b(mend(s|ed)?|(lies|stands) in|by what right|data sets)\b')
 WORKSHOP = re.compile(
     "/wo\x72k/|\\.lib\x72ary|pyp\x69\\.org|pythonh\x6fsted|deb\\.d\x65bian|npm\x6as|proxy\\.g\x6flang", re.IGNORECASE
 )
@@ -101,6 +102,13 @@ def find_workshop(source: str) -> Iterator[str]:
             yield f"{number}: {line.strip()[:100]}"
 
 
+def find_retired_words(source: str) -> Iterator[str]:
+    """A word for which the field has its own, or a module docstring that opens with a question word."""
+    for number, line in enumerate(source.splitlines(), 1):
+        if RETIRED.search(line):
+            yield f"{number}: {line.strip()[:100]}"
+
+
 def apply(check: Check, paths: list[Path]) -> list[str]:
     """All findings, each with its file."""
     return [f"{path.relative_to(ROOT)}:{found}" for path in paths for found in check(path.read_text(errors="replace"))]
@@ -113,6 +121,7 @@ def apply(check: Check, paths: list[Path]) -> list[str]:
         (find_unfinished, ("protocol", "node", "tests", "deploy")),
         (find_unreasoned, ("protocol", "node", "tests", "deploy")),
         (find_asserting_judge, ("protocol",)),
+        (find_retired_words, ("protocol", "node")),
     ],
 )
 def test_python_files_keep_the_style(check: Check, folders: tuple[str, ...]) -> None:
@@ -144,6 +153,8 @@ def test_no_file_names_the_place_it_was_made_in() -> None:
     [
         (find_long, "def f():\n" + "    x = 1\n" * 70),
         (find_long, "x = 1\n" * 601),
+        (find_retired_words, '"""Who may write."""\n'),
+        (find_retired_words, "x = 1  # the key lies in the vault\n"),
         (find_unfinished, "x = 1  # T\x4fDO later\n"),
         (find_unfinished, "raise NotImpl\x65mentedError\n"),
         (find_unreasoned, "import os  # noqa: F401\n"),

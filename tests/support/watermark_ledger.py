@@ -124,8 +124,11 @@ class Trial:
     def announce_many(self, count: int, author: str) -> int:
         """State the coins of so many secrets that nobody else needs to know."""
         plan = Resource(digest={STATEMENT: seed("a plan")})
-        said = [(seed("another", number), WatermarkCommitment(secret=Commitment(digest={SEALED: seed("another", number)}), plan=plan,
-                                                use="text")) for number in range(count)]  # fmt: skip
+        digests = [seed("another", number) for number in range(count)]
+        said = [
+            (digest, WatermarkCommitment(secret=Commitment(digest={SEALED: digest}), plan=plan, use="text"))
+            for digest in digests
+        ]
         return self.say(author, *[one.statement(Subject("secret", {SEALED: digest})) for digest, one in said])
 
     def state_model(self, root: bytes = SUSPECT, author: str = MAKER) -> int:

@@ -34,8 +34,9 @@ _TEXTS: Mapping[str, str] = {
     for alias, example in (
         (field_types.Text, "free text"), (field_types.Name, "a-name"), (field_types.Uri, "https://lab.example/terms"),
         (field_types.Decimal, "0.913"), (field_types.Natural, "4711"), (field_types.Date, "2026-11-24"),
-        (field_types.Time, "2026-11-24T05:00:00Z"), (field_types.Jurisdiction, "DE"), (field_types.Lei, "529900T8BM49AURSDO55"),
-        (field_types.Domain, "lab.example"), (field_types.SpdxExpression, "Apache-2.0"), (field_types.Purl, "pkg:huggingface/lab/m@1"),
+        (field_types.Time, "2026-11-24T05:00:00Z"), (field_types.Jurisdiction, "DE"),
+        (field_types.Lei, "529900T8BM49AURSDO55"), (field_types.Domain, "lab.example"),
+        (field_types.SpdxExpression, "Apache-2.0"), (field_types.Purl, "pkg:huggingface/lab/m@1"),
         (field_types.Language, "en"), (field_types.Base64, "AAAA"), (Random, "A" * 43 + "="),
     )
 }  # fmt: skip

@@ -287,7 +287,7 @@ def _describe_result(result: Result, dates: Mapping[int, Date]) -> list[str]:
     rule, outcome = result.rule, result.outcome
     findings = [finding for finding in result.kept if finding.outcome is outcome]
     lines = [
-        f"  fail   {rule.name} ({rule.severity.value}):" if outcome is Outcome.FAIL else f"  undecided {rule.name}:"
+        f"  fail   {rule.name} ({rule.severity.value}):" if outcome is Outcome.FAIL else f"  undetermined {rule.name}:"
     ]
     lines += [f"         {finding.line}{_show_dated(dates, finding.indices)}" for finding in findings[:_SHOWN]]
     more = result.counts[outcome] - min(len(findings), _SHOWN)

@@ -205,7 +205,7 @@ class NgramConsumer(Protocol):
         ...
 
 
-def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left out
+def measure_dataset(  # noqa: PLR0913  all but two are optional keywords
     path: Where,
     index: Path,
     *,
@@ -228,11 +228,8 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
         OperatingError: DATA-nn, which leaves no index behind; CLUSTER-nn; LOCATION-nn.
     """
     path = as_location(path, "dataset")
-    options, execution, notes = (
-        options or ReadOptions(),
-        _adapt_execution(execution or ExecutionOptions(), path),
-        ReaderNotes(),
-    )
+    options, notes = options or ReadOptions(), ReaderNotes()
+    execution = _adapt_execution(execution or ExecutionOptions(), path)
     described = None if croissant is None else open_croissant(croissant)
     others = [index, *list_leftovers(index), *apart, *([] if croissant is None else [croissant])]
     storage = path.storage

@@ -94,7 +94,7 @@ class ParallelRanges:
         """Yield the end and result of every range after the genesis."""
         return self.from_leaf(len(task.founding), task)
 
-    def keep(self, walked: RangeResult) -> None:
+    def keep(self, result: RangeResult) -> None:
         """Do nothing: progress is not saved without a state file."""
 
     def from_leaf(self, first: int, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:

@@ -59,12 +59,12 @@ class AuditState:
         for last in range(first + RANGE_LEAVES, self.source.size + RANGE_LEAVES, RANGE_LEAVES):
             yield min(last, self.source.size), None
 
-    def keep(self, walked: RangeResult) -> None:
+    def keep(self, result: RangeResult) -> None:
         """Commit the audit's progress and the attestations collected so far."""
         if self.claims is not None:
             self.claims.flush()
         self.database.execute("DELETE FROM walked")
-        row = (self.maker, int(time.time()), encode_range(walked))
+        row = (self.maker, int(time.time()), encode_range(result))
         self.database.execute("INSERT INTO walked VALUES (?, ?, ?)", row)
         self.database.execute("COMMIT")
         self.database.execute("BEGIN IMMEDIATE")

@@ -16,7 +16,7 @@ from glasslog.claims.lineage import PartKind
 from glasslog.report import ReportDocument
 from glasslog.sentences import format_log_indices, say
 from glasslog_reader._lineage.svg import draw_svg
-from glasslog_reader._reporting import shared_wording
+from glasslog_reader._reporting import shared_wording as wording
 from glasslog_reader._reporting.safe_text import SHOWN_MAX, show, show_lines
 
 _ENDS = re.compile(
@@ -33,20 +33,19 @@ def render_page(document: ReportDocument, signature: bytes | None = None) -> byt
     )
     filters: dict[str, Any] = {
         "show": _show, "plain": show, "lines": show_lines, "say": say, "places": format_log_indices,
-        "heading": shared_wording.title_section, "read": shared_wording.read_dates, "date": shared_wording.show_date,
-        "dated": shared_wording.describe_date, "newest": shared_wording.describe_newest,
-        "describe": shared_wording.RESULTS.__getitem__, "about": shared_wording.describe_about, "compared": shared_wording.COMPARED.__getitem__,
-        "grade": shared_wording.grade, "kind": lambda kind: PartKind(kind).label,
-        "tested": shared_wording.title_tests, "tests": shared_wording.list_tests, "verdict": shared_wording.name_verdict,
-        "tabulate": shared_wording.tabulate_claims, "points": shared_wording.title_points,
+        "heading": wording.title_section, "read": wording.read_dates, "date": wording.show_date,
+        "dated": wording.describe_date, "newest": wording.describe_newest,
+        "describe": wording.RESULTS.__getitem__, "about": wording.describe_about,
+        "compared": wording.COMPARED.__getitem__,
+        "grade": wording.grade, "kind": _label_kind,
+        "tested": wording.title_tests, "tests": wording.list_tests, "verdict": wording.name_verdict,
+        "tabulate": wording.tabulate_claims, "points": wording.title_points,
     }  # fmt: skip
     environment.filters.update(filters)
     style = _load(_STYLE)
     drawing = None
     if document.lineage is not None:
-        svg = draw_svg(
-            document.lineage, parts_max=shared_wording.DRAWN_MAX, row_max=shared_wording.ABREAST_MAX, alone=False
-        )
+        svg = draw_svg(document.lineage, parts_max=wording.DRAWN_MAX, row_max=wording.ABREAST_MAX, alone=False)
         drawing = Markup(svg)  # noqa: S704 - escaped there
     text = environment.get_template(_TEMPLATE).render(
         document=document,
@@ -55,12 +54,16 @@ def render_page(document: ReportDocument, signature: bytes | None = None) -> byt
         style_digest=b64encode(sha256(style.encode()).digest()).decode(),
         source=b64encode(document.to_json()).decode(),
         drawing=drawing,
-        drawn_max=shared_wording.DRAWN_MAX,
-        sections=shared_wording.SECTIONS,
-        rules=shared_wording.order_rules(document.custody_rules),
+        drawn_max=wording.DRAWN_MAX,
+        sections=wording.SECTIONS,
+        rules=wording.order_rules(document.custody_rules),
         signatures=[] if signature is None else json.loads(signature)["signatures"],
     )
     return text.encode()
+
+
+def _label_kind(kind: str) -> str:
+    return PartKind(kind).label
 
 
 def _show(text: object, most: int = SHOWN_MAX) -> Markup:

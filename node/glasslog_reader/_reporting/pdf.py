@@ -19,7 +19,7 @@ from glasslog.report.document import Notice, ShownClaims, VerdictAnswer
 from glasslog.sentences import format_log_indices, say
 from glasslog_reader._lineage.layout import BOX_WIDTH, Layout, describe_lineage, lay_out
 from glasslog_reader._lineage.svg import FILLS
-from glasslog_reader._reporting import shared_wording
+from glasslog_reader._reporting import shared_wording as wording
 from glasslog_reader._reporting.fonts import Face, subset_font
 from glasslog_reader._reporting.safe_text import SHOWN_MAX, show_lines
 from glasslog_reader._reporting.safe_text import show as show_plainly
@@ -179,7 +179,7 @@ def _first_page(out: _ReportPdf, document: ReportDocument) -> None:
         for sentence in document.summary.warning[1:]:
             out.paragraph(show(sentence, 4000), 10, _BAD)
     out.paragraph(
-        f"By {names}, finished {shared_wording.show_date(document.examiner.finished)} by the examiner's own clock.",
+        f"By {names}, finished {wording.show_date(document.examiner.finished)} by the examiner's own clock.",
         9,
         _SOFT,
     )
@@ -196,7 +196,7 @@ def _first_page(out: _ReportPdf, document: ReportDocument) -> None:
     out.ln(1)
     for answer in document.summary.answers:
         if answer.points:
-            out.paragraph(shared_wording.title_points(answer), 9.5, style="B")
+            out.paragraph(wording.title_points(answer), 9.5, style="B")
             out.points(show(point, 1200) for point in answer.points)
     out.head(say("page.limits"))
     out.points(document.summary.does_not_show)
@@ -205,11 +205,11 @@ def _first_page(out: _ReportPdf, document: ReportDocument) -> None:
 
 def _claims(out: _ReportPdf, claims: ShownClaims) -> None:
     """Write a table of several authors' claims on the same weights."""
-    heads, *rows = shared_wording.tabulate_claims(claims)
+    heads, *rows = wording.tabulate_claims(claims)
     out.put(claims.heading, 11.5, _INK, "B", gap=0.5)
     out.put(" ".join(claims.notes), 9, _CONTESTED if claims.is_contested else _INK, "B", gap=1)
-    for start in range(0, len(rows), shared_wording.ABREAST_MAX):
-        columns = [[show(cell) for cell in row] for row in rows[start : start + shared_wording.ABREAST_MAX]]
+    for start in range(0, len(rows), wording.ABREAST_MAX):
+        columns = [[show(cell) for cell in row] for row in rows[start : start + wording.ABREAST_MAX]]
         authors, *table = zip(heads, *columns, strict=True)
         out.rows(authors, table, (14, *[86 // len(columns)] * len(columns)), padding=0.5)
     out.put(show(claims.shown), 9, _INK, gap=1.5)
@@ -225,9 +225,7 @@ def _model(out: _ReportPdf, document: ReportDocument) -> None:
         out.put(answer.question + format_log_indices(answer.indices), 8, _SOFT, gap=0)
         out.put(show(answer.says, 1200), 9.5, _INK, "B", gap=0)
         if answer.more:
-            out.put(
-                " ".join(show(shared_wording.read_dates(sentence), 1200) for sentence in answer.more), 8.5, _INK, gap=0
-            )
+            out.put(" ".join(show(wording.read_dates(sentence), 1200) for sentence in answer.more), 8.5, _INK, gap=0)
         out.ln(1.4)
     out.put(f"{say('model.root')} {document.asked.model}", 7.5, _SOFT, gap=_PADDING)
     out.set_margins(out.l_margin - _PADDING, out.t_margin, out.r_margin - _PADDING)
@@ -239,14 +237,14 @@ def _model(out: _ReportPdf, document: ReportDocument) -> None:
 
 def _answer(out: _ReportPdf, answer: VerdictAnswer) -> None:
     """Write a verdict: its result on the left, its question and explanation on the right."""
-    color = {"good": _GOOD, "bad": _BAD, "open": _OPEN, "contested": _CONTESTED}[shared_wording.grade(answer)]
+    color = {"good": _GOOD, "bad": _BAD, "open": _OPEN, "contested": _CONTESTED}[wording.grade(answer)]
     out.need(6 + 4.6 * (1 + min(len(answer.sentence), 1200) // 65))  # its estimated height, to keep it on one page
     top = out.get_y() + 0.8
     out.set_xy(out.l_margin + 3, top)
     out.ink(8.5, _SOFT)
     out.cell(38, 4.4, say(f"verdict.{answer.of}"), new_x=XPos.LEFT, new_y=YPos.NEXT)
     out.ink(10.5, color, "B")
-    out.cell(38, 5, shared_wording.name_verdict(answer))
+    out.cell(38, 5, wording.name_verdict(answer))
     bottom = out.get_y() + 5
     out.set_xy(out.l_margin + 42, top)
     out.ink(9, _SOFT)
@@ -260,8 +258,8 @@ def _answer(out: _ReportPdf, answer: VerdictAnswer) -> None:
 
 
 def _stated(out: _ReportPdf, document: ReportDocument) -> None:
-    out.head(shared_wording.title_section("stated"))
-    out.paragraph(show(shared_wording.read_dates(document.standing.general), 4000))
+    out.head(wording.title_section("stated"))
+    out.paragraph(show(wording.read_dates(document.standing.general), 4000))
     if document.asked.model is None:
         return
     if not document.standing.stated:
@@ -271,7 +269,7 @@ def _stated(out: _ReportPdf, document: ReportDocument) -> None:
     rows = [
         (
             show(stated.author, 80), f"{stated.predicate.replace('-', ' ').capitalize()}. {show(stated.said)}",
-            shared_wording.describe_date(stated) if stated.sentence else say("stated.unborne"), str(stated.index),
+            wording.describe_date(stated) if stated.sentence else say("stated.unborne"), str(stated.index),
         )
         for stated in document.standing.stated
     ]  # fmt: skip
@@ -282,17 +280,17 @@ def _stated(out: _ReportPdf, document: ReportDocument) -> None:
 
 def _tested(out: _ReportPdf, document: ReportDocument) -> None:
     """Write the graded findings by suspect and examiner, with the recomputed facts before the examiner's text."""
-    out.head(shared_wording.title_section("tested"))
+    out.head(wording.title_section("tested"))
     if not document.examined:
         out.paragraph(say("tested.none"), 9)
         return
     out.paragraph(say("tested.about"), 9)
-    out.points([say("tested.grades"), *(say(f"tested.by.{test}") for test in shared_wording.list_tests(document))])
+    out.points([say("tested.grades"), *(say(f"tested.by.{test}") for test in wording.list_tests(document))])
     for group in document.examined:
-        out.paragraph(shared_wording.title_tests(group), 10, style="B")
+        out.paragraph(wording.title_tests(group), 10, style="B")
         for test in group.tests:
             out.paragraph(f"{show(test.sentence, 1200)}{format_log_indices([test.index])}", 9, style="B")
-            out.paragraph(f"{shared_wording.show_date(test.date)}, {test.date_basis}", 8, _SOFT)
+            out.paragraph(f"{wording.show_date(test.date)}, {test.date_basis}", 8, _SOFT)
             out.points(show(fact, 1200) for fact in test.facts)
             out.paragraph(f"{say('finding.says')} “{show(test.says, 1000)}”", 9)
             out.paragraph(f"{say('finding.does-not-show')} “{show(test.does_not_show, 1000)}”", 9)
@@ -300,12 +298,12 @@ def _tested(out: _ReportPdf, document: ReportDocument) -> None:
 
 def _log(out: _ReportPdf, document: ReportDocument) -> None:
     log, policy = document.log, document.policy
-    out.head(shared_wording.title_section("log"))
+    out.head(wording.title_section("log"))
     contents = f"{log.heights} heights, {log.blocks} signed blocks, {log.entries} entries, {log.sealed} of them sealed"
     facts = [
         ("Origin", show(log.origin or "unknown")), ("Network", show(log.network or "unknown")),
         ("Genesis hash", log.genesis or "none"), ("Size", str(log.size)), ("Root hash", log.root),
-        ("Contents", contents), ("Date of its last height", shared_wording.describe_newest(log)),
+        ("Contents", contents), ("Date of its last height", wording.describe_newest(log)),
         ("Trust policy, SHA-256", policy.digest), ("Policy source (self-reported)", show(policy.source)),
         ("Required signatures", f"{policy.quorum} of {policy.validators} validators"),
         ("Policy confirms this log", "yes" if policy.confirms else "no"),
@@ -313,7 +311,7 @@ def _log(out: _ReportPdf, document: ReportDocument) -> None:
     out.rows((), facts, (30, 70))
     out.paragraph(f"Validators that signed the checkpoint of size {log.finalized_size}", 9, style="B")
     finalizers = [
-        (show(validator.name, 80), show(validator.jurisdiction, 20), shared_wording.show_date(validator.time))
+        (show(validator.name, 80), show(validator.jurisdiction, 20), wording.show_date(validator.time))
         for validator in log.finalized_by
     ]
     out.rows(("Validator", "Jurisdiction", "Time, by its own clock"), finalizers or [("none", "", "")], (45, 20, 35))
@@ -333,7 +331,7 @@ def _comparisons(out: _ReportPdf, document: ReportDocument) -> None:
         (
             (f"{pair.first}: {pair.first_digest or 'no checkpoint'}\n"
              f"{pair.second}: {pair.second_digest or 'no checkpoint'}"),
-            shared_wording.COMPARED[pair.result], show(pair.fact),
+            wording.COMPARED[pair.result], show(pair.fact),
         )
         for pair in document.comparisons
     ]  # fmt: skip
@@ -348,15 +346,15 @@ def _comparisons(out: _ReportPdf, document: ReportDocument) -> None:
 
 
 def _rules(out: _ReportPdf, document: ReportDocument) -> None:
-    out.head(shared_wording.title_section("rules"))
+    out.head(wording.title_section("rules"))
     out.paragraph(say("rules.about", rules=document.rule_set), 9)
-    rules = shared_wording.order_rules(document.custody_rules)
+    rules = wording.order_rules(document.custody_rules)
     for rule in rules:
         if rule.result not in ("fail", "unable"):
             continue
         color = _BAD if rule.result == "fail" else _OPEN
         out.paragraph(
-            f"{shared_wording.RESULTS[rule.result]}: {rule.rule} ({shared_wording.describe_about(rule)})",
+            f"{wording.RESULTS[rule.result]}: {rule.rule} ({wording.describe_about(rule)})",
             10,
             color,
             "B",
@@ -364,31 +362,28 @@ def _rules(out: _ReportPdf, document: ReportDocument) -> None:
         out.paragraph(f"Requirement: {rule.must_hold}. Source: {rule.cites}.", 8.5, _SOFT)
         for instance in rule.instances[:_SHOWN]:
             out.paragraph(
-                f"•  {shared_wording.RESULTS[instance.result]}: {show(instance.line)}{format_log_indices(instance.indices)}",
+                f"•  {wording.RESULTS[instance.result]}: {show(instance.line)}{format_log_indices(instance.indices)}",
                 9,
             )
         if rule.result == "fail":
             out.paragraph(f"This shows: {rule.shows} It does not show: {rule.does_not_show}", 9)
     out.paragraph("All rules", 9, style="B")
-    table = [
-        (rule.rule, rule.must_hold, shared_wording.describe_about(rule), shared_wording.RESULTS[rule.result])
-        for rule in rules
-    ]
+    table = [(rule.rule, rule.must_hold, wording.describe_about(rule), wording.RESULTS[rule.result]) for rule in rules]
     out.rows(("Rule", "Requirement", "About", "Result"), table, (24, 44, 17, 15))
 
 
 def _lineage(out: _ReportPdf, document: ReportDocument) -> None:
     lineage = document.lineage
     if lineage is None:
-        out.head(shared_wording.title_section("lineage"))
+        out.head(wording.title_section("lineage"))
         out.paragraph(say("lineage.none"))
         return
-    layout = lay_out(lineage, parts_max=shared_wording.DRAWN_MAX, row_max=shared_wording.ABREAST_MAX)
+    layout = lay_out(lineage, parts_max=wording.DRAWN_MAX, row_max=wording.ABREAST_MAX)
     scale = min(_MILLIMETRES, out.epw / layout.width, (out.eph - _ROOM - 1) / layout.height)
-    out.head(shared_wording.title_section("lineage"), _ROOM + layout.height * scale)
+    out.head(wording.title_section("lineage"), _ROOM + layout.height * scale)
     out.paragraph(f"{say('lineage.about')} {say('lineage.tested')}" if lineage.tested else say("lineage.about"), 9)
     _draw(out, layout, scale)
-    out.paragraph(f"In words: {show(describe_lineage(lineage, shared_wording.DRAWN_MAX), 4000)}", 8, _SOFT)
+    out.paragraph(f"In words: {show(describe_lineage(lineage, wording.DRAWN_MAX), 4000)}", 8, _SOFT)
     parts = [
         (
             PartKind(part.kind).label,
@@ -435,7 +430,7 @@ def _draw(out: _ReportPdf, layout: Layout, scale: float) -> None:
 
 
 def _record(out: _ReportPdf, document: ReportDocument) -> None:
-    out.head(shared_wording.title_section("record"))
+    out.head(wording.title_section("record"))
     found = [(rule.rule, finding) for rule in document.ledger_rules for finding in rule.findings[:_SHOWN]]
     if found:
         out.paragraph(f"{document.findings_count} findings; the first ones:")
@@ -443,7 +438,7 @@ def _record(out: _ReportPdf, document: ReportDocument) -> None:
     rows = [
         (
             rule.rule,
-            "not checked" if rule.result == "unable" and not rule.findings else shared_wording.RESULTS[rule.result],
+            "not checked" if rule.result == "unable" and not rule.findings else wording.RESULTS[rule.result],
             rule.must_hold,
             rule.cites,
         )
@@ -454,11 +449,12 @@ def _record(out: _ReportPdf, document: ReportDocument) -> None:
 
 
 def _describe(notice: Notice) -> str:
-    return f"log index {notice.index}: {show(notice.by, 80)} reports {notice.cause} since {shared_wording.show_date(notice.since)}"
+    since = wording.show_date(notice.since)
+    return f"log index {notice.index}: {show(notice.by, 80)} reports {notice.cause} since {since}"
 
 
 def _keys(out: _ReportPdf, document: ReportDocument) -> None:
-    out.head(shared_wording.title_section("keys"))
+    out.head(wording.title_section("keys"))
     out.points(document.key_validity)
     rows = [
         (
@@ -471,7 +467,7 @@ def _keys(out: _ReportPdf, document: ReportDocument) -> None:
 
 
 def _not_checked(out: _ReportPdf, document: ReportDocument) -> None:
-    out.head(shared_wording.title_section("not"))
+    out.head(wording.title_section("not"))
     out.rows(
         ("What was not checked", "Why"), [(show(item.what), show(item.why)) for item in document.not_checked], (50, 50)
     )
@@ -487,7 +483,7 @@ def _not_checked(out: _ReportPdf, document: ReportDocument) -> None:
 
 
 def _reply(out: _ReportPdf, document: ReportDocument) -> None:
-    out.head(shared_wording.title_section("reply"))
+    out.head(wording.title_section("reply"))
     if document.reply is None:
         out.paragraph(say("reply.none"))
         return
@@ -498,7 +494,7 @@ def _reply(out: _ReportPdf, document: ReportDocument) -> None:
 
 
 def _again(out: _ReportPdf, document: ReportDocument, digest: str, signature: bytes | None) -> None:
-    out.head(shared_wording.title_section("again"))
+    out.head(wording.title_section("again"))
     out.paragraph("This PDF is rendered from the attached report.json. To reproduce that file byte for byte from the "
 "report's bundle, run: glasslog log report --replay BUNDLE --format json",
             9)  # fmt: skip

@@ -1,1 +1,1 @@
-"""The parts of ``glasslog_reader._lookup``: proved entry bundles, the attested index, and lineages (specs/search.md)."""
+"""Search a remote log: proved entry bundles, the attested index, and related attestations (specs/search.md)."""

@@ -29,7 +29,7 @@ _DESCRIPTIONS = {
     WatermarkCommitment.type_uri(): "announcement of the secret for this plan",
     Beacon.type_uri(): "beacon value",
 }
-_OUTCOMES = {"linked": "linked", "not-linked": "not linked", "inconclusive": "undecided", "unable": "not tested"}
+_OUTCOMES = {"linked": "linked", "not-linked": "not linked", "inconclusive": "inconclusive", "unable": "not tested"}
 _GRADES = {"evidence": "EVIDENCE", "lead": "A LEAD", "nothing": "NOTHING FOUND"}
 
 

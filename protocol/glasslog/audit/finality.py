@@ -54,12 +54,12 @@ class FinalityCheck(Listener):
             return  # the broken height-end leaf is already reported
         digest = b"" if proposal is None else proposal.digest
         if closed.is_change:
-            self._check_abandoned(closed)
+            self._audit_abandoned(closed)
             self.final = (view, digest)
             return
         kinds: set[VoteKind] = set()
         for encoded in self._archive.certificates(self._membership.epoch, self.final[0], view):
-            certificate = self._check_certificate(encoded, f"height {closed.height}")
+            certificate = self._audit_certificate(encoded, f"height {closed.height}")
             if certificate is None:
                 continue
             self._check_place(certificate, closed, view, digest)
@@ -75,18 +75,18 @@ class FinalityCheck(Listener):
         if self._membership is None:
             return
         for encoded in self._archive.certificates(self._membership.epoch, self.final[0], None):
-            self._check_certificate(encoded, "above the last height")
+            self._audit_certificate(encoded, "above the last height")
         for number, encoded in enumerate(self._archive.evidence()):
             try:
                 check_evidence(decode_evidence(encoded), self._epoch_history)
             except ProtocolError as error:
                 self._findings.add("AUDIT-20", f"evidence {number}", str(error))
 
-    def _check_abandoned(self, closed: ClosedHeight) -> None:
+    def _audit_abandoned(self, closed: ClosedHeight) -> None:
         """Check that a reconfiguration discarded no finalized height. It may discard notarized ones."""
         assert self._membership is not None
         for encoded in self._archive.certificates(self._membership.epoch, self.final[0], None):
-            certificate = self._check_certificate(encoded, f"height {closed.height}")
+            certificate = self._audit_certificate(encoded, f"height {closed.height}")
             if certificate is not None and certificate.kind is VoteKind.FINALIZE:
                 fact = f"view {certificate.view} was finalized, but the reconfiguration extends an earlier height"
                 self._findings.add("AUDIT-19", f"height {closed.height}", fact, closed.index)
@@ -128,7 +128,7 @@ class FinalityCheck(Listener):
             found.append("its proposal is not the child of the height before")
         return found
 
-    def _check_certificate(self, encoded: bytes, where: str) -> Certificate | None:
+    def _audit_certificate(self, encoded: bytes, where: str) -> Certificate | None:
         assert self._tally is not None
         assert self._membership is not None
         try:

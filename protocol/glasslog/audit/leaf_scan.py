@@ -311,7 +311,7 @@ class LeafScan:
         self.index += 1
         self.blocks += 1
         self._height_blocks += 1
-        header = self._check_header(leaf, index)
+        header = self._audit_header(leaf, index)
         if header is None:
             return
         if len(entries) != header.count:
@@ -329,10 +329,10 @@ class LeafScan:
             block = AuditedBlock(first, header, entries)
             for listener in self._listeners:
                 listener.take_block(block)
-        self._check_chain(header, index, Ref(header.author, header.seq, sha256(leaf).digest()))
-        self._check_share(header, index, sum(map(len, entries)) + 2 * len(entries) + 2 + len(leaf))
+        self._audit_chain(header, index, Ref(header.author, header.seq, sha256(leaf).digest()))
+        self._audit_share(header, index, sum(map(len, entries)) + 2 * len(entries) + 2 + len(leaf))
 
-    def _check_header(self, leaf: bytes, index: int) -> Header | None:
+    def _audit_header(self, leaf: bytes, index: int) -> Header | None:
         """Check a header leaf, and return the header even if its signature or author is wrong, to continue the scan."""
         assert self.membership is not None
         try:
@@ -378,7 +378,7 @@ class LeafScan:
                     "AUDIT-04", first + place, fact, FindingKind.MISSING if newer else FindingKind.BROKEN
                 )
 
-    def _check_chain(self, header: Header, index: int, ref: Ref) -> None:
+    def _audit_chain(self, header: Header, index: int, ref: Ref) -> None:
         assert self.membership is not None
         tip = self.frontier.get(header.author)
         what = f"block {header.seq} of {header.author}"
@@ -398,7 +398,7 @@ class LeafScan:
             self._findings.at_leaf("AUDIT-08", index, f"a block of {header.author} after those of {last}")
         self._advance[header.author] = ref
 
-    def _check_share(self, header: Header, index: int, body_bytes: int) -> None:
+    def _audit_share(self, header: Header, index: int, body_bytes: int) -> None:
         assert self.membership is not None
         if body_bytes > BLOCK_BYTES_MAX:
             self._findings.at_leaf("AUDIT-09", index, f"a block of {body_bytes} bytes, at most {BLOCK_BYTES_MAX}")
@@ -475,7 +475,7 @@ class LeafScan:
         self._hashes.append(leaf_hash)
         self.index += 1
         self.height += 1
-        ending = self._check_ending(leaf, index, epoch_info)
+        ending = self._audit_ending(leaf, index, epoch_info)
         self._check_size(index)
         self._tree.extend(b"".join(self._hashes))
         self._hashes = []
@@ -487,7 +487,7 @@ class LeafScan:
         if epoch_info is not None:
             self._enter(epoch_info)
 
-    def _check_ending(self, leaf: bytes, index: int, epoch_info: EpochMembership | None) -> HeightEnd | None:
+    def _audit_ending(self, leaf: bytes, index: int, epoch_info: EpochMembership | None) -> HeightEnd | None:
         """Check a height-end leaf.
 
         If the epoch ``epoch_info`` begins after it, it must have that epoch's membership hash.

@@ -62,12 +62,12 @@ class CheckpointCheck(Listener):
             self._add("AUDIT-13", fact, FindingKind.MISSING)
         own, epoch = self._find_signing(genesis, membership)
         if own is not None:
-            self._check_lines(own, "AUDIT-15", FindingKind.MISSING)
+            self._audit_lines(own, "AUDIT-15", FindingKind.MISSING)
         if self._policy is not None:
             explanation = (
                 None if own is None or self._findings.count else self._describe_unknown_signers(genesis, own, epoch)
             )
-            self._counts = self._check_lines(self._policy, "AUDIT-16", FindingKind.UNCONFIRMED, explanation)
+            self._counts = self._audit_lines(self._policy, "AUDIT-16", FindingKind.UNCONFIRMED, explanation)
             if not self._counts:  # the trust policy, not the log, decides who signed
                 known = self._find_invalid_signature(self._policy) is None
                 self._report.finalized_by = read_finalizers(self._note, self._policy.bft()) if known else ()
@@ -149,7 +149,7 @@ class CheckpointCheck(Listener):
         self._report.published, self._report.published_root = size, root
         self._report.published_height = height
 
-    def _check_lines(
+    def _audit_lines(
         self, policy: Policy, quorum_rule: str, shows: FindingKind, explanation: str | None = None
     ) -> bool:
         """Return whether a quorum signed the checkpoint, and add a finding of kind ``shows`` if too few did.

@@ -33,7 +33,7 @@ class ReplicaState(ABC):
         state = LedgerState(durable.last_final.height, durable.last_final.time, durable.edge, dict(durable.frontier))
         self.branches = ProposalTree(self.membership, self.block_pool, durable.last_final, state)
         self.tally = Tally(self.membership, config.verify, durable.last_final.view)
-        self.finalize_certificate = durable.finalize_certificate
+        self.finalize_certificate: Certificate | None = durable.finalize_certificate
         self.publication = CosignaturePool(
             self.membership, self.index, config.cosigners, durable.intent, durable.published
         )

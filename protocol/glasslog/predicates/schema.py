@@ -1,6 +1,6 @@
 """Declare predicate fields once, and derive their validation and serialisation from the declarations.
 
-A predicate is a frozen dataclass whose annotations give each field's kind (see ``glasslog.predicates.field_types``). Names
+A predicate is a frozen dataclass whose annotations give each field's kind (see ``field_types``). Names
 are ``snake_case`` in Python and ``lowerCamelCase`` in a statement, where None is omitted. Undeclared fields are ignored
 (in-toto parsing rules) and invalid ones are refused. The CDDL (RFC 8610) and JSON Schema in ``specs/statements/`` are
 generated from the same declarations.

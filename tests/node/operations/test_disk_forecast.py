@@ -44,9 +44,7 @@ def test_status_says_when_or_why_not() -> None:
         return [line for line in describe_status(status_value(node)) if line.startswith("disk")]
 
     assert say(None, 5, None) == []
-    assert say(10**10, None, None) == [
-        "disk: 10.0 GB free, no forecast until the log is a day old"
-    ]
+    assert say(10**10, None, None) == ["disk: 10.0 GB free, no forecast until the log is a day old"]
     assert say(10**10, 0, None) == ["disk: 10.0 GB free, and the log did not grow in the last 24 hours"]
     soon = int(datetime.now(UTC).timestamp() * 1000) + 30 * DAY_MS
     day = datetime.fromtimestamp(soon / 1000, UTC).date()

@@ -174,8 +174,8 @@ DATES = (
               rest_on(0, 1, 4)),
     BundleRow("a validator's word from the entry's own height is put in", "BUNDLE-10", "not in a height before",
               rest_on(0, 1, 3)),
-    BundleRow("an entry that says nothing of votes is put for one that does", "BUNDLE-10", "is not a clock-rule declaration",
-              rest_on(0, 1, 6)),
+    BundleRow("an entry that says nothing of votes is put for one that does", "BUNDLE-10",
+              "is not a clock-rule declaration", rest_on(0, 1, 6)),
 )  # fmt: skip
 
 # --- C2SP tlog-proofs -----------------------------------------------------------------------------------

@@ -54,7 +54,7 @@ class Scorer(Protocol):
     """A source of next-token scores: a model or saved API responses. ``tokens_at_once`` limits a padded batch."""
 
     @property
-    def tokens_at_once(self) -> int: ...  # noqa: D102 - documented by the class
+    def tokens_at_once(self) -> int: ...
 
     def read(self, passages: Sequence[Passage]) -> TokenScores:
         """Return the scores at all scored positions of the passages, concatenated."""

@@ -21,7 +21,8 @@ from glasslog_trials.bench.compare.result_types import (
 )
 
 TRIALS: tuple[Trial, ...] = (
-    *network.TRIALS, *datasets.TRIALS, *reproducibility.TRIALS, *file_hashing.TRIALS, *command_line.TRIALS, *long_log.TRIALS,
+    *network.TRIALS, *datasets.TRIALS, *reproducibility.TRIALS, *file_hashing.TRIALS, *command_line.TRIALS,
+    *long_log.TRIALS,
 )  # fmt: skip
 
 
