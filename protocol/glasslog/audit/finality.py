@@ -110,10 +110,10 @@ class FinalityCheck(Listener):
     def _differences(self, proposal: Proposal, digest: bytes, closed: ClosedHeight) -> list[str]:
         found: list[str] = []
         if proposal.digest != digest:
-            found.append("its proposal does not hash to the digest beside it")
+            found.append("its proposal does not match its stored digest")
         proposed = (proposal.height, proposal.size, proposal.advance)
         if proposed != (closed.height, closed.size, closed.advance):
-            found.append("its proposal names another height, size or blocks than its leaves make")
+            found.append("its proposal's height, size or blocks do not match its leaves")
         ending = closed.ending
         if ending is not None and (proposal.epoch, proposal.view, proposal.time) != (
             ending.epoch,
@@ -123,7 +123,7 @@ class FinalityCheck(Listener):
             found.append("its proposal and its height-end leaf differ in epoch, view or time")
         if proposal.root != closed.root and not self._root_differs:
             self._root_differs = True  # report once, although every later height differs too
-            found.append("its proposal states another root than its leaves make")
+            found.append("its proposal's root is not the Merkle root of its leaves")
         if self.final[1] and (proposal.parent_view, proposal.parent_digest) != self.final:
             found.append("its proposal is not the child of the height before")
         return found
@@ -144,7 +144,7 @@ class FinalityCheck(Listener):
         return certificate
 
     def _check_place(self, certificate: Certificate, closed: ClosedHeight, view: int, digest: bytes) -> None:
-        """Check a verified certificate against what is final in its view."""
+        """Check a verified certificate against the height that was finalized in its view."""
         where, kind = f"height {closed.height}", certificate.kind
         if certificate.view == view and kind is not VoteKind.NULLIFY:
             if not digest:
@@ -155,7 +155,7 @@ class FinalityCheck(Listener):
             elif kind is VoteKind.FINALIZE:
                 self._report.certified, self._report.certified_height = closed.size, closed.height
         elif certificate.view != view and kind is VoteKind.FINALIZE:
-            fact = f"view {certificate.view} was made final and no height is of that view"
+            fact = f"view {certificate.view} was finalized, but the log has no height of that view"
             self._findings.add("AUDIT-19", where, fact, closed.index)
 
 

@@ -135,7 +135,7 @@ class CheckpointCheck(Listener):
             elif stated == size and self._tree.edge.root() != self.checkpoint.root:
                 self._compare(0, self._tree.edge.root())  # its last height is incomplete and differs
             else:
-                self._add("AUDIT-14", f"it is of size {stated}, which is the end of no height")
+                self._add("AUDIT-14", f"its size, {stated}, is not at the end of a height")
         self._report.policy_confirms = self._counts and self._reached and not self._findings.count
 
     def _compare(self, height: int, root: bytes) -> None:
@@ -144,7 +144,7 @@ class CheckpointCheck(Listener):
         size = self.checkpoint.size
         if root != self.checkpoint.root:
             shows = FindingKind.BROKEN if self._is_signed else FindingKind.MISSING  # one of these leaves is not here
-            self._add("AUDIT-14", f"it states a root at size {size} that the leaves do not make", shows)
+            self._add("AUDIT-14", f"its root at size {size} is not the Merkle root of the leaves", shows)
             return
         self._report.published, self._report.published_root = size, root
         self._report.published_height = height

@@ -35,7 +35,7 @@ class TrustedTiles:
         self._read = read
         self.edge = Edge.read(size, self._fetch)
         if self.edge.root() != root:
-            raise ProofError("MIRROR-01", f"the tiles at the end of the log do not make the root at size {size}")
+            raise ProofError("MIRROR-01", f"the tiles at the end of the log do not hash to the root at size {size}")
         self._upper = lru_cache(_KEPT)(self._check)
 
     def tile(self, level: int, index: int) -> bytes:

@@ -266,7 +266,7 @@ def _read_voting(bundle: Bundle, genesis_hash: bytes) -> Voting | None:
             raise ProofError("BUNDLE-10", f"leaf {bundle.date.ending.index} ends no height")
         members = Membership(ending.epoch, genesis_hash, read_members(bundle.members, ending.epoch))
     if members.membership_hash != ending.membership_hash:
-        raise ProofError("BUNDLE-10", "the members on whom the date rests are not those of its height")
+        raise ProofError("BUNDLE-10", "the validators in the date proof are not those of the entry's height")
     return Voting(tuple([member.name for member in members.validators]), members.quorum)
 
 
@@ -364,7 +364,7 @@ def check_date(
     height = ending.height - 1
     if proof.before is None:
         if height:
-            raise ProofError("BUNDLE-10", f"the end of height {ending.height} is here, and not that of height {height}")
+            raise ProofError("BUNDLE-10", f"the date proof ends height {ending.height}, not height {height}")
         begins = 0
     else:
         before = _check_ending(proof.before, checkpoint)

@@ -234,7 +234,7 @@ class Lineage:
 
     @property
     def tree_edges(self) -> list[Derivation]:
-        """The edges, without a model's direct edge to a pinned base that the model's own run continues from."""
+        """The edges to display, omitting a model's edge to a pinned base if its training run has the same edge."""
         pinned = {(edge.target, edge.source) for edge in self.edges if edge.pin and edge.target in self.runs}
         shown = {(edge.target, base) for run, base in pinned for edge in self.edges if edge.source == run}
         return [edge for edge in self.edges if edge.pin is None or (edge.target, edge.source) not in shown]
@@ -491,7 +491,7 @@ class _Walk:
             (self._cited if is_cited else self._matched).append(_Visit(node, view, at))
 
     def _pick(self, kind: PartKind, digest: bytes, resolved: Resolution[_Work]) -> tuple[Candidate[_Work], ...]:
-        """Return the authors to follow. Another author attesting the same digest never reopens a filled gap."""
+        """Return the authors whose attestations to follow, so that a third party cannot make a lineage incomplete."""
         candidates = resolved.candidates
         if len(candidates) < 2 or self._every_candidate:
             return candidates

@@ -37,7 +37,7 @@ class Anchor(NamedTuple):
 
 
 class Backfill:
-    """The anchors of a downward walk from a finalize certificate, lowest last."""
+    """The state of a backfill, which fetches ancestors downwards from a finalize certificate; lowest anchor last."""
 
     def __init__(self) -> None:
         self._anchors: list[Anchor] = []
@@ -180,14 +180,14 @@ class SyncClient:
         r = self._r
         heights = self.backfill.take(chain, r.branches.last_final)
         if heights and heights[0].parent_digest != r.branches.last_final.digest:
-            r.halt("AGREE-02", f"the final height {heights[0].height} does not extend the local finalized chain")
+            r.halt("AGREE-02", f"the finalized height {heights[0].height} does not extend the local finalized chain")
             return
         for proposal in heights:
             r.branches.add(proposal.digest, proposal)
         r.peers.ask_again_soon()
 
     def _ask_chain(self) -> None:
-        """Start or continue a backfill if runs have failed to reach a finalize certificate for a while."""
+        """Start or continue a backfill if forward sync has not reached a finalize certificate for a while."""
         r, now = self._r, self._r.now.mono
         anchor = self.backfill.next_anchor
         if anchor is None:

@@ -130,7 +130,7 @@ def check_tip(tip: EpochTip, final: Certificate | None) -> None:
     """
     view = 0 if tip.certificate is None else tip.certificate.view
     if final is not None and final.view > view and not tip.by_copies:
-        raise AdmissionError("CLOSING-02", f"a height of view {final.view} is final, and the tip is of view {view}")
+        raise AdmissionError("CLOSING-02", f"a height of view {final.view} is finalized, but the tip is of view {view}")
 
 
 def list_claims(statements: Iterable[ClosingStatement], size: int) -> tuple[str, ...]:

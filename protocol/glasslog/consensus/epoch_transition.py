@@ -429,7 +429,7 @@ class EpochTransition:
         return [] if self._approved is None or self._r.halted is not None else self._path() or []
 
     def _waits_for_operator(self, approved: _ApprovedReconfiguration, following: Membership) -> bool:
-        """Return whether, after state loss, to wait for the operator's token: the next quorum needs this node (Y10)."""
+        """Return whether a recovering node that the next quorum needs must wait for the operator's token (Y10)."""
         r = self._r
         if r.recovery is None or approved.is_token_shown or self._token is None:
             return False

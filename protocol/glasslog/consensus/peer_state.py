@@ -219,7 +219,7 @@ class RecoveryReplies:
 
     @property
     def goal(self) -> int | None:
-        """The view W + 2, whose certificate or a later one ends the recovery; None until enough peers have replied."""
+        """The view whose certificate ends recovery: the highest reported view plus 2. None until enough reply."""
         if not self.is_answered:
             return None
         certificates = [reply.certificate for reply in self.replies.values() if reply.certificate is not None]

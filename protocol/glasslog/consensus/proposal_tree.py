@@ -136,7 +136,7 @@ class ProposalTree:
                 return None
             path.append(digest)
             if proposal.parent_view < self.last_final.view or proposal.height <= self.last_final.height:
-                raise AdmissionError("PROPOSAL-06", f"the chain passes below the final view {self.last_final.view}")
+                raise AdmissionError("PROPOSAL-06", f"the chain passes below the finalized view {self.last_final.view}")
             digest = proposal.parent_digest
         return path[::-1]
 

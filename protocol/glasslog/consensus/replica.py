@@ -815,7 +815,7 @@ class Replica(ReplicaState):
         last_final = self.branches.last_final
         parent = proposal.parent_view
         if parent < last_final.view:
-            raise AdmissionError("PROPOSAL-06", f"the parent is below the final view {last_final.view}")
+            raise AdmissionError("PROPOSAL-06", f"the parent is below the finalized view {last_final.view}")
         if parent == last_final.view and proposal.parent_digest != last_final.digest:
             raise AdmissionError("PROPOSAL-07", "the parent is not the finalized proposal of its view")
         lacking: list[int] = []
@@ -964,7 +964,7 @@ class Replica(ReplicaState):
         return moved
 
     def final_path(self) -> list[bytes]:
-        """Return the digests of the unexecuted final heights, up to the highest whose ancestors are all known (A18)."""
+        """Return the digests of finalized but unexecuted heights, up to the highest whose ancestors are known (A18)."""
         anchor, best = self.sync.backfill.next_anchor, self.finalize_certificate
         if anchor is None and (best is None or best.view <= self.tally.finalized_view):
             return []

@@ -53,7 +53,7 @@ class Round:
         return first if first.digest != vote.digest else None
 
     def contradicting(self, vote: Vote) -> Vote | None:
-        """Return the same voter's nullify to this finalize, or finalize to this nullify (A14)."""
+        """Return the same voter's conflicting vote: a nullify vote for a finalize vote, or the reverse (A14)."""
         other = {VoteKind.NULLIFY: VoteKind.FINALIZE, VoteKind.FINALIZE: VoteKind.NULLIFY}.get(vote.kind)
         return None if other is None else self.votes[other].get(vote.voter)
 

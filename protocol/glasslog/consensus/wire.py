@@ -80,7 +80,7 @@ def _refs_value(refs: tuple[Ref, ...]) -> codec.Value:
 
 
 def has_form(message: Message, link: int) -> bool:
-    """Return whether this version of the link can carry the message: version 1 knows no chains, and only epoch 1."""
+    """Return whether this link version can carry the message. Version 1 has no chain messages, and only epoch 1."""
     match message:
         case ChainRequest() | Chain() | EndingRun() | NextMembers() | NoteRequest():
             return link > 1

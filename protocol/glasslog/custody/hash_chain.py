@@ -107,7 +107,7 @@ class Roots:
         hashes[at * HASH_BYTES : (at + 1) * HASH_BYTES] = root
 
     def find(self, root: bytes) -> int | None:
-        """Return the last step after which the parameters were these, None where there is none."""
+        """Return the last step that produced these parameters, or None if no step did."""
         for page in sorted(self._pages, reverse=True):
             hashes, end = self._pages[page], len(_NOTHING)
             while (at := hashes.rfind(root, 0, end)) >= 0:

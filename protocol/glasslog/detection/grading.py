@@ -122,7 +122,7 @@ def _supports_interval(share: Share) -> bool:
 
 
 def _tail_probability(part: float, share: float, count: int) -> float:
-    """Return the one-sided probability of observing ``part`` in ``count`` samples if the true rate is ``share``."""
+    """Return the approximate one-sided p-value of the sample rate ``part``, given the true rate ``share``."""
     return math.erfc(abs(part - share) / math.sqrt(2 * share * (1 - share) / count)) / 2
 
 

@@ -267,7 +267,7 @@ def _require_signed(ended: int, decided: bytes) -> None:
 
 
 def _find_number(policy: Policy, proofs: Sequence[EpochTransitionProof]) -> int:
-    """Return the last epoch with the policy's validators, else the first that they ended, else 1."""
+    """Return the policy's epoch: the last with its validators, else the first whose end they signed, else 1."""
     for proof in reversed(proofs):
         with suppress(ProtocolError):
             if proof.make_policy(policy).bft().keys == policy.bft().keys:

@@ -47,7 +47,7 @@ class SizeBand:
 class NormalForms:
     """A commitment to the normalised records, which is the same after another program re-saves the data."""
 
-    root: Commitment = member("glasslogRecordsV1, over the normal forms.")
+    root: Commitment = member("Merkle root of the normalised records (glasslogRecordsV1).")
     version: Count = member("Version of the normal form.")
     fields: tuple[Name, ...] = member("The fields that were included; omitted if all were.", default=())
 
@@ -56,7 +56,7 @@ class NormalForms:
 class OverlapIndex:
     """A commitment to a sample of the texts' n-grams, for measuring overlap with another dataset (specs/overlap.md)."""
 
-    root: Commitment = member("glasslogRecordsV1, over the sampled n-grams.")
+    root: Commitment = member("Merkle root of the sampled n-grams (glasslogRecordsV1).")
     kept: Count = member("Number of sampled n-grams.")
     one_in: Count = member("Sampling rate: one in this many n-grams is kept.")
     epoch: Commitment = member("sha256 of the seed that selects the sample.")
@@ -92,12 +92,12 @@ class Dataset(Predicate):
     NAME = "dataset"
     SUBJECTS = "First the dataset, by its records root (glasslogRecordsV1); then its files by sha256, as many as fit."
     SHOWS = (
-        "That the author had committed to exactly these records and declarations no later than the checkpoint. Any "
+        "The exact records and declarations that the author had committed to no later than the checkpoint. Any "
         "record can later be proved to be included or excluded."
     )
     DOES_NOT_SHOW = (
-        "That the declared licence, consent or source is true, that no slightly altered copy of a record is "
-        "included, or that a model was trained on nothing else."
+        "The truth of the declared licence, consent or source, the absence of slightly altered copies of a record, "
+        "or a model's training on this dataset alone."
     )
 
     name: Name = member("Title.")
@@ -110,7 +110,7 @@ class Dataset(Predicate):
         "Merkle root of the records (glasslogRecordsV1); omitted if the files were not split into records.",
         default=None,
     )
-    order_root: Commitment | None = member("glasslogOrderV1: the same records, in their order.", default=None)
+    order_root: Commitment | None = member("Merkle root of the records in order (glasslogOrderV1).", default=None)
     normal_forms: NormalForms | None = member(
         "A commitment to the normalised records, to find a record that was re-saved in another format.", default=None
     )
@@ -120,7 +120,7 @@ class Dataset(Predicate):
     )
     record_form: Name | None = member("How records are delimited and serialised.", default=None)
     record_contents: tuple[Name, ...] = member(
-        "What the records were measured to contain, such as text or tokens.", default=()
+        "The kinds of content found in the records, such as text or tokens.", default=()
     )
     reading: Count | None = member("Version of the file parsing rules. Default: 1.", default=None)
     records: Count | None = member("Number of records.", default=None)

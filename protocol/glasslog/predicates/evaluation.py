@@ -39,9 +39,9 @@ class EvaluationBar(Predicate):
 
     NAME = "evaluation-bar"
     SUBJECTS = "The model or run to be evaluated; if neither exists yet, the threshold's own name and digest."
-    SHOWS = "That the threshold was fixed no later than the checkpoint, and so before any result logged after it."
+    SHOWS = "A threshold that was fixed no later than the checkpoint, and so before any result logged after it."
     DOES_NOT_SHOW = (
-        "That nobody had measured earlier, or that no other threshold was kept back. Audits count unrevealed "
+        "The absence of earlier measurements, or of other thresholds that were kept back. Audits count unrevealed "
         "commitments."
     )
 
@@ -77,10 +77,10 @@ class Evaluation(Predicate):
 
     NAME = "evaluation"
     SUBJECTS = "The model, by content root."
-    SHOWS = "That the author claimed this result, against this threshold, no later than the checkpoint."
+    SHOWS = "The author's claim of this result, against this threshold, no later than the checkpoint."
     DOES_NOT_SHOW = (
-        "That the result is correct: anybody with the model, data and harness can check it. Other results may have "
-        "been withheld."
+        "The correctness of the result, which anybody with the model, data and harness can check. Other results may "
+        "have been withheld."
     )
 
     metric: Name = member("The metric that was measured.")

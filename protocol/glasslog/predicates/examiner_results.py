@@ -30,7 +30,7 @@ class Method:
 
     name: Text = member("Name and version, with the paper or specification.")
     program: Resource | None = member("The program, by digest.", default=None)
-    parameters: Text | None = member("Its parameters.", default=None)
+    parameters: Text | None = member("The method's parameters.", default=None)
 
 
 @record
@@ -38,9 +38,9 @@ class NullCalibration:
     """The test statistic's behaviour on unrelated pairs (its null distribution), which is needed to interpret it."""
 
     pairs: Natural = member("Number of unrelated pairs measured.")
-    described: Text = member("Description of those pairs.")
+    described: Text = member("Description of the unrelated pairs.")
     false_positive_rate: Decimal = member(
-        "Fraction of those pairs beyond the threshold, or its upper bound if none was."
+        "Fraction of the unrelated pairs beyond the threshold, or an upper confidence bound if there were none."
     )
     evidence: Resource | None = member("The measurements, by digest.", default=None)
 
@@ -51,17 +51,17 @@ class Finding(Predicate):
 
     NAME = "finding"
     SUBJECTS = "The suspect, by content root or another digest available to the examiner."
-    SHOWS = "That the examiner claims this test outcome, with this false positive rate."
+    SHOWS = "The examiner's claim of this test outcome, with this false positive rate."
     DOES_NOT_SHOW = (
-        "Which artifact came first (see the log's dates), whether the use was licensed, or who is responsible."
+        "The artifacts' order of creation (see the log's dates), the lack of a licence, or anybody's responsibility."
     )
 
     suspect: Resource = member("The examined artifact.")
-    reference: Resource = member("The artifact that it may derive from.")
+    reference: Resource = member("The artifact that the suspect may derive from.")
     access: Literal["weights", "logits", "text", "metadata"] = member("The examiner's level of access to the suspect.")
     method: Method = member("The test method.")
     statistic: Decimal = member("The value of the test statistic.")
-    threshold: Decimal = member("The value from which the pair counts as linked, fixed in advance.")
+    threshold: Decimal = member("The statistic's threshold for a link, fixed in advance.")
     null_calibration: NullCalibration = member("The statistic's behaviour on unrelated pairs.")
     outcome: Literal["linked", "not-linked", "inconclusive"] = member("The outcome.")
     examiner: Organisation = member("The examining organisation.")
@@ -86,7 +86,7 @@ class Tries:
 
     what: Name = member("The kind of attempt: statements, looks, suspects, keys.")
     count: Natural = member("Number of attempts.")
-    note: Text | None = member("Where the number comes from.", default=None)
+    note: Text | None = member("The source of the count.", default=None)
 
 
 @record
@@ -109,12 +109,12 @@ class GradedFinding(Predicate):
     VERSION = 2
     SUBJECTS = "The suspect, by content root or another digest available to the examiner."
     SHOWS = (
-        "That the examiner claims this outcome and p-value bound under these rules. Anybody with the named files can "
+        "The examiner's claim of this outcome and p-value bound under these rules. Anybody with the named files can "
         "repeat the test."
     )
     DOES_NOT_SHOW = (
-        "Which artifact came first (see the log's dates), whether the use was licensed, or who is responsible. A "
-        "negative result does not prove innocence."
+        "The order in which the artifacts were made (see the log's dates), the lack of a licence, or anybody's "
+        "responsibility. A negative result does not prove innocence."
     )
 
     test: Literal["coins", "imprint", "overlap", "draws"] = member(
@@ -134,9 +134,7 @@ class GradedFinding(Predicate):
     statistic: Decimal | None = member(
         "The value of the test statistic, in standard deviations unless stated otherwise.", default=None
     )
-    threshold: Decimal | None = member(
-        "The value from which the pair counts as linked, fixed in advance.", default=None
-    )
+    threshold: Decimal | None = member("The statistic's threshold for a link, fixed in advance.", default=None)
     log10_bound: Decimal | None = member(
         "Base-10 logarithm of the p-value bound, corrected for multiple testing.", default=None
     )
@@ -174,10 +172,10 @@ class Replay(Predicate):
     NAME = "replay"
     SUBJECTS = "The run, by the subject of its attestation."
     SHOWS = (
-        "That the examiner claims these outcomes for the sampled segments. `detectionProbability` is the chance of "
+        "The examiner's claim of these outcomes for the sampled segments. `detectionProbability` is the chance of "
         "catching a run with one falsified segment."
     )
-    DOES_NOT_SHOW = "Anything about unsampled segments beyond that probability, or that there was no unlogged training."
+    DOES_NOT_SHOW = "The correctness of unsampled segments beyond that chance, or the absence of unlogged training."
 
     run: Commitment = member("The replayed run.")
     examiner: Organisation | None = member("The organisation that ran the replay, if not the author.", default=None)
@@ -218,10 +216,10 @@ class AuditReport(Predicate):
     NAME = "audit-report"
     SUBJECTS = "The report, by sha256, and the audited model, if any."
     SHOWS = (
-        "That the examiner reached these verdicts with this software on this log at this size. Anybody can "
-        "repeat the audit."
+        "The verdicts that the examiner reached with this software on this log at this size. Anybody can repeat the "
+        "audit."
     )
-    DOES_NOT_SHOW = "That any attestation in the log is true: that is not assessed."
+    DOES_NOT_SHOW = "The truth of any attestation in the log, which an audit does not assess."
 
     question: Text = member("The question that the audit answers.")
     scope: Text = member("The scope of the audit.")

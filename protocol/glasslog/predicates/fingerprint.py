@@ -36,8 +36,8 @@ class WeightFingerprint(Predicate):
 
     NAME = "imprint"
     SUBJECTS = "The model, by content root; for a fingerprint of initial weights, their root too."
-    SHOWS = "That the author had weights with this fingerprint no later than the checkpoint."
-    DOES_NOT_SHOW = "That a matching model is a copy: both may derive from a third model."
+    SHOWS = "The author's possession of weights with this fingerprint, no later than the checkpoint."
+    DOES_NOT_SHOW = "Direct copying by a matching model: both may derive from a third model."
 
     method: Name = member("The fingerprint method: matrices-v1.")
     epoch: Name = member("The seed from which rows and projection directions were sampled.")

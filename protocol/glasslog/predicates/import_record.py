@@ -31,9 +31,9 @@ class ImportRecord(Predicate):
 
     NAME = "import-record"
     SUBJECTS = "The artifacts that the originals describe, by digest; else the originals themselves."
-    SHOWS = "That the author had these originals no later than the checkpoint, and claims this level of verification."
+    SHOWS = "The author's possession of these originals no later than the checkpoint, and their claimed verification."
     DOES_NOT_SHOW = (
-        "That the originals are true, or who wrote them. Verifying that needs the originals and the signers' keys."
+        "The truth or the authorship of the originals. Verifying authorship needs the originals and the signers' keys."
     )
 
     format: Name = member("The format that the originals were read as.")

@@ -69,7 +69,7 @@ class RecordedState:
 
     run: Commitment = member("The run, by the subject of its attestation.")
     step: Count = member("The step number; 0 is the initial state.")
-    params_root: Commitment = member("glasslogTensorsV1 of the parameters, as the run's records have it.")
+    params_root: Commitment = member("Content root (glasslogTensorsV1) of the parameters, as recorded by the run.")
 
 
 @record
@@ -109,13 +109,13 @@ class Model(Predicate):
         "First the model, by its content root (glasslogTensorsV1); then its files by sha256 and blake3, as many as fit."
     )
     SHOWS = (
-        "That the author had these exact tensors, or their digests, no later than the checkpoint. Models with the "
-        "same content root have the same tensors, and one tensor can be proved to belong to a model without "
+        "The author's possession of these exact tensors, or their digests, no later than the checkpoint. Models with "
+        "the same content root have the same tensors, and one tensor can be proved to belong to a model without "
         "revealing the others."
     )
     DOES_NOT_SHOW = (
-        "Who trained the model, on what data, or that the author had it first. A different root does not imply a "
-        "different origin: one changed bit, a renamed tensor or another dtype changes it."
+        "The model's trainer, training data or first owner. A different root does not imply a different origin: one "
+        "changed bit, a renamed tensor or another dtype changes it."
     )
 
     name: Name = member("The model's name.")
@@ -129,9 +129,9 @@ class Model(Predicate):
     optimizer_root: Commitment | None = member(
         "glasslogTensorsV1 over a checkpoint's optimizer state, which is not part of the model.", default=None
     )
-    tensors: Count | None = member("Number of tensors; omitted if the content root is.", default=None)
+    tensors: Count | None = member("Number of tensors; omitted if there is no content root.", default=None)
     parameters: Count | None = member(
-        "Number of parameters; omitted if the content root is, and for packed quantized weights.", default=None
+        "Number of parameters; omitted if there is no content root, and for packed quantized weights.", default=None
     )
     files: tuple[File, ...] = member("Every file, in the bytewise order of names.", default=())
     manifest: Resource | None = member("The digest of the file list, if the list is too long to include.", default=None)
@@ -150,6 +150,6 @@ class Model(Predicate):
     operations: tuple[Operation, ...] = member(
         "The operations applied to `recorded` and `baseModel` to produce the model, in order.", default=()
     )
-    derivation: Derivation | None = member("How its tensors follow from other tensors.", default=None)
+    derivation: Derivation | None = member("The derivation of the model's tensors from other tensors.", default=None)
     license: SpdxExpression | None = member("Licence of the model.", default=None)
     description: Text | None = member("A one-paragraph description.", default=None)

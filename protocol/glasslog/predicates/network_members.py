@@ -38,8 +38,8 @@ class Disclosure(Predicate):
 
     NAME = "disclosure"
     SUBJECTS = "The sealed entry, as author/number, by the sha256 of its leaf."
-    SHOWS = "That the author had made this file for this recipient no later than the checkpoint."
-    DOES_NOT_SHOW = "That the recipient received it, or that nobody else was shown the same content."
+    SHOWS = "The existence of this file, made by the author for this recipient, no later than the checkpoint."
+    DOES_NOT_SHOW = "Delivery to the recipient, or the absence of other disclosures of the same content."
 
     to: DisclosedTo = member("The recipient.")
     at: Time = member("Time of the disclosure, by the author's clock.")
@@ -57,8 +57,8 @@ class SearchIndex(Predicate):
 
     NAME = "search-index"
     SUBJECTS = "First the index's list of ranges, by sha256; then, if the author serves one, the explorer's page."
-    SHOWS = "That the author claims the leaves below this size produce an index with this list of ranges."
-    DOES_NOT_SHOW = "That they do. Anybody can rebuild the index from the leaves and compare."
+    SHOWS = "The author's claim that the leaves below this size produce an index with this list of ranges."
+    DOES_NOT_SHOW = "The correctness of the index. Anybody can rebuild it from the leaves and compare."
 
     size: Count = member("Number of leaves that the list covers: a multiple of 4,096.")
 
@@ -84,8 +84,8 @@ class Author(Predicate):
 
     NAME = "author"
     SUBJECTS = "The author's name in the network, by the sha256 of each of its keys."
-    SHOWS = "That the holder of the key that signed the block claims this identity and these keys."
-    DOES_NOT_SHOW = "That the organisation exists or approves: the members checked that when they admitted the author."
+    SHOWS = "A claim to this identity and these keys, by the holder of the key that signed the block."
+    DOES_NOT_SHOW = "The organisation's existence or approval, which the members checked when they admitted the author."
 
     organisation: Organisation = member("The organisation.")
     roles: tuple[
@@ -103,8 +103,8 @@ class DeclaredReceiptKey(Predicate):
 
     NAME = "receipt-key"
     SUBJECTS = "The member's name, by the sha256 thumbprint of the key, which is the `kid` of its receipts."
-    SHOWS = "That the member holds this key and accepts its signatures as its own receipts."
-    DOES_NOT_SHOW = "That nobody else holds it, or that a receipt it signed is true."
+    SHOWS = "The member's possession of this key, and its acceptance of the key's signatures as its own receipts."
+    DOES_NOT_SHOW = "Sole possession of the key, or the truth of a receipt signed with it."
 
     key: Base64 = member("The public key as a COSE_Key (RFC 9052 section 7), deterministic CBOR.")
     proof: Base64 = member(
@@ -118,8 +118,8 @@ class CompromiseNotice(Predicate):
 
     NAME = "compromise-notice"
     SUBJECTS = "The key's owner by name, by the sha256 of the key."
-    SHOWS = "From which entry on the key's signatures must not be trusted. Entries finalized earlier are unaffected."
-    DOES_NOT_SHOW = "That later entries are false, or that earlier ones are true."
+    SHOWS = "The first entry whose signature by this key must not be trusted. Entries finalized earlier are unaffected."
+    DOES_NOT_SHOW = "The falsehood of later entries, or the truth of earlier entries."
 
     key: Commitment = member("sha256 of the public key's bytes; for a receipt key, its thumbprint.")
     use: Literal[
@@ -152,9 +152,9 @@ class ValidatorRules(Predicate):
 
     NAME = "validator-rules"
     SUBJECTS = "The validator's name, by the sha256 of its vote key."
-    SHOWS = "That the validator claims to reject heights whose time is far from the validators' common clock."
+    SHOWS = "The validator's claim that it rejects heights whose time is far from the validators' common clock."
     DOES_NOT_SHOW = (
-        "That it does. Dates rely on a quorum making this claim: any other quorum shares an honest validator with it."
+        "Compliance with the rule. Dates rely on a quorum's claim: any other quorum shares an honest validator with it."
     )
 
     times: Annotated[int, UintKind(least=CLOCK_RULE)] = member(

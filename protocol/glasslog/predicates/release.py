@@ -33,8 +33,8 @@ class Release(Predicate):
 
     NAME = "release"
     SUBJECTS = "The model, by content root, and its files by sha256, as many as fit."
-    SHOWS = "That the author releases these exact weights, and which origin it claims for them."
-    DOES_NOT_SHOW = "That an API of the same name serves these weights."
+    SHOWS = "The author's release of these exact weights, and the origin that it claims for them."
+    DOES_NOT_SHOW = "The use of these weights by an API of the same name."
 
     purl: Purl = member("Package URL, such as pkg:huggingface/org/name@commit.")
     version: Name = member("Version.")
@@ -74,9 +74,9 @@ class ContentSummary(Predicate):
     NAME = "content-summary"
     SUBJECTS = "The model or models, by content root."
     SHOWS = (
-        "What the provider declared no later than the checkpoint, and whether that matches its dataset attestations."
+        "The provider's declaration no later than the checkpoint, and its consistency with the dataset attestations."
     )
-    DOES_NOT_SHOW = "That the declaration is complete."
+    DOES_NOT_SHOW = "The completeness of the declaration."
 
     version: Name = member("Version of the summary.")
     provider: Organisation = member("Provider.")

@@ -69,9 +69,9 @@ class Rights(Predicate):
 
     NAME = "rights"
     SUBJECTS = "The licensed asset: a dataset by records root, a model by content root, or an API by name."
-    SHOWS = "That the author stated these terms no later than the checkpoint."
+    SHOWS = "The terms that the author stated no later than the checkpoint."
     DOES_NOT_SHOW = (
-        "That the assigner holds the rights or that the assignee agreed. To prove a contract, both parties attest it."
+        "The assigner's title to the rights, or the assignee's consent. To prove a contract, both parties attest it."
     )
 
     kind: Literal["offer", "agreement", "policy"] = member("The ODRL policy type.")
@@ -106,10 +106,10 @@ class ApiUsage(Predicate):
     NAME = "api-usage"
     SUBJECTS = "The model behind the API, by content root or, if that is secret, by commitment."
     SHOWS = (
-        "That the author fixed these volumes and sketches no later than the checkpoint, before any dispute about them."
+        "The volumes and sketches that the author fixed no later than the checkpoint, before any dispute about them."
     )
     DOES_NOT_SHOW = (
-        "That the volumes are complete, that a sketch covers the stated data, or what the outputs were used for."
+        "The completeness of the volumes, a sketch's coverage of the stated data, or the use made of the outputs."
     )
 
     agreement: Resource = member("The rights attestation that governs the usage, by id.")

@@ -42,11 +42,11 @@ class TrainingSegment(Predicate):
     NAME = "training-segment"
     SUBJECTS = "The segment by its head (glasslogHeadV1); at a checkpoint also the weights (glasslogTensorsV1)."
     SHOWS = (
-        "That these steps (at level L2, every parameter update) were committed in this order, after the previous "
-        "segment and no later than the checkpoint. Any single step can be proved against the root."
+        "A commitment to these steps (at level L2, every parameter update) in this order, after the previous segment "
+        "and no later than the checkpoint. Any single step can be proved against the root."
     )
     DOES_NOT_SHOW = (
-        "That the steps were computed from the committed data. A replay shows that for the segments it samples."
+        "The computation of the steps from the committed data. A replay shows that for the segments it samples."
     )
 
     run: Commitment = member("The run, by the subject of its attestation.")
@@ -56,9 +56,9 @@ class TrainingSegment(Predicate):
     previous_head: Commitment = member("Head of the hash chain before this segment.")
     head: Commitment = member("Head of the hash chain after this segment.")
     steps_root: Commitment = member("glasslogStepsV1 over its step records.")
-    params_root: Commitment | None = member("glasslogTensorsV1 of the parameters after its last step.", default=None)
+    params_root: Commitment | None = member("Content root of the parameters after the last step.", default=None)
     optimizer_root: Commitment | None = member(
-        "glasslogTensorsV1 of the optimizer state after its last step.", default=None
+        "Content root (glasslogTensorsV1) of the optimizer state after the last step.", default=None
     )
     checkpoint: Resource | None = member("The checkpoint that was written, by content root.", default=None)
     records: Count = member("Number of step records under the root.")
@@ -89,12 +89,12 @@ class TrainingRun(Predicate):
     NAME = "training-run"
     SUBJECTS = "The run, by the unique initial head of its hash chain (glasslogHeadV1)."
     SHOWS = (
-        "That the data order, seeds, initial weights and parameters were fixed no later than the checkpoint. With "
-        "the segments: the order in which steps were committed, and that they have not changed since."
+        "The data order, seeds, initial weights and parameters, as fixed no later than the checkpoint. The segments "
+        "add the order in which steps were committed, and prove that the steps have not changed since."
     )
     DOES_NOT_SHOW = (
-        "That the run was executed as committed (a replay samples that), that there was no other run, or that the "
-        "code does what its name suggests."
+        "The run's execution as committed (a replay samples that), the absence of other runs, or the code's actual "
+        "behaviour."
     )
 
     name: Name = member("The run's name.")

@@ -20,8 +20,8 @@ class Beacon(Predicate):
 
     NAME = "beacon"
     SUBJECTS = "The random bytes, by their sha256."
-    SHOWS = "That the author had generated these bytes no later than the checkpoint."
-    DOES_NOT_SHOW = "That the bytes are random, were generated no earlier than stated, and were kept secret until then."
+    SHOWS = "The author's generation of these bytes no later than the checkpoint."
+    DOES_NOT_SHOW = "The randomness of the bytes, their generation no earlier than stated, or their secrecy until then."
 
     random: Random = member("32 random bytes.")
     after: Count = member("The size of the published log when the bytes were generated.")
@@ -49,8 +49,8 @@ class WatermarkPlan(Predicate):
 
     NAME = "coins-plan"
     SUBJECTS = "The model whose outputs are watermarked, by content root."
-    SHOWS = "That the author had fixed the test procedure no later than the checkpoint."
-    DOES_NOT_SHOW = "That the files are available, or that the test will find anything."
+    SHOWS = "A test procedure that the author had fixed no later than the checkpoint."
+    DOES_NOT_SHOW = "The availability of the files, or the test's power to detect anything."
 
     texts: Commitment | None = member("Texts on which suspects are measured.", default=None)
     prompts: Commitment | None = member("Prompts for a suspect that returns only text.", default=None)
@@ -79,8 +79,8 @@ class WatermarkCommitment(Predicate):
 
     NAME = "coins"
     SUBJECTS = "The secret, by its commitment (glasslogSealedV1)."
-    SHOWS = "That the author had fixed this secret and this plan no later than the checkpoint."
-    DOES_NOT_SHOW = "That any output was watermarked with the key, or that the secret stayed secret."
+    SHOWS = "The author's commitment to this secret and this plan, no later than the checkpoint."
+    DOES_NOT_SHOW = "The use of the key to watermark any output, or the continued secrecy of the secret."
 
     secret: Commitment = member("The sealed entry with the secret (glasslogSealedV1).")
     plan: Resource = member("The plan (predicate coins-plan), by its id.")
@@ -97,7 +97,7 @@ class WatermarkSecret(Predicate):
     NAME = "coins-secret"
     SUBJECTS = "The model whose outputs are watermarked, by content root."
     SHOWS = "The secret from which anybody can derive the key and recompute the test."
-    DOES_NOT_SHOW = "That nobody else knew it."
+    DOES_NOT_SHOW = "The author's sole knowledge of the secret."
 
     secret: Random = member("32 random bytes.")
     group: Name | None = member("The group of user accounts that the key is for.", default=None)

@@ -24,8 +24,8 @@ class Withdrawal(Predicate):
 
     NAME = "withdrawal"
     SUBJECTS = "The withdrawn item: an attestation by id, a model by content root, or a dataset by records root."
-    SHOWS = "That the author no longer vouches for the item from the given day, and at the latest from the checkpoint."
-    DOES_NOT_SHOW = "That copies were deleted, or that the item's users know of the withdrawal."
+    SHOWS = "The end of the author's endorsement of the item, from the given day and at the latest from the checkpoint."
+    DOES_NOT_SHOW = "The deletion of copies, or any knowledge of the withdrawal among the item's users."
 
     target: Resource = member("The withdrawn item.")
     reason: Literal["error", "superseded", "rights", "consent-revoked", "safety", "order", "contamination", "other"] = (

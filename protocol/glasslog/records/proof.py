@@ -241,7 +241,7 @@ def _lead(proof: Inclusion | Exclusion, key: bytes, found: bytes, count: int) ->
     last = -1
     for depth, sibling in proof.branches:
         if not last < depth < KEY_BITS or len(sibling) != HASH_BYTES:
-            raise ProofError("DATA-02", "the branches of a path do not go down, or one has no hash of 32 bytes")
+            raise ProofError("DATA-02", "the branch depths of a path do not increase, or a branch hash is not 32 bytes")
         if bit_of(key, depth) != bit_of(found, depth):
             raise ProofError("DATA-05", "the tree has a misplaced leaf: it was built wrongly or dishonestly")
         last = depth

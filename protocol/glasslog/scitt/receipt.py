@@ -114,14 +114,14 @@ class CoseReceipt:
 def _read_protected(data: bytes) -> tuple[int, bytes, str, Checkpoint]:
     headers = codec.decode(data, size_max=RECEIPT_BYTES_MAX)
     if not isinstance(headers, dict) or set(headers) != _LABELS:
-        raise DecodeError("RECEIPT-02", "not the protected header of a receipt: other labels than 1, 4, 15, 395, text")
+        raise DecodeError("RECEIPT-02", "the receipt's protected labels are not 1, 4, 15, 395 and the checkpoint")
     algorithm, kid, claims, text = headers[ALG], headers[KID], headers[CWT_CLAIMS], headers[CHECKPOINT_LABEL]
     if type(algorithm) is not int or not isinstance(kid, bytes) or type(headers[VDS]) is not int:
         raise DecodeError("RECEIPT-02", "the algorithm, key id or structure of a receipt is of another type")
     if headers[VDS] != RFC9162_SHA256:
-        raise DecodeError("RECEIPT-02", "a receipt of another verifiable data structure than RFC9162_SHA256")
+        raise DecodeError("RECEIPT-02", "the receipt's verifiable data structure is not RFC9162_SHA256")
     if not isinstance(claims, dict) or set(claims) != {ISS, SUB} or not isinstance(text, bytes):
-        raise DecodeError("RECEIPT-02", "the claims of a receipt are not an issuer and a subject, or no checkpoint")
+        raise DecodeError("RECEIPT-02", "the receipt's claims are not an issuer and a subject, or it has no checkpoint")
     issuer, subject = claims[ISS], claims[SUB]
     if not isinstance(issuer, str) or not 0 < len(issuer.encode()) <= ISSUER_BYTES_MAX:
         raise DecodeError("RECEIPT-02", f"the issuer of a receipt is not a text of 1 to {ISSUER_BYTES_MAX} bytes")

@@ -65,7 +65,7 @@ def read_openings(openings: Sequence[StatementOpening | FieldOpening]) -> Reveal
         raise DecodeError("SEAL-05", "no opening")
     if isinstance(first, StatementOpening):
         if len(openings) > 1:
-            raise DecodeError("SEAL-05", "an opening of the whole statement, and others beside it")
+            raise DecodeError("SEAL-05", "an opening of the whole statement cannot be combined with other openings")
         statement = decode_statement(first.statement)
         return RevealedContent(
             first.salt, statement_root(first.statement), 0, _fields_if_any(statement), True, statement

@@ -37,7 +37,7 @@ def list_path(size: int) -> str:
 
 
 def encode_list(size: int, ranges: Iterable[RangeSummary]) -> bytes:
-    """Return the list of a size, from its ranges in the order of the log."""
+    """Build the range list for a log size from its ranges, given in log order."""
     return codec.encode([_LIST, size, [[summary.root, summary.sealed, summary.signed] for summary in ranges]])
 
 

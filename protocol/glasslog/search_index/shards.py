@@ -49,7 +49,7 @@ class Range:
 
 
 def cut_ranges(size: int) -> list[Range]:
-    """Return the ranges of a log of so many leaves, in its order. Fewer than ``SMALL`` leaves are left over."""
+    """Split a log of this size into ranges, in log order. Fewer than ``SMALL`` leaves are left over."""
     large = size - size % LARGE
     return [
         *(Range(start, LARGE) for start in range(0, large, LARGE)),

@@ -36,7 +36,7 @@ def _bar_of(claims: Claims, evaluation: Claim[Evaluation]) -> Claim[EvaluationBa
 
 
 def _list_results(case: Case) -> Iterator[Claim[Evaluation]]:
-    """Yield the results that count, and the withdrawn ones that answer a pre-registered threshold (Q14)."""
+    """Yield the evaluation results in effect, plus withdrawn results for a pre-registered threshold (Q14)."""
     claims = case.claims.by(None)
     return (result for result in case.ever(Evaluation) if claims.counts(result) or _bar_of(claims, result))
 
@@ -66,10 +66,10 @@ def _is_missed(evaluation: Evaluation) -> bool:
 @rule(
     "bar-after-result",
     Severity.CRITICAL,
-    holds="a threshold is logged before its result is measured or logged",
+    holds="a threshold must be logged before its result is measured or logged",
     cites="predicate evaluation-bar, in-toto/attestation PR 575 and PR 587",
     shows="The threshold was set after the result was logged or measured.",
-    does_not_show="That the threshold was chosen to fit the result.",
+    does_not_show="Any intent to fit the threshold to the result.",
 )
 def bar_after_result(case: Case) -> Iterator[RuleInstance]:
     """Compare the log indices of threshold and result, and the measurement date with the threshold's date."""
@@ -96,10 +96,10 @@ def _was_sealed(case: Case, bar: Claim[EvaluationBar]) -> bool:
 @rule(
     "bar-changed",
     Severity.CRITICAL,
-    holds="a result uses its threshold as pre-registered, and no threshold is registered twice differently",
+    holds="a result must use its threshold as pre-registered, and a threshold must not be registered twice differently",
     cites="predicate evaluation-bar",
     shows="The metric or the pass criterion differs from the pre-registered one.",
-    does_not_show="Why.",
+    does_not_show="The reason for the difference.",
 )
 def bar_changed(case: Case) -> Iterator[RuleInstance]:
     """Compare each result with its threshold, and an author's thresholds for one test with each other."""
@@ -153,10 +153,10 @@ def _agree(first: Mapping[str, bytes | str], second: Mapping[str, bytes | str]) 
 @rule(
     "seal-mismatch",
     Severity.CRITICAL,
-    holds="a revealed threshold matches its commitment, and an announced commitment has a sealed entry",
+    holds="a revealed threshold must match its commitment, and an announced commitment must have a sealed entry",
     cites="specs/secrecy.md X11",
     shows="The revealed threshold is not the committed one.",
-    does_not_show="Which threshold was committed.",
+    does_not_show="The value of the committed threshold.",
 )
 def seal_mismatch(case: Case) -> Iterator[RuleInstance]:
     """Recompute the commitment of every threshold that claims to reveal a sealed one."""
@@ -184,10 +184,10 @@ def seal_mismatch(case: Case) -> Iterator[RuleInstance]:
 @rule(
     "contamination",
     Severity.MAJOR,
-    holds="no model is evaluated on its training data, or on a source of that data",
+    holds="a model must not be evaluated on its training data, or on a source of that data",
     cites="predicate evaluation",
     shows="The model was evaluated on data that it was trained on.",
-    does_not_show="That datasets with different roots share no records: use inclusion proofs for that.",
+    does_not_show="The absence of shared records in datasets with different roots. Inclusion proofs can check that.",
 )
 def contamination(case: Case) -> Iterator[RuleInstance]:
     """Compare the evaluation's records root with every dataset of the model's lineage.
@@ -239,10 +239,10 @@ def _check_training(charged: Claim[Predicate], evaluation: Claim[Evaluation], ow
 @rule(
     "file-drawer",
     Severity.MAJOR,
-    holds="a threshold gets a result by its due date, and a committed threshold is revealed on time",
+    holds="a threshold must get a result by its due date, and a committed threshold must be revealed on time",
     cites="specs/secrecy.md X11, predicate evaluation-bar",
     shows="A committed threshold was revealed late. A missing result or reveal leaves the rule undetermined.",
-    does_not_show="Why.",
+    does_not_show="The reason for the delay.",
 )
 def file_drawer(case: Case) -> Iterator[RuleInstance]:
     """Check due dates against the date of the log's last height."""
@@ -274,10 +274,10 @@ def file_drawer(case: Case) -> Iterator[RuleInstance]:
 @rule(
     "released-below-bar",
     Severity.MAJOR,
-    holds="the results that a release cites meet their thresholds",
+    holds="the results that a release cites must meet their thresholds",
     cites="predicate release",
     shows="The model was released although a cited result missed its threshold.",
-    does_not_show="That releasing it was wrong.",
+    does_not_show="Any wrongdoing in releasing the model.",
 )
 def released_below_bar(case: Case) -> Iterator[RuleInstance]:
     """Compute from value, comparator and threshold whether each named result passed.
@@ -308,10 +308,10 @@ def released_below_bar(case: Case) -> Iterator[RuleInstance]:
 @rule(
     "release-unevaluated",
     Severity.MAJOR,
-    holds="a release cites evaluations of the released weights",
+    holds="a release must cite evaluations of the released weights",
     cites="predicate release",
     shows="The release cites evaluations of different weights.",
-    does_not_show="That the model was not evaluated.",
+    does_not_show="The absence of any evaluation of the released model.",
 )
 def release_unevaluated(case: Case) -> Iterator[RuleInstance]:
     """Check that the cited evaluations are of exactly the released weights."""

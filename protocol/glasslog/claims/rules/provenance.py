@@ -36,10 +36,10 @@ from glasslog.predicates.training import TrainingSegment
 @rule(
     "dangling-reference",
     Severity.MAJOR,
-    holds="everything that an attestation references by id, head or root is in the log",
+    holds="everything that an attestation references by id, head or root must be in the log",
     cites="specs/statements.md V5 and V6",
-    shows="It never fails. It is undetermined if an attestation, run, model or dataset that is named is not logged.",
-    does_not_show="That the referenced item does not exist.",
+    shows="This rule never fails. It is undetermined if a referenced attestation, run, model or dataset is not logged.",
+    does_not_show="The non-existence of the referenced item, which may exist outside the log.",
 )
 def dangling_reference(case: Case) -> Iterator[RuleInstance]:
     """Look up every reference. Only the referring author can supply a missing attestation afterwards (Q6)."""
@@ -82,10 +82,10 @@ def _is_lost(claims: Claims, claim: Claim[Predicate], mention: Mention) -> bool:
 @rule(
     "orphan-weights",
     Severity.MAJOR,
-    holds="released weights have an attested training run or base model",
+    holds="released weights must have an attested training run or base model",
     cites="predicates model, release and training-segment",
-    shows="It never fails. It is undetermined if nothing in the log says where the released tensors come from.",
-    does_not_show="That their origin is not documented outside the log.",
+    shows="This rule never fails. It is undetermined if nothing in the log says where the released tensors come from.",
+    does_not_show="A lack of documentation: the origin of the weights may be documented outside the log.",
 )
 def orphan_weights(case: Case) -> Iterator[RuleInstance]:
     """Look for a run that produced the released weights, or a declared base model."""
@@ -115,11 +115,11 @@ def orphan_weights(case: Case) -> Iterator[RuleInstance]:
 @rule(
     "undeclared-derivation",
     Severity.MAJOR,
-    holds="two artifacts that a finding links have a declared derivation or a common ancestor",
+    holds="two artifacts that a finding links must have a declared derivation or a common ancestor",
     cites="predicate finding; specs/findings.md Z8",
     shows="A finding of the grade evidence links two models or two datasets, and the suspect's author declares no"
     " relation.",
-    does_not_show="Which came first, whether the use was licensed, or that the test is right.",
+    does_not_show="The order in which the artifacts were made, the lack of a licence, or the correctness of the test.",
 )
 def undeclared_derivation(case: Case) -> Iterator[RuleInstance]:
     """Check that the lineages of each linked pair meet.
@@ -184,10 +184,10 @@ def _list_above(own: Claims, node: Node) -> set[bytes]:
 @rule(
     "overstated-finding",
     Severity.MINOR,
-    holds="a graded finding claims no more than follows from its own outcome, numbers and rules",
+    holds="a graded finding must claim no more than follows from its own outcome, numbers and rules",
     cites="specs/findings.md Z5",
     shows="The finding's grade, p-value bound or share is stronger than its own numbers support.",
-    does_not_show="Anything about the examined artifact. The fault is the examiner's and counts against nobody else.",
+    does_not_show="Any fact about the examined artifact. The fault is the examiner's and counts against nobody else.",
 )
 def overstated_finding(case: Case) -> Iterator[RuleInstance]:
     """Recompute each graded finding from its own numbers."""
@@ -202,10 +202,10 @@ def overstated_finding(case: Case) -> Iterator[RuleInstance]:
 @rule(
     "same-tensors-elsewhere",
     Severity.NOTE,
-    holds="no two authors attest the same weights",
+    holds="two authors should not attest the same weights",
     cites="specs/weights.md K1, predicate model",
-    shows="It never fails. It is undetermined if several authors attested identical weights.",
-    does_not_show="Who had them first outside the log, or that either had no right to.",
+    shows="This rule never fails. It is undetermined if several authors attested identical weights.",
+    does_not_show="The first holder of the weights outside the log, or any author's lack of a right to attest them.",
 )
 def same_tensors_elsewhere(case: Case) -> Iterator[RuleInstance]:
     """Compare content roots over all authors, once for each author of a root."""
@@ -231,10 +231,10 @@ def same_tensors_elsewhere(case: Case) -> Iterator[RuleInstance]:
 @rule(
     "unopened-seals",
     Severity.NOTE,
-    holds="sealed entries are revealed",
+    holds="sealed entries should be revealed",
     cites="specs/secrecy.md X1 and X11",
-    shows="It never fails. It is undetermined if an author has sealed entries that were not revealed.",
-    does_not_show="Their content. Sealing an entry is not a fault.",
+    shows="This rule never fails. It is undetermined if an author has sealed entries that were not revealed.",
+    does_not_show="The content of the sealed entries. Sealing an entry is not a fault.",
 )
 def unopened_seals(case: Case) -> Iterator[RuleInstance]:
     """Count each author's sealed entries that the author has not revealed."""
@@ -251,10 +251,10 @@ def unopened_seals(case: Case) -> Iterator[RuleInstance]:
 @rule(
     "unreadable-statement",
     Severity.MINOR,
-    holds="attestations of glasslog's types match their schema",
+    holds="attestations of glasslog's types must match their schema",
     cites="specs/statements.md V2",
     shows="The attestation is malformed, so no rule can check it.",
-    does_not_show="What its author meant.",
+    does_not_show="The intended meaning of the malformed attestation.",
 )
 def unreadable_statement(case: Case) -> Iterator[RuleInstance]:
     """List the attestations that do not match their type's schema."""

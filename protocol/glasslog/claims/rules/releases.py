@@ -39,10 +39,10 @@ _TOLERANCE = 20  # FLOP counts are estimates, so a declared sum may be off by 1/
 @rule(
     "output-mismatch",
     Severity.CRITICAL,
-    holds="released weights are the output of each run that the release names, or derived from it",
+    holds="released weights must be the output of each run that the release names, or be derived from it",
     cites="specs/custody.md C5, predicates release and training-segment",
     shows="The run did not produce these weights, and neither its author nor the release's attests a derivation.",
-    does_not_show="Where they come from. A dtype conversion changes the content root, so it must be attested.",
+    does_not_show="The weights' origin. A dtype conversion changes the content root, so it must be attested.",
 )
 def output_mismatch(case: Case) -> Iterator[RuleInstance]:
     """Look for a derivation of the released tensors from a recorded state of each run (Q15)."""
@@ -105,10 +105,10 @@ def count_flop(claims: Claims, lineage: Lineage) -> tuple[int, list[str]]:
 @rule(
     "compute-mismatch",
     Severity.MAJOR,
-    holds="declared training compute is the sum over the lineage, and no threshold is crossed undeclared",
+    holds="declared training compute must be the sum over the lineage, and every crossed threshold must be declared",
     cites="Regulation (EU) 2024/1689 Articles 51(2) and 53, Annex XI; Commission guidelines C(2025) 5045",
     shows="The segments in the lineage add up to a different total than declared, or exceed a legal threshold.",
-    does_not_show="How much compute was really used: the numbers are self-reported counts or estimates.",
+    does_not_show="The compute that was really used: the numbers are self-reported counts or estimates.",
 )
 def compute_mismatch(case: Case) -> Iterator[RuleInstance]:
     """Compare the declared compute with the lineage's total. A partial total that is already too high fails."""
@@ -141,10 +141,10 @@ def _check_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Line
 @rule(
     "summary-mismatch",
     Severity.MAJOR,
-    holds="the training content summary matches the attestations of the training datasets",
+    holds="the training content summary must match the attestations of the training datasets",
     cites="Regulation (EU) 2024/1689 Article 53(1)(d); Commission template C(2025) 8311 of 5 December 2025",
     shows="The summary and the dataset attestations contradict each other.",
-    does_not_show="Which of them is right, or that no undeclared data was used.",
+    does_not_show="The correct version of the facts, or the absence of undeclared training data.",
 )
 def summary_mismatch(case: Case) -> Iterator[RuleInstance]:
     """Compare the summary's categories, languages and dates with the datasets that it lists or the lineage has."""

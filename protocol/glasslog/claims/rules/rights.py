@@ -76,10 +76,10 @@ def _applies(rights: Claim[Rights], use: Claim[Predicate]) -> bool:
 @rule(
     "licence-forbids",
     Severity.MAJOR,
-    holds="no model or dataset is used in a way that its logged terms prohibit",
+    holds="a model or dataset must not be used in a way that its logged terms prohibit",
     cites="predicate rights, ODRL 2.2 section 2.6",
     shows="The attested use had been prohibited by its own author, or by the cited author of the data or model.",
-    does_not_show="That the prohibition is lawful, or that no licence outside the log allows it.",
+    does_not_show="The lawfulness of the prohibition, or the absence of a licence outside the log that allows the use.",
 )
 def licence_forbids(case: Case) -> Iterator[RuleInstance]:
     """Check the inputs of each run, model and dataset for prohibitions that no contract lifts."""
@@ -164,10 +164,10 @@ class _Use:
 @rule(
     "licence-widened",
     Severity.MAJOR,
-    holds="a derived work keeps the conditions of its source's licence",
+    holds="a derived work must keep the conditions of its source's licence",
     cites="SPDX 3.0.1 licence expressions; CC BY-NC-SA 4.0 section 3(b); GPL-3.0 section 5",
     shows="The derived work's licence drops a condition that the source's licence passes on.",
-    does_not_show="That the condition applies: exceptions, other grants and local law are outside the log.",
+    does_not_show="The legal force of the condition: exceptions, other grants and local law are outside the log.",
 )
 def licence_widened(case: Case) -> Iterator[RuleInstance]:
     """Compare the licence conditions of each derived model, dataset and release with those of its sources."""
@@ -221,10 +221,10 @@ def _compare_licences(
 @rule(
     "licence-unknown",
     Severity.MINOR,
-    holds="models and datasets declare a licence or terms",
+    holds="models and datasets must declare a licence or terms",
     cites="predicates model and dataset",
-    shows="It never fails. It is undetermined if the attestation says nothing of a licence.",
-    does_not_show="That it has no licence.",
+    shows="This rule never fails. It is undetermined if the attestation says nothing of a licence.",
+    does_not_show="The absence of a licence: the model or dataset may have a licence outside the log.",
 )
 def licence_unknown(case: Case) -> Iterator[RuleInstance]:
     """Check that every model and dataset attestation has a licence or cites terms."""
@@ -245,10 +245,10 @@ def licence_unknown(case: Case) -> Iterator[RuleInstance]:
 @rule(
     "terms-breached",
     Severity.MAJOR,
-    holds="API usage stays within the contract's limits, and both parties report the same volumes",
+    holds="API usage must stay within the contract's limits, and both parties must report the same volumes",
     cites="predicates rights and api-usage",
     shows="A party's own report exceeds a limit, or the two reports for one period differ.",
-    does_not_show="Which report is right, or whether there was unreported usage.",
+    does_not_show="The true usage, which may differ from both reports or include unreported requests.",
 )
 def terms_breached(case: Case) -> Iterator[RuleInstance]:
     """Compare each usage report with the contract's limits, and the two parties' reports with each other."""
@@ -310,10 +310,10 @@ def _compare_accounts(
 @rule(
     "reservation-ignored",
     Severity.MAJOR,
-    holds="crawled data is used for training only after rights reservations were checked and respected",
+    holds="rights reservations must be checked and respected before crawled data is used for training",
     cites="Directive (EU) 2019/790 Article 4(3); predicate dataset, reservation",
     shows="A dataset reports no rights reservation, but its author or the run's author had logged one.",
-    does_not_show="That a reservation is legally valid, or that the search for reservations was complete.",
+    does_not_show="The legal validity of a reservation, or the completeness of the search for reservations.",
 )
 def reservation_ignored(case: Case) -> Iterator[RuleInstance]:
     """Check each crawled training dataset's reservation status against logged prohibitions of mining its sources."""

@@ -21,10 +21,10 @@ from glasslog.timestamps import format_timestamp
     "author-fork",
     Severity.CRITICAL,
     question=Question.LEDGER,
-    holds="no author signs two blocks with the same number",
+    holds="an author must not sign two blocks with the same number",
     cites="specs/log.md L6, specs/consensus.md A14",
     shows="The author's key signed two conflicting histories of its attestations.",
-    does_not_show="Which history was intended, or that the owner controlled the key.",
+    does_not_show="The history that the author intended, or the identity of the person who controlled the key.",
 )
 def author_fork(case: Case) -> Iterator[RuleInstance]:
     """Report equivocations from evidence in the log and from compared copies. The audit verified both signatures."""
@@ -45,10 +45,10 @@ def author_fork(case: Case) -> Iterator[RuleInstance]:
     "author-unadmitted",
     Severity.CRITICAL,
     question=Question.SIGNER,
-    holds="every block is signed by a key of an admitted author",
+    holds="every block must be signed by a key of an admitted author",
     cites="specs/log.md L6",
     shows="These entries were not signed by an admitted author.",
-    does_not_show="Who signed them.",
+    does_not_show="The identity of the entries' signer.",
 )
 def author_unadmitted(case: Case) -> Iterator[RuleInstance]:
     """Report the audit's findings about block header signatures."""
@@ -63,10 +63,10 @@ def author_unadmitted(case: Case) -> Iterator[RuleInstance]:
     "split-view",
     Severity.CRITICAL,
     question=Question.LEDGER,
-    holds="all copies of the log show the same history",
+    holds="all copies of the log must show the same history",
     cites="specs/auditing.md",
     shows="Two conflicting histories of the log were finalized.",
-    does_not_show="Which history is the valid one.",
+    does_not_show="The validity of either history.",
 )
 def split_view(case: Case) -> Iterator[RuleInstance]:
     """Report forks between the compared copies of the log. A single copy cannot reveal a split view."""
@@ -84,10 +84,10 @@ def split_view(case: Case) -> Iterator[RuleInstance]:
     "signed-after-compromise",
     Severity.MAJOR,
     question=Question.SIGNER,
-    holds="no attestation is signed with a key after its reported compromise",
+    holds="an attestation must not be signed with a key after the key's reported compromise",
     cites="specs/statements.md V8, predicate compromise-notice",
     shows="The entry was signed after its author, or other members, reported the key as compromised.",
-    does_not_show="That the entry is false, or who signed it.",
+    does_not_show="Any falsehood in the entry, or the identity of its signer.",
 )
 def signed_after_compromise(case: Case) -> Iterator[RuleInstance]:
     """Check the attestations of each author whose block key has a compromise notice.

@@ -31,10 +31,10 @@ from glasslog.predicates.training import TrainingRun, TrainingSegment
 @rule(
     "parent-mismatch",
     Severity.CRITICAL,
-    holds="a run that continues a model starts from that model's weights, or from a checked derivation of them",
+    holds="a run that continues a model must start from that model's weights, or from a checked derivation of them",
     cites="specs/custody.md C1, predicate training-run",
     shows="The initial weights are not those of the named parent, and the run's author attests no derivation.",
-    does_not_show="Where the initial weights come from.",
+    does_not_show="The origin of the initial weights.",
 )
 def parent_mismatch(case: Case) -> Iterator[RuleInstance]:
     """Look for a checked derivation of the initial weights from the parent (Q15)."""
@@ -59,10 +59,10 @@ def parent_mismatch(case: Case) -> Iterator[RuleInstance]:
 @rule(
     "step-gap",
     Severity.CRITICAL,
-    holds="a run's segments are consecutive from start to close, and no update is missing",
+    holds="a run's segments must be consecutive from start to close, with no update missing",
     cites="specs/custody.md C4 to C6",
     shows="The run's segments contradict each other. Missing segments and lost updates leave it undetermined.",
-    does_not_show="What happened in between.",
+    does_not_show="The events between the segments.",
 )
 def step_gap(case: Case) -> Iterator[RuleInstance]:
     """Check that each run's segments chain by number, head and step, allowing for declared resumes and rollbacks."""
@@ -113,10 +113,10 @@ def find_break(run: Claim[TrainingRun], segments: Sequence[Claim[TrainingSegment
 @rule(
     "undeclared-data",
     Severity.CRITICAL,
-    holds="a run's committed data order belongs to a dataset that it declares",
+    holds="a run's committed data order must belong to a dataset that the run declares",
     cites="specs/custody.md C1, specs/datasets.md D7",
     shows="The run committed to training on a dataset that it does not declare.",
-    does_not_show="The data of a run that committed only to a sampler's digest: that needs its journal.",
+    does_not_show="The data of a run that committed only to a sampler's digest. Checking that needs the run's journal.",
 )
 def undeclared_data(case: Case) -> Iterator[RuleInstance]:
     """Compare a run's committed data order and its dataset dependencies with its declared datasets."""
@@ -160,10 +160,10 @@ def undeclared_data(case: Case) -> Iterator[RuleInstance]:
 @rule(
     "replay-diverged",
     Severity.CRITICAL,
-    holds="every replayed segment reproduces its committed result",
+    holds="every replayed segment must reproduce its committed result",
     cites="specs/custody.md C10, predicate replay",
     shows="An examiner claims that a segment was not computed as it was committed.",
-    does_not_show="The cause: a different environment also makes a replay diverge.",
+    does_not_show="The cause of the divergence: a different environment also makes a replay diverge.",
 )
 def replay_diverged(case: Case) -> Iterator[RuleInstance]:
     """Check the outcomes of all authors' replays, and attribute them to the replayed run."""
@@ -193,10 +193,10 @@ def _list_replayed(case: Case, replay: Claim[Replay]) -> list[Claim[TrainingRun]
 @rule(
     "beacon-early",
     Severity.MAJOR,
-    holds="the beacon that chose a replay's sample comes after the run's last segment",
+    holds="the beacon that chose a replay's sample must come after the run's last segment",
     cites="specs/custody.md C10",
     shows="The trainer could have known which segments would be replayed.",
-    does_not_show="That the trainer knew.",
+    does_not_show="The trainer's actual knowledge of the sample.",
 )
 def beacon_early(case: Case) -> Iterator[RuleInstance]:
     """Find the height whose root is the beacon, and check that it comes after the run's last segment."""
@@ -222,10 +222,10 @@ def beacon_early(case: Case) -> Iterator[RuleInstance]:
 @rule(
     "data-committed-late",
     Severity.MAJOR,
-    holds="a dataset is attested before a run trains on it",
+    holds="a dataset must be attested before a run trains on it",
     cites="specs/statements.md V9, predicate dataset",
     shows="The dataset's records were committed only after the run was attested.",
-    does_not_show="That the records changed in between.",
+    does_not_show="Any change to the records between the two attestations.",
 )
 def data_committed_late(case: Case) -> Iterator[RuleInstance]:
     """Compare log indices of run and dataset. A corrected attestation keeps the date of the first commitment."""
@@ -240,10 +240,10 @@ def data_committed_late(case: Case) -> Iterator[RuleInstance]:
 @rule(
     "withdrawn-used",
     Severity.MAJOR,
-    holds="no run starts from a withdrawn dataset or model",
+    holds="a run must not start from a withdrawn dataset or model",
     cites="specs/statements.md V8, predicate withdrawal",
     shows="The cited author had withdrawn the run's dataset or base model before the run was attested.",
-    does_not_show="That the run's operator knew of the withdrawal.",
+    does_not_show="Any knowledge of the withdrawal by the run's operator.",
 )
 def withdrawn_used(case: Case) -> Iterator[RuleInstance]:
     """Look for withdrawals of a run's inputs that were logged before the run.

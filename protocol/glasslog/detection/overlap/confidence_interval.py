@@ -36,13 +36,13 @@ def bound_share(found: int, asked: int, tries: int = 1) -> Bounds:
 
 
 def is_rare(found: int, asked: int, tries: int = 1) -> bool:
-    """Return whether this many matches have p <= 10^-6 at an overlap of ``COMMON``, over ``tries`` attempts."""
+    """Return whether the overlap significantly exceeds ``COMMON``: p <= 10^-6, corrected for ``tries`` attempts."""
     whole: int = WHOLE**asked
     return (whole - _binomial_cdf(found - 1, asked, COMMON)) * tries * _RARE <= whole
 
 
 def _highest(found: int, asked: int, odds: int) -> int:
-    """Return the lowest proportion at which at most ``found`` matches have a probability below 1 in ``odds``."""
+    """Return the Clopper-Pearson upper confidence bound for ``found`` matches, at an error rate of 1 / ``odds``."""
     low, high = 0, WHOLE
     while high - low > 1:
         middle = (low + high) // 2

@@ -95,7 +95,7 @@ def compare(group: Sequence[Fit], others: Sequence[Fit]) -> float | None:
 
 
 def _find_rate(fits: Sequence[Fit]) -> tuple[float, float]:
-    """Return the surplus per unit of variance, and its squared standard error."""
+    """Return a ratio estimate of the fit (total surplus over total variance), and its squared standard error."""
     total = sum_fits(fits)
     if not total.variance:
         return 0.0, 0.0
