@@ -1,4 +1,4 @@
-"""Write ``protocol/glasslog/predicates/spdx.py`` anew from the list in ``packaging``: ``python deploy/licences.py``."""
+"""Write ``protocol/glasslog/predicates/spdx_licence_ids.py`` anew from the list in ``packaging``: ``python deploy/licences.py``."""
 
 from __future__ import annotations
 

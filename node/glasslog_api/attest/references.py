@@ -365,7 +365,7 @@ def parse_resource(word: str) -> Resource:
         return resource
     path = Path(word)
     if path.is_file():
-        from glasslog_lab._sealing.original_documents import digest_file
+        from glasslog_lab._sealing.cited_document_store import digest_file
 
         digest = bytes.fromhex(digest_file(path))
         if path.stat().st_size <= POINTER_BYTES_MAX and (pointer := recognise_pointer(path.read_bytes())) is not None:

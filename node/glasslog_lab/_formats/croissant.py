@@ -15,7 +15,7 @@ from urllib.parse import unquote
 
 from glasslog.predicates.base import Subject
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.spdx import LICENCES
+from glasslog.predicates.spdx_licence_ids import LICENCES
 from glasslog_host.errors import OperatingError
 from glasslog_lab._file_names import is_name
 from glasslog_lab._formats.bom import drop_empty, hex_digests

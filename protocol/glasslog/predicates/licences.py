@@ -11,7 +11,7 @@ from functools import cache
 from itertools import pairwise
 
 from glasslog.predicates.name_suggestions import find_near
-from glasslog.predicates.spdx import EXCEPTIONS, LICENCES
+from glasslog.predicates.spdx_licence_ids import EXCEPTIONS, LICENCES
 
 _WORD = re.compile(r"[()]|[^\s()]+")
 _REFERENCE = re.compile(r"(DocumentRef-[A-Za-z0-9.-]+:)?LicenseRef-[A-Za-z0-9.-]+")

@@ -12,8 +12,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab._sealing import original_documents
-from glasslog_lab._sealing.original_documents import digest_file, erase_original, keep_original, verify_originals
+from glasslog_lab._sealing import cited_document_store
+from glasslog_lab._sealing.cited_document_store import digest_file, erase_original, keep_original, verify_originals
 
 
 def keep(store: Path, data: bytes) -> None:
@@ -87,7 +87,7 @@ def test_what_is_no_digest_leads_nowhere(tmp_path: Path, digest: str) -> None:
 
 
 def test_what_cannot_be_kept_is_refused_and_leaves_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(original_documents, "ORIGINAL_BYTES_MAX", 1_000)
+    monkeypatch.setattr(cited_document_store, "ORIGINAL_BYTES_MAX", 1_000)
     store = tmp_path / "e"
     os.mkfifo(tmp_path / "pipe")
     (tmp_path / "large").write_bytes(bytes(1_001))
