@@ -1,4 +1,4 @@
-"""Write ``protocol/glasslog/predicates/spdx_licence_ids.py`` anew from the list in ``packaging``: ``python deploy/licences.py``."""
+"""Regenerate the SPDX licence identifiers from the list in ``packaging``: ``python deploy/licences.py``."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 
 from packaging.licenses import _spdx
 
-FILE = Path(__file__).resolve().parents[1] / "protocol" / "glasslog" / "predicates" / "spdx.py"
+FILE = Path(__file__).resolve().parents[1] / "protocol" / "glasslog" / "predicates" / "spdx_licence_ids.py"
 TEMPLATE = '''"""The identifiers on SPDX's licence list, version {version}, written by ``deploy/licences.py``."""
 
 from __future__ import annotations

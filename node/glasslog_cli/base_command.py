@@ -174,7 +174,7 @@ class Command(TyperCommand):
             self.params = declared
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:  # noqa: ANN401 - as above
-        """Find the redirected values and the defaults that apply to these arguments, then parse them."""
+        """Parse the arguments, mapping shared options to this command's parameters and adding context defaults."""
         self._redirected, self._filled = {}, {}
         typed = self._read_typed(ctx, args)
         if "help" in typed:

@@ -165,7 +165,7 @@ COMMANDS: Words = {
         },
     ),
     "watermark": (
-        "Detect distillation and leaked weights.",
+        "Detect distillation with a text watermark.",
         {
             "init": (
                 "Commit to a secret and a test plan, and create the serving key.",

@@ -32,7 +32,7 @@ class Ref:
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """The block header that an author signs.
+    """The signed header of a block of attestations from one author, such as a lab.
 
     ``first`` is the number of the block's first entry, and ``time`` is in milliseconds. ``epoch`` is the epoch in which
     the block is valid; it is None under version 1 of the rules, which the first epoch uses.

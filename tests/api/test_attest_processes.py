@@ -65,7 +65,7 @@ def test_another_labs_model_is_cited_by_id_and_released(tmp_path: Path) -> None:
         for word, digests in ((base.id, {STATEMENT: base.id}), (base.content_root, {})):
             tuned = attest_model("model", base_model=word, log=log, policy=policy)
             assert tuned.statement["predicate"]["baseModel"][0]["digest"] == {TENSORS: base.content_root, **digests}
-        assert "--in LOG" in attest_model("model", base_model=base.id).notes[0]
+        assert "--log LOG" in attest_model("model", base_model=base.id).notes[0]
 
         release = "--purl pkg:generic/m@1 --version 1 --license MIT --placed 2026-12-18 --access weights"
         assert run_command(f"attest release --about {base.id} --in {log} {release} --node {second} --wait")[0] == 0

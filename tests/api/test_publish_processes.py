@@ -476,7 +476,7 @@ def test_dataset_is_asked_about_once_on_a_terminal(monkeypatch: pytest.MonkeyPat
     keyboard, terminal = pty.openpty()
     os.write(keyboard, b"made up\nsynthetic\nCC0-1.0\n")
     program = (
-        "from glasslog_lab import progress as p; from glasslog_cli.__main__ import main; p.BAR_SECONDS = 0; main()"
+        "from glasslog_lab import _progress as p; from glasslog_cli.__main__ import main; p.BAR_SECONDS = 0; main()"
     )
     command = [sys.executable, "-c", program, *words, "--dry-run"]
     asked = subprocess.run(command, stdin=terminal, stdout=subprocess.PIPE, stderr=terminal, text=True, check=True)

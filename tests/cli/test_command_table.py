@@ -79,9 +79,7 @@ def test_verify_pays_for_no_lab(tmp_path: Path) -> None:
     )
     done = run(tmp_path, "verify", tmp_path / "bundle", "--policy", tmp_path / "bundle", code=code)
     assert done.returncode in {1, 2}
-    assert set(done.stderr.splitlines()[-1].strip("[]").replace("'", "").split(", ")) <= {
-        "glasslog_lab", "glasslog_cli.lab", "glasslog_cli.lab.app", "",
-    }  # fmt: skip
+    assert set(done.stderr.splitlines()[-1].strip("[]").replace("'", "").split(", ")) <= {"glasslog_lab", ""}
 
 
 @pytest.mark.parametrize(

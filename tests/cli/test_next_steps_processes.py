@@ -7,6 +7,7 @@ import re
 import shlex
 from collections.abc import Iterator, Mapping
 from contextlib import chdir
+from itertools import takewhile
 
 import pytest
 
@@ -22,24 +23,27 @@ LAB, INSTITUTE = "'a net/lab-1.example/config.toml'", "'a net/institute-de.examp
 DATA = "'a net/institute-de.example/data'"
 ANY = "any=sha256:" + "ab" * 32
 EVALUATION = f"attest evaluation --subject {ANY} --metric accuracy --value 0.9 --dataset {ANY} --harness {ANY}"
-PUBLISHED = ["prove", "verify"]
+PUBLISHED = ["log prove", "verify"]
 # What a person types, and the words of the commands that follow from one another.
 WAYS = {
     f"submit 'a statement.json' --wait --config {LAB}": PUBLISHED,
     f"{EVALUATION} --assurance-level self-reported --node {LAB} --wait": PUBLISHED,
-    f"{EVALUATION} --assurance-level witnessed --spool 'a spool'": ["submit", *PUBLISHED],
-    f"{EVALUATION} --assurance-level self-reported -o stated.json": ["submit", *PUBLISHED],
+    f"{EVALUATION} --assurance-level witnessed --spool 'a spool'": ["log submit", *PUBLISHED],
+    f"{EVALUATION} --assurance-level self-reported -o stated.json": ["log submit", *PUBLISHED],
     f"backup 'a copy' --config {INSTITUTE}": ["audit"],
     f"mirror export 'a mirror' --from {DATA} --policy 'a net/policy'": ["audit"],
-    "vault new 'a vault'": ["escrow"],
-    "attest dataset 'a table.csv' --source synthetic": ["prove-record", "verify-record"],
-    "prove-tensor model.safetensors hidden.weight -o 'a proof'": ["verify-tensor"],
+    "vault new 'a vault'": ["vault escrow split"],
+    "attest dataset 'a table.csv' --source synthetic": ["dataset prove", "verify"],
+    "prove-tensor model.safetensors hidden.weight -o 'a proof'": ["verify"],
 }
 REFUSED = {
-    "vault list 'no vault'": ["vault", "escrow"],
-    f"opening {'0' * 32} --vault 'sealed things'": ["vault"],
+    "vault list 'no vault'": ["vault new", "vault escrow split"],
+    f"opening {'0' * 32} --vault 'sealed things'": ["vault list"],
 }
 KNOWN = {"CONFIG": LAB, "POLICY": "'a net/policy'", "RECORD": "'a record'"}
+COMMAND_WORDS = {
+    word for names in (*WAYS.values(), *REFUSED.values(), ["seal"]) for name in names for word in name.split()
+}
 STEP = re.compile(r"glasslog ((?:'[^']*'|[^,;'\n])+)")
 
 
@@ -62,15 +66,19 @@ def list_steps(said: str, known: Mapping[str, str]) -> list[str]:
     return [" ".join(known.get(word, shlex.quote(word)) for word in shlex.split(step)) for step in steps]
 
 
+def name_command(line: str) -> str:
+    return " ".join(takewhile(COMMAND_WORDS.__contains__, line.split()))
+
+
 def follow(network: testnets.Testnet, command: str, known: Mapping[str, str] = KNOWN, *, status: int = 0) -> list[str]:
-    """Run a command, and each one that is named as a next step from there on; return their first words, in order."""
+    """Run a command, and each one that is named as a next step from there on; return their names, in order."""
     waiting, taken = [command], list[str]()
     with chdir(network.folder.parent):
         while waiting:
             ended, printed, said = run_command(waiting[0])
             assert ended == (0 if taken else status), (waiting[0], said)
             steps = list_steps(printed + said, known)
-            taken.append(waiting.pop(0).split()[0])
+            taken.append(name_command(waiting.pop(0)))
             waiting += steps
     return taken[1:]
 
@@ -93,8 +101,8 @@ def test_what_is_sealed_is_opened_and_disclosed_step_by_step(network: testnets.T
         name = json.loads(run_command(f"{sealing} first.sealed --json")[1])["id"]
     submit = f"submit first.sealed --wait --key first --config {LAB}"
     assert follow(network, submit) == PUBLISHED
-    assert follow(network, f"{sealing} 'an item'") == ["submit", *PUBLISHED]
+    assert follow(network, f"{sealing} 'an item'") == ["log submit", *PUBLISHED]
     known = {**KNOWN, "ENTRY": "first/0"}
     assert follow(network, f"opening {name} {vault} -o opened", known) == PUBLISHED
     disclosing = f"disclose {name} {vault} --bundle bundle --to auditor.key.pub -o disclosed --receipt 'a receipt.json'"
-    assert follow(network, disclosing) == ["seal", "submit", *PUBLISHED]
+    assert follow(network, disclosing) == ["vault seal", "log submit", *PUBLISHED]

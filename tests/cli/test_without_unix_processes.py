@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-import os  # noqa: F401 - evaluated below
+import os
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -20,7 +20,6 @@ from support.audit_ledger import World, write_tiles_folder
 from support.claims_ledger import Story, root
 from support.paths import TESTS
 
-PROGRAM = TESTS / "support/without_unix.py"
 LIGHT = """
 from glasslog_reader.light import LightClient
 log = LightClient.open("seen", policy="policy")
@@ -33,7 +32,13 @@ def run_there(folder: Path, commands: Sequence[Sequence[str]]) -> list[tuple[int
     """Run the commands in one process, which begins as if it were on Windows."""
     lines = "".join(json.dumps(command) + "\n" for command in commands)
     done = subprocess.run(
-        [sys.executable, PROGRAM], input=lines, capture_output=True, text=True, cwd=folder, check=False
+        [sys.executable, "-m", "support.without_unix"],
+        input=lines,
+        capture_output=True,
+        text=True,
+        cwd=folder,
+        env={**os.environ, "PYTHONPATH": str(TESTS)},
+        check=False,
     )
     assert done.returncode == 0, done.stderr
     return [tuple(json.loads(line)) for line in done.stdout.splitlines()]
@@ -113,5 +118,5 @@ def test_what_needs_unix_says_so_in_a_line(monkeypatch: pytest.MonkeyPatch, miss
     with pytest.raises((AttributeError, ModuleNotFoundError)) as raised:
         eval(missing)
     fact = f"UNIX-01 this command needs Linux or another Unix: there is no {what} here"
-    step = "run it there, or in the Windows Subsystem for Linux"
+    step = "run it on Linux or another Unix, or in the Windows Subsystem for Linux"
     assert explain(raised.value) == (None if what is None else ([f"{fact}. Next: {step}"], 2))

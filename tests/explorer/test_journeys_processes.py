@@ -52,7 +52,7 @@ def bare(text: str) -> str:
 def demo(played: tuple[Path, str]) -> Iterator[tuple[str, Path]]:
     """The address at which the printed command serves the page, and the file that is to be dropped on it."""
     folder, printed = played
-    found = re.search(r"Serve it:\n +(.+)\nThen open (\S+) and drop this file on the page: (.+)", printed)
+    found = re.search(r"Serve it:\n +(.+)\nThen open (\S+) and drop this file on the page:\s+(.+)", printed)
     assert found, printed
     command, address, model = found.groups()
     with subprocess.Popen(shlex.split(command), cwd=folder, stderr=subprocess.DEVNULL) as server:

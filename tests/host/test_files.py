@@ -15,7 +15,7 @@ from glasslog_host.errors import OperatingError
 HOLDER = """
 import sys, time
 from pathlib import Path
-from glasslog_host import files
+from glasslog_host import file_io as files
 if sys.argv[2] == "sqlite":
     files._flock = None
 with files.hold_lock(Path(sys.argv[1]), wait=False):

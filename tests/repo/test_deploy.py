@@ -92,7 +92,7 @@ sys.path.insert(0, sys.argv[1])
 from glasslog_node.network import libp2p_imports
 libp2p_imports.install()
 before = set(sys.modules)
-from glasslog_node.network import gossip, host, noise
+from glasslog_node.network import gossip, libp2p_host, noise
 import libp2p.utils.connection_shutdown  # imported lazily, when a service fails
 print(json.dumps([sys.modules["libp2p.abc"].__file__, sorted(sys.modules.keys() - before)]))
 """

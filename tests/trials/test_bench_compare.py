@@ -57,7 +57,7 @@ def test_row_whose_command_fails_says_so_and_the_next_one_runs(tmp_path: Path) -
 def test_time_of_what_a_command_leaves_behind_is_the_commands() -> None:
     orphan = "import os, time\nif os.fork() == 0:\n    while time.process_time() < 0.3: pass"
     program = (
-        "import sys; from glasslog_trials.bench.compare import costs; costs.adopt_orphans()\n"
+        "import sys; from glasslog_trials.bench.compare import process_cost as costs; costs.adopt_orphans()\n"
         f"print(costs.run(costs.Installation((sys.executable,)), '-c', {orphan!r}).cpu)"
     )
     assert float(subprocess.check_output([sys.executable, "-c", program])) >= 0.29

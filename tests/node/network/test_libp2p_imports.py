@@ -23,7 +23,7 @@ assert "libp2p" not in sys.modules, "libp2p loads when it is needed, not before"
 from glasslog_node.network import libp2p_imports
 libp2p_imports.install()
 libp2p_imports.install()
-from glasslog_node.network import gossip, host, noise
+from glasslog_node.network import gossip, libp2p_host, noise
 heavy = {"aioquic", "coincurve", "httpx", "requests", "zeroconf", "dns", "trio_websocket", "miniupnpc", "grpc"}
 assert not heavy & sys.modules.keys(), heavy & sys.modules.keys()
 import fastecdsa.curve, fastecdsa.keys

@@ -100,7 +100,7 @@ class Quality:
 
     @property
     def lacks_baseline(self) -> bool:
-        """Whether a server watermarked the outputs that were requested without, so that nothing was compared."""
+        """Whether a server watermarked the control outputs too, so that no comparison was possible."""
         return self.places.count == 0 and self.baseline_lean >= Z_DETECTED
 
     def summary(self) -> str:

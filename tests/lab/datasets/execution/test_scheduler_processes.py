@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import signal
 import subprocess
@@ -11,6 +12,7 @@ from collections.abc import Iterator
 from contextlib import closing, nullcontext, suppress
 from functools import partial
 from pathlib import Path
+from typing import Any
 from unittest.mock import Mock
 
 import psutil  # type: ignore[import-untyped]  # publishes no types
@@ -120,15 +122,17 @@ def test_processors_are_those_of_affinity_and_quota(
     assert task_executors.count_processors() == count
 
 
-def test_killed_worker_is_reported_and_changes_no_index(folder: Path) -> None:
-    before, lines = list_children(), list[str]()
+def test_killed_worker_is_reported_and_changes_no_index(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    before, lines, tasks, start = list_children(), list[str](), itertools.count(1), process_pool.ProcessPool.start
 
-    def kill_workers(*_: object) -> None:
-        for worker in list_children() - before:
+    def kill_workers_before_the_third_task(*arguments: Any) -> Any:
+        for worker in list_children() - before if next(tasks) == 3 else ():
             with suppress(ProcessLookupError):
                 os.kill(worker, signal.SIGKILL)
+        return start(*arguments)
 
-    measured = measure_all(folder, ExecutionOptions(jobs=2, on_steps=kill_workers, report=lines.append), secret=None)
+    monkeypatch.setattr(process_pool.ProcessPool, "start", kill_workers_before_the_third_task)
+    measured = measure_all(folder, ExecutionOptions(jobs=2, report=lines.append), secret=None)
     assert measured == measure_all(folder, ExecutionOptions(jobs=1), secret=None)
     assert lines == ["a worker process died or could not start; continuing in a single process"]
 
