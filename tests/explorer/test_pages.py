@@ -158,7 +158,7 @@ def test_the_wall_lives(reader: Reader, tmp_path: Path) -> None:
         expect(main).to_contain_text(
             f"No signature by {world.membership.validators[3].name} was seen in the last minute"
         )
-        expect(main).to_contain_text("other.example has the same history, and 3 lines less")
+        expect(main).to_contain_text("other.example has the same history, and 3 entries fewer")
         site.changed["checkpoint"] = None
         reader.page.clock.fast_forward(10_000)
         expect(main).to_have_attribute("data-state", "unable")

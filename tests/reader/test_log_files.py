@@ -216,7 +216,7 @@ def test_stream_that_holds_nothing_and_never_ends_is_refused() -> None:
             taken += 50_000
             yield b"\x00\x00\x00\xff\xff" * 10_000
 
-    with pytest.raises(ValueError, match="longer than what it may hold"):
+    with pytest.raises(ValueError, match="too long for the size limit"):
         gunzip(endless(), 100_000)
     assert taken < 1 << 20
 

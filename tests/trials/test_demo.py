@@ -184,8 +184,9 @@ def test_a_screen_without_a_terminal_is_plain_lines(capsys: pytest.CaptureFixtur
     screen.close()
     assert told == [
         "training 1,810 parameters on 1,297 handwritten digits: 320 steps, batch size 32",
-        "  log index  14  steps   1 to  40  loss 0.300  50.0 % right  head abababab…",
-        "", "  ##", "", "  a 6? It is 5", "", "long " * 100,
+        "  log index  14  steps   1 to  40  loss 0.300  accuracy 50.0%  hash chain abababab…",
+        "", "  ##", "", "  6: wrong (5)", "",
+        "long " * 19 + "long", *["  " + "long " * 18 + "long"] * 4, "  long long long long",
     ]  # fmt: skip
     assert capsys.readouterr() == ("", "")
 

@@ -163,7 +163,7 @@ def test_a_sample_is_counted(index: Path, tmp_path: Path) -> None:
     (tmp_path / "disk" / "letter.doc").write_bytes(b"\xd0\xcf\x11\xe0\0" * 99)
     assert "1 of the sample's records have no text" in run("overlap", "count", tmp_path / "disk", "--index", index)
     sample = write_rows(tmp_path / "short.jsonl", ["not so long"])
-    assert "of 0 n-grams" in run("overlap", "count", sample, "--index", index, code="OVERLAP-07").fact
+    assert "of the 0 n-grams" in run("overlap", "count", sample, "--index", index, code="OVERLAP-07").fact
 
 
 # --- what is refused ------------------------------------------------------------------------------

@@ -267,7 +267,7 @@ def test_drawing_is_bounded_and_says_so() -> None:
     layout = lay_out(document.lineage, parts_max=DRAWN_MAX, row_max=3)
     assert max(Counter(box.y for box in layout.boxes).values()) == 3
     assert (len(layout.boxes), layout.left_out) == (DRAWN_MAX, document.lineage.parts_count - DRAWN_MAX)
-    assert f"Drawn are the nearest {DRAWN_MAX} of" in Page(render_page(document)).text
+    assert f"The drawing shows the nearest {DRAWN_MAX} of" in Page(render_page(document)).text
 
 
 def test_text_is_shown_and_cut() -> None:

@@ -247,7 +247,7 @@ def copy_sources(source: Path, to: Path, *, version: str | None = None) -> Path:
     for name in _SOURCES:
         shutil.copytree(source / name, to / name, ignore=shutil.ignore_patterns("node_modules", "target"))
     if version is not None:
-        path = to / "node" / "glasslog_node" / "node.py"
+        path = to / "node" / "glasslog_node" / "startup.py"
         text = path.read_text()
         assert _GREETING in text
         path.write_text(

@@ -67,7 +67,7 @@ def _choose(kind: type) -> Copier:
     frozen = is_dataclass(kind) and kind.__dataclass_params__.frozen  # type: ignore[attr-defined]  # every dataclass has it
     if frozen or issubclass(kind, Enum):
         return _share
-    assert kind.__module__.startswith(("glasslog.", "simulation.", "exhaustive.")), f"how to copy {kind}?"
+    assert kind.__module__.startswith(("glasslog.", "system.simulation.", "system.exhaustive.")), f"how to copy {kind}?"
     return _copy_slots if "__slots__" in vars(kind) else _copy_object
 
 

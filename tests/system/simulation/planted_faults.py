@@ -137,7 +137,7 @@ class CosignsOnTimer(Replica):
 class BelievesAnyPast(Replica):
     """O1 weakened: a time of the future is refused, but a leader may date a height back as far as its parent's."""
 
-    def _judge(self, digest: bytes, proposal: Proposal) -> HeightPlan | None:
+    def _validate(self, digest: bytes, proposal: Proposal) -> HeightPlan | None:
         if not self._is_justified(proposal) or self.branches.is_ahead(proposal, self.clocks.common(self.now)):
             return None
         return self.branches.evaluate(digest)

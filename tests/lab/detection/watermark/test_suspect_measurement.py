@@ -133,7 +133,7 @@ def test_a_measurement_is_logged_before_the_secret_is_opened(plan: Path, tmp_pat
     )  # fmt: skip
     assert said.suspect.digest == {"sha256": sha256(suspect.read_bytes()).digest()}
     assert said.reference.digest == {STATEMENT: bytes.fromhex(COINS)}
-    assert f"coins open {COINS} --in LOG" in logged.output
+    assert f"watermark reveal {COINS} --log LOG" in logged.output
     assert f"watermark test {table} --log LOG --policy POLICY --case CASE" in logged.output
 
 
