@@ -57,7 +57,7 @@ class ProcessPool:
         sent = [_SharedArgument if argument is self._shared else argument for argument in arguments]
         try:
             return partial(self._wait, self._pool.submit(_run_task, function, sent), inline)
-        except _CANNOT_START:  # a broken or closed pool too
+        except (*_CANNOT_START, ValueError):  # a broken pool too, which may close its pipes while a worker is spawned
             self._give_up()
             return inline
 

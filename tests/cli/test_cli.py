@@ -202,6 +202,7 @@ def test_operating_fault_is_one_line_from_a_shell(tmp_path: Path) -> None:
     )
 
 
+@pytest.mark.extended
 def test_bad_configuration_prints_every_problem(tmp_path: Path) -> None:
     path = tmp_path / "config.toml"
     path.write_text('name = "A"\nnett = 1\n[http]\nbind = "x"\n')
@@ -219,6 +220,7 @@ def ended_by(log: str) -> str:
     return str(json.loads(log.splitlines()[-1])["event"]).split()[0]
 
 
+@pytest.mark.extended
 def test_key_open_to_others_stops_the_node(testnet: testnets.Testnet) -> None:
     node = testnet.validators[0]
     key = node.config.keys / "vote.key"
@@ -369,6 +371,7 @@ def start_up(folder: Path) -> tuple[subprocess.Popen[bytes], Callable[[], list[s
     return process, lambda: output.read_text().splitlines()
 
 
+@pytest.mark.extended
 def test_testnet_up_runs_every_node_and_stops_them_all(tmp_path: Path) -> None:
     made = new_testnet(tmp_path / "t", validators=4, labs=1, time_ms=1_000)
     process, lines = start_up(made.folder)
@@ -397,6 +400,7 @@ def wait_until(condition: Callable[[], bool], lines: Callable[[], list[str]]) ->
         time.sleep(0.05)
 
 
+@pytest.mark.extended
 def test_nodes_end_when_whoever_started_them_is_killed(tmp_path: Path) -> None:
     import psutil  # type: ignore[import-untyped]  # publishes no types
 
@@ -411,6 +415,7 @@ def test_nodes_end_when_whoever_started_them_is_killed(tmp_path: Path) -> None:
     assert alive == []
 
 
+@pytest.mark.extended
 def test_public_reads_run_beside_the_node_s_store(testnet: testnets.Testnet, tmp_path: Path) -> None:
     import httpx
 

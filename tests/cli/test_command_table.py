@@ -82,6 +82,7 @@ def test_verify_pays_for_no_lab(tmp_path: Path) -> None:
     assert set(done.stderr.splitlines()[-1].strip("[]").replace("'", "").split(", ")) <= {"glasslog_lab", ""}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "arguments",
     [

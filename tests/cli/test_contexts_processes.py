@@ -14,6 +14,8 @@ from glasslog_lab.recorder._digests import content_root
 from support.command_line import run_command
 from support.running_testnet import run_testnet
 
+pytestmark = pytest.mark.core
+
 Cli: TypeAlias = Callable[[str], tuple[str, list[str]]]
 WRONG_PARENT = "ab" * 32
 

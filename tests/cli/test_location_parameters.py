@@ -105,6 +105,7 @@ def output(command: str, status: int = 0) -> str:
     return err if status else out
 
 
+@pytest.mark.extended
 def test_commands_give_the_same_output_from_every_location(stored: dict[str, str]) -> None:
     output("attest dataset data --source synthetic --plain --overlap --one-in 1 -o data.json")
     [index] = Path().glob("data.records.overlap*")

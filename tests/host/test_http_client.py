@@ -46,6 +46,7 @@ def test_tries_are_bounded() -> None:
     assert (len(asked), len(cut)) == (TRIES, TRIES)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("form", ["seconds", "date"])
 def test_retry_after_is_waited_for(form: str) -> None:
     now = time.time()

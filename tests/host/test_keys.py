@@ -37,6 +37,7 @@ def test_key_text_decodes_to_the_key(key: SecretKey) -> None:
     assert decode_key(encode_key(key), Path("k")) == key
 
 
+@pytest.mark.extended
 @given(keys, st.data())
 def test_key_text_with_one_character_changed_is_refused(key: SecretKey, data: st.DataObject) -> None:
     text = encode_key(key)

@@ -156,6 +156,6 @@ def test_a_model_of_no_recorded_step_is_said_to_be_none_and_not_stated(tmp_path:
     done = glasslog("attest", "model", model, "--run", tmp_path, "--no-cache")
     assert (done.exit_code, done.stdout) == (1, "")
     end = root(STEPS).hex()
-    assert f"is found in no recorded step: run 'run' ended with {TENSORS} {end} after step 7" in done.stderr
+    assert f"matches no recorded step: run 'run' ended with {TENSORS} {end} after step 7" in done.stderr
     told = json.loads(glasslog("attest", "model", model, "--run", tmp_path, "--no-cache", "--json").stdout)
     assert told["origin"] is None

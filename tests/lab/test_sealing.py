@@ -333,6 +333,7 @@ def test_downtime_is_followed_by_one_entry_with_all_that_waited(vault: Vault) ->
     assert (sorted(period.members), shown) == (items, {True})
 
 
+@pytest.mark.extended
 @settings(max_examples=few(50))
 @given(st.lists(st.tuples(st.integers(0, 2), st.sampled_from(["ok", "down", "lost"])), min_size=1, max_size=12))
 def test_no_two_entries_in_one_period_and_none_lost(

@@ -21,6 +21,8 @@ from glasslog_trials.testnet_runner import Fleet, open_client, open_fleet
 from support.command_line import COMMAND
 from support.running_testnet import declared, has_settled, wait_until
 
+pytestmark = pytest.mark.core
+
 
 @pytest.fixture(scope="module")
 def testnet(tmp_path_factory: pytest.TempPathFactory) -> testnets.Testnet:

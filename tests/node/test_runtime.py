@@ -130,6 +130,7 @@ async def test_what_a_lab_submits_is_in_every_replica_once_and_alike(testnet: te
                 assert sum(digest in leaf for leaf in ledgers[0]) == 1
 
 
+@pytest.mark.extended
 async def test_three_of_four_go_on_and_the_fourth_catches_up(testnet: testnets.Testnet) -> None:
     hub = MemoryHub()
     names = [node.name for node in testnet.nodes]

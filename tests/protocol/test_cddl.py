@@ -266,6 +266,7 @@ def test_the_grammar_accepts_each_instance() -> None:
     assert [data.hex() for data in INSTANCES if not _accepts(data)] == []
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("rule", sorted(_rules(CDDL)))
 def test_every_rule_decides_about_some_instance(rule: str) -> None:
     """With the rule made unsatisfiable, some instance is no longer accepted: nothing in the grammar is idle."""
@@ -281,6 +282,7 @@ def test_every_rule_decides_about_some_instance(rule: str) -> None:
 PARTS = [codec.decode(part, size_max=1 << 17) for part in (_PROPOSAL.encode(), wire.encode_certificate(_CERTIFICATE))]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("data", [data for data, _ in READ], ids=lambda data: data[:3].hex())
 def test_grammar_and_decoders_agree_on_every_value_near_an_instance(data: bytes) -> None:
     """The root is the whole grammar: whatever no decoder takes for a reason within the grammar, it must not take."""

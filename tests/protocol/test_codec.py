@@ -133,6 +133,7 @@ values: st.SearchStrategy[Value] = st.recursive(
 )
 
 
+@pytest.mark.extended
 @given(values)
 def test_decode_returns_what_was_encoded(value: Value) -> None:
     data = codec.encode(value)

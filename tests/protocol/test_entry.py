@@ -57,6 +57,7 @@ def test_decode_leaf_returns_what_was_encoded(leaf: Leaf) -> None:
     assert encode_leaf(decode_leaf(data)) == data
 
 
+@pytest.mark.extended
 @given(leaves.flatmap(lambda leaf: mutations(encode_leaf(leaf))))
 def test_every_accepted_leaf_encodes_to_itself(data: bytes) -> None:
     try:

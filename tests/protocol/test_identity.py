@@ -105,6 +105,7 @@ def test_edge_cases_accepted_are_exactly_these() -> None:
     assert accepted == [case["number"] for case, _ in cases if set(case["flags"] or ()) <= harmless]
 
 
+@pytest.mark.extended
 def test_edge_cases_accepted_follow_the_documented_rule() -> None:
     wrong = [
         case["number"]

@@ -180,6 +180,7 @@ def test_consistency_proof_verifies_and_mutated_fails(size1: int, size2: int, da
         merkle.verify_consistency(size1, size2, proof, root1, flip(root2, 3))
 
 
+@pytest.mark.extended
 @given(st.integers(1, 24), st.integers(1, 24), st.data())
 def test_consistency_verdict_is_the_bitwise_algorithms(size1: int, size2: int, data: st.DataObject) -> None:
     assume(size1 < size2)

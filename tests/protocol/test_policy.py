@@ -293,6 +293,7 @@ def test_any_bit_of_a_policy_flipped_is_refused_or_without_effect(place: int, bi
     check_flip(place, bit)
 
 
+@pytest.mark.extended
 def test_every_bit_of_keys_of_one_validator_and_of_the_quorum_flipped_is_refused() -> None:
     """All bits outside the long ML-DSA keys, whose bytes the property above samples."""
     spans = [match.span() for match in re.finditer(rb"(?<=/pq )\S{1000,}", FILE)]

@@ -137,6 +137,7 @@ def test_secret_of_another_size_is_refused(size: int) -> None:
         Blinding(bytes(size))
 
 
+@pytest.mark.extended
 @settings(max_examples=few(150))
 @given(key_sets, st.lists(close_keys, max_size=5))
 def test_every_record_is_proved_and_every_other_disproved(records: list[bytes], others: list[bytes]) -> None:
@@ -165,6 +166,7 @@ def test_sets_of_every_size_are_proved(count: int, blinding: Blinding | None) ->
     verify_proof(made.prove(stranger), stranger, made.root)
 
 
+@pytest.mark.extended
 @settings(max_examples=few(100))
 @given(key_sets.filter(bool), st.randoms(use_true_random=False))
 def test_tree_is_the_same_in_any_order_and_in_parts(keys: list[bytes], random: object) -> None:
@@ -198,6 +200,7 @@ def fold_by_definition(subtrees: Sequence[tuple[bytes, bytes]]) -> bytes:
     return hash_node(depth, fold_by_definition(left), fold_by_definition(right))
 
 
+@pytest.mark.extended
 @given(key_sets)
 def test_fold_is_the_tree_of_the_definition(keys: list[bytes]) -> None:
     subtrees = Made(keys).subtrees
@@ -230,6 +233,7 @@ def test_keys_that_do_not_ascend_make_no_tree() -> None:
 # --- what a proof cannot do -----------------------------------------------------------------------
 
 
+@pytest.mark.extended
 @EACH_MODE
 def test_any_changed_byte_of_a_proof_makes_it_fail(blinding: Blinding | None) -> None:
     records = [*digests(9), digests(1)[0]]
@@ -316,6 +320,7 @@ class Lie(Made):
         ]
 
 
+@pytest.mark.extended
 @settings(max_examples=few(300))
 @given(
     st.lists(st.tuples(close_keys, st.integers(1, 3)), min_size=1, max_size=12),

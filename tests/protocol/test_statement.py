@@ -62,6 +62,7 @@ def test_statements_survive_cbor_and_json(statement: Statement) -> None:
     assert encode_statement(again, NEWEST) == data
 
 
+@pytest.mark.extended
 @given(st.one_of(statement_bytes, later_statement_bytes).flatmap(mutations), st.sampled_from(KNOWN))
 def test_every_accepted_statement_encodes_to_itself_also_through_json(data: bytes, rules: Rules) -> None:
     try:

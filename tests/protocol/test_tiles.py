@@ -45,6 +45,7 @@ def read_whole(level: int, index: int, width: int) -> bytes:
 # --- the edge -------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 @given(st.lists(st.integers(0, 700), max_size=8))
 @example([256])
 @example([255, 1, 256])
@@ -112,6 +113,7 @@ def test_edge_hashes_each_node_once(monkeypatch: pytest.MonkeyPatch) -> None:
     assert hashed == 1000 - (1000).bit_count()
 
 
+@pytest.mark.extended
 @given(sizes)
 def test_edge_encoding_round_trips(size: int) -> None:
     edge, _ = Edge.empty().extend(leaf_hashes(0, size))

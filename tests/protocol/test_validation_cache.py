@@ -82,6 +82,7 @@ def test_cached_and_full_verdicts_agree_on_any_changed_byte(pair: tuple[bytes, b
                 assert _cached_verdict(cache, data, number, rules) == _verdict(data, number, rules)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "predicate",
     [
@@ -108,6 +109,7 @@ def test_cached_and_full_verdicts_agree_on_every_value_of_every_byte(predicate: 
             assert _cached_verdict(cache, changed, 5) == _verdict(changed, 5), (place - at, byte)
 
 
+@pytest.mark.extended
 def test_cached_and_full_verdicts_agree_on_every_value_of_every_byte_of_an_entry() -> None:
     """All of one entry: prefix, keys, ``_type``, subject, digest, ``predicateType``."""
     data = _entry(5, "x")

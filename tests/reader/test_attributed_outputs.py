@@ -180,6 +180,7 @@ def test_drawing_and_prov_have_each_claim() -> None:
     ]  # fmt: skip
 
 
+@pytest.mark.extended
 def test_first_page_has_the_claims_above_the_answers() -> None:
     pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
     run_command(f"{REPORT} --model {PUBLIC} -o contested.pdf")

@@ -334,6 +334,7 @@ def test_a_folder_without_an_index_is_read_whatever_its_length(
             find_withdrawals(lookup)
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("long")
 def test_the_advised_copy_of_a_log_without_an_index_is_searched_through_an_attested_one(
     log: Log, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -65,6 +65,7 @@ def test_it_is_a_page_that_imports_nothing_of_ours() -> None:
     assert imported <= {*sys.stdlib_module_names, "cryptography"}
 
 
+@pytest.mark.extended
 def test_every_line_of_the_proof_counts(place: Path, tmp_path: Path) -> None:
     """But for the extra data, which C2SP leaves unauthenticated, and signatures by keys that are not Ed25519."""
     lines = (place / "proof").read_text().split("\n")

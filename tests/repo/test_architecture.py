@@ -121,6 +121,7 @@ def test_impurity_is_found(planted: str) -> None:
     assert find_impurities(planted)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("importer", "imported"),
     [

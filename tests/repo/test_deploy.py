@@ -117,6 +117,7 @@ def check_bundled_libp2p(site: Path) -> None:
     assert loaded <= installed
 
 
+@pytest.mark.extended
 def test_release_is_the_same_bytes_wherever_it_is_made(tmp_path: Path) -> None:
     """Other folders, other times, other modes; and its list names the wheel that lies beside it."""
     made: list[bytes] = []

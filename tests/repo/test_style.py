@@ -114,6 +114,7 @@ def apply(check: Check, paths: list[Path]) -> list[str]:
     return [f"{path.relative_to(ROOT)}:{found}" for path in paths for found in check(path.read_text(errors="replace"))]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("check", "folders"),
     [
@@ -134,6 +135,7 @@ def test_modules_are_named_for_what_they_do() -> None:
     assert [str(path) for path, words in names.items() if words & NAMES_BANNED] == []
 
 
+@pytest.mark.extended
 def test_no_file_names_the_place_it_was_made_in() -> None:
     hidden_but_ours = {".ci", ".gitignore"}
     paths = [

@@ -160,6 +160,7 @@ with Store.open(Path(sys.argv[1]), create=True, genesis=world.genesis) as store:
 """
 
 
+@pytest.mark.extended
 @pytest.mark.processes
 def test_copies_taken_from_another_process_under_load_are_whole(tmp_path: Path, world: World) -> None:
     create_guard(default_guard_path(tmp_path / "s"), world.genesis_hash)

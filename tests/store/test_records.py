@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
@@ -110,6 +111,7 @@ class History:
                 return [StateLost(1, number) if number % 3 == 0 else StateRecovered(number)]
 
 
+@pytest.mark.extended
 @given(STEPS)
 @example(EDGE)
 @example(CHANGED)

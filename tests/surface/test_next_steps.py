@@ -103,6 +103,7 @@ def find_faults(source: str) -> list[str]:
     return [f"line {line}: glasslog {shlex.join(words)}: {fault}" for line, words, fault in found if fault]
 
 
+@pytest.mark.extended
 def test_every_command_that_is_named_exists_and_lacks_nothing() -> None:
     sources = [path for top in ("node", "protocol") for path in sorted((ROOT / top).rglob("*.py"))]
     found = {str(path.relative_to(ROOT)): find_faults(path.read_text()) for path in sources}

@@ -41,6 +41,7 @@ def test_every_released_spelling_leads_to_a_command_silently(capsys: pytest.Capt
         assert (f"Usage: glasslog {entry.name} " in shown.out, shown.err) == (True, ""), spelling
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("release", RELEASES)
 def test_commands_end_and_print_as_released(tmp_path: Path, release: str) -> None:
     released = load_released(release)

@@ -55,7 +55,7 @@ def write_figures(found: dict[str, Any]) -> Iterator[str]:
         highest = [f"{one['z']:.1f}" if one["z"] else "all excluded" for one in both]
         halves = [f"{one['linked']} of {one['pairs']} | {z}" for one, z in zip(both, highest, strict=True)]
         yield f"| {describe(both[0]['kind'])} | {' | '.join(halves)} |"
-    yield f"match in at most {100 * found['bound']:.1f} % of cases (95 % confidence)."
+    yield f"linked in at most {100 * found['bound']:.1f} % of cases (95 % confidence)."
     for one in found["copies"]:
         yield f"| {describe(one['kind'])} | {one['linked']} of {one['pairs']} | {round(one['z'])} |"
 

@@ -55,6 +55,7 @@ def fingerprint(folder: Path, algorithm: str) -> str:
     return str(json.loads((folder / "fingerprints").read_text())["keys"][algorithm]["sha256"])
 
 
+@pytest.mark.extended
 def test_report_is_made_again_by_another_from_its_bundle_alone(folder: Path, tmp_path: Path) -> None:
     (tmp_path / "b.zip").write_bytes((folder / "bundle.zip").read_bytes())
     done = glasslog_process(tmp_path, "--replay", "b.zip", "--format", "json", "-o", "again.json", TZ="America/Lima")
@@ -147,6 +148,7 @@ def test_statement_for_the_log_names_the_report(folder: Path) -> None:
     assert said.software.digest == {"sha256": bytes.fromhex(measure_software().digest)}
 
 
+@pytest.mark.extended
 def test_pages_and_print_are_written(folder: Path) -> None:
     pytest.importorskip("fpdf", reason="needs fpdf2, of the extra `report`")
     pytest.importorskip("jinja2", reason="needs jinja2, of the extra `report`")
@@ -215,6 +217,7 @@ def test_reply_that_is_no_text_is_refused(folder: Path) -> None:
     assert (done.returncode, "not a UTF-8 text" in done.stderr) == (2, True)
 
 
+@pytest.mark.extended
 def test_missing_renderer_names_the_extra(folder: Path, tmp_path: Path) -> None:
     (tmp_path / "jinja2.py").write_text("raise ModuleNotFoundError(\"No module named 'jinja2'\", name='jinja2')\n")
     path = f"{tmp_path}:{os.environ.get('PYTHONPATH', '')}"

@@ -97,6 +97,7 @@ def expected(world: World, is_wanted: Callable[[str, int], bool]) -> list[int]:
     return found[::-1]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "authors", [(), (LAB,), (OTHER_LAB,), (LAB, OTHER_LAB), ("institute-1.example",), ("institute-3.example",)]
 )
@@ -119,6 +120,7 @@ def owned(places: list[str]) -> Iterator[None]:
         yield
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("authors", [(), (OTHER_LAB,), (LAB, "institute-1.example")])
 def test_index_finds_what_reading_finds(places: list[str], owned: None, authors: Sequence[str]) -> None:
     kinds = {entry.kind for entry in read(places[1], EntryFilter())}

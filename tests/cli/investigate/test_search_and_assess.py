@@ -128,6 +128,7 @@ def test_proofs_of_another_history_replace_none(place: Path, tmp_path: Path) -> 
     assert {path.name: path.read_bytes() for path in proofs.iterdir()} == written
 
 
+@pytest.mark.extended
 def test_assess_proves_all_that_it_rests_on(place: Path, tmp_path: Path) -> None:
     """Into the folder that find wrote to: its hint leads there, and only what is missing is added."""
     sought, proofs = root("tuned").hex(), ("--proofs", str(tmp_path / "proofs"))

@@ -92,6 +92,7 @@ def test_what_is_shown_is_what_leaves_and_nothing_leaves(tmp_path: Path, capsys:
     assert said["sent"] is False
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("statements", "to", "code"),
     [

@@ -97,6 +97,7 @@ json_values = st.recursive(
 )
 
 
+@pytest.mark.extended
 @settings(max_examples=few(400), suppress_health_check=[HealthCheck.too_slow])
 @given(st.data())
 def test_any_facts_are_a_statement_or_refused_by_code(data: st.DataObject) -> None:

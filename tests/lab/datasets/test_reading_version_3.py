@@ -233,6 +233,7 @@ def digest_unicode() -> str:
     return sha256(json.dumps([unicode.compose(text).split(), split_words(text)]).encode()).hexdigest()[:16]
 
 
+@pytest.mark.extended
 def test_every_python_gives_the_results_of_unicode_14(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(unicode, "_IS_NATIVE", False)  # the way of later Pythons, also on 3.11
     assert digest_unicode() == "4e285d6aa2b73fa5"  # by Python 3.11's own tables

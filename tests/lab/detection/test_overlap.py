@@ -331,6 +331,7 @@ def write_as(folder: Path, form: str, texts: list[str]) -> Path:
     return path
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("form", ["csv", "tsv", "json", "txt", "jsonl.gz", "tar", "zip", "parquet"])
 def test_texts_are_found_in_whatever_files_they_come(index: Path, tmp_path: Path, form: str) -> None:
     sample = write_as(tmp_path, form, STRANGE)

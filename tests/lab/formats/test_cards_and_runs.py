@@ -128,6 +128,7 @@ def test_spoilt_card_is_refused(text: bytes, code: str) -> None:
     assert "\n" not in str(caught.value)
 
 
+@pytest.mark.extended
 def test_card_reads_as_its_library_reads_it(tmp_path: Path) -> None:
     hub = pytest.importorskip("huggingface_hub", reason="huggingface_hub reads cards")
     model = collect_bom(all_statements()).need_model()[1]

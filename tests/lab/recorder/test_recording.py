@@ -135,6 +135,7 @@ def test_a_journal_is_followed_while_it_grows(tmp_path: Path) -> None:
     assert tail.journal.end == whole.end
 
 
+@pytest.mark.extended
 def test_a_followed_journal_is_the_same_wherever_it_was_cut(tmp_path: Path) -> None:
     whole = record(tmp_path, 5, every=2)
     data = (tmp_path / "run.journal").read_bytes()

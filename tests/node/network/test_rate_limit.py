@@ -59,6 +59,7 @@ def test_validator_of_forty_at_full_speed_for_minutes_loses_nothing() -> None:
         assert say(allowances, messages, now) == 0, now
 
 
+@pytest.mark.extended
 def test_standstill_resends_lose_nothing() -> None:
     """Fifty unfinalized views, everything above the floor again every two seconds."""
     allowances = PeerRateLimiter()

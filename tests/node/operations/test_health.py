@@ -53,6 +53,7 @@ def hear(runtime: Runtime, testnet: testnets.Testnet, count: int, height: int, *
         runtime.replica.peers.heard(name, Status(1, 1, 0, height, 6, 0, None, standing))
 
 
+@pytest.mark.extended
 async def test_node_is_ready_once_it_hears_a_quorum_and_no_longer_when_it_does_not(testnet: testnets.Testnet) -> None:
     hub, first, second = MemoryHub(), *testnet.validators[:2]
     rest = [node.name for node in testnet.nodes if node not in (first, second)]

@@ -22,7 +22,7 @@ from glasslog_trials import testnet as testnets
 from support.command_line import COMMAND
 from support.running_testnet import run_testnet, wait_until
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.core]
 NEWCOMER = "institute-ke.example"
 CHANGE = ["network", "change"]
 STATEMENT = (

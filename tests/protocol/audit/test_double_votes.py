@@ -82,6 +82,7 @@ def test_two_ledgers_of_one_genesis_are_a_fork_that_names_who_made_both() -> Non
     assert "The log ledger.example/audited has forked" in report.sentence
 
 
+@pytest.mark.extended
 @settings(max_examples=few(25))
 @given(st.sets(st.integers(0, 6), min_size=5), st.sets(st.integers(0, 6), min_size=5), st.integers(1, 3))
 def test_voters_named_are_exactly_those_who_voted_for_both(one: set[int], other: set[int], heights: int) -> None:

@@ -34,6 +34,8 @@ from support.audit_ledger import (
 from support.audit_workers import verify_once
 from system.tamperings.replicas import double_vote
 
+pytestmark = pytest.mark.extended
+
 MEMBERS = 7  # leaves before the first height
 
 

@@ -118,6 +118,7 @@ def signings(draw: Any) -> tuple[list[str], list[str]]:
     return draw(ways), draw(ways)
 
 
+@pytest.mark.extended
 @settings(max_examples=few(150))
 @given(signings(), st.integers(0, 30), st.integers(1, 30), st.integers(1, 30), st.booleans())
 def test_named_are_exactly_those_whose_cosignatures_hold_under_both(
@@ -154,6 +155,7 @@ def test_named_are_exactly_those_whose_cosignatures_hold_under_both(
         assert (comparison.relation, comparison.fork) == (expected, None)
 
 
+@pytest.mark.extended
 @given(st.sets(st.integers(0, 6), min_size=5), st.sets(st.integers(0, 6), min_size=5))
 def test_two_quorums_convict_more_than_f(one: set[int], other: set[int]) -> None:
     sides = make_side("a", [b"x"], sorted(one)), make_side("b", [b"y"], sorted(other), alone=True)

@@ -31,6 +31,8 @@ from support.audit_ledger import (
 from support.audit_workers import Scouts, verify_once
 from support.claims_ledger import Story
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture(autouse=True, scope="module")
 def quick() -> Iterator[None]:

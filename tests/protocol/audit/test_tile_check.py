@@ -34,6 +34,7 @@ def tree(size: int) -> tuple[Edge, dict[tuple[int, int], bytes]]:
 sizes = st.one_of(st.sampled_from([1, 255, 256, 257, 65_535, 65_536, 65_537, LARGEST]), st.integers(1, 2_000))
 
 
+@pytest.mark.extended
 @given(sizes, st.data())
 def test_every_tile_of_an_honest_tree_is_had_and_every_earlier_root(size: int, data: st.DataObject) -> None:
     edge, tiles = tree(size)

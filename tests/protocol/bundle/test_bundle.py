@@ -130,6 +130,7 @@ def test_time_bound_survives_validators_that_backdate() -> None:
 # --- no byte without effect -------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("quick")
 def test_flipping_any_byte_of_a_bundle_fails() -> None:
     data, policy = small_bundle(), small_world().policy
@@ -137,6 +138,7 @@ def test_flipping_any_byte_of_a_bundle_fails() -> None:
         fails(flip(data, at, 1 << at % 8), policy)
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("quick")
 def test_flipping_any_bit_outside_the_checkpoint_fails() -> None:
     data, policy = small_bundle(), small_world().policy
@@ -147,6 +149,7 @@ def test_flipping_any_bit_outside_the_checkpoint_fails() -> None:
             fails(flip(data, at, 1 << bit), policy)
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("quick")
 def test_flipping_any_byte_of_what_proves_the_date_fails() -> None:
     data, world = dated_bundle(), dated_world()
@@ -166,6 +169,7 @@ def test_cutting_a_bundle_short_or_extending_it_fails() -> None:
         assert fails(data + more, policy).code == "BUNDLE-01"
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("quick")
 def test_flipping_any_byte_of_the_policy_fails() -> None:
     text = small_world().policy.format()

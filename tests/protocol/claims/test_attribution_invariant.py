@@ -168,6 +168,7 @@ def test_an_honest_claim_stays_consistent_behind_a_whole_hostile_or_copied_histo
         assert judge(number, [(0, THIRD_PARTIES[0], statement) for statement in whole]) == judge_alone(number)
 
 
+@pytest.mark.extended
 @settings(max_examples=few(40), derandomize=True, deadline=None, suppress_health_check=list(HealthCheck))
 @given(st.data())
 def test_third_parties_cause_no_failure_and_no_gap(data: st.DataObject) -> None:

@@ -131,6 +131,7 @@ def test_bounds_of_a_share_follow_from_its_counts(share: Share, fits: bool) -> N
     ) is not fits
 
 
+@pytest.mark.extended
 @given(records(GradedFinding))
 def test_whatever_is_stated_is_worked_out(said: GradedFinding) -> None:
     assert recompute_grade(said).grade in ("evidence", "lead", "nothing")

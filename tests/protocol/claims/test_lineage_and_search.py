@@ -221,6 +221,7 @@ def test_circles_end() -> None:
     assert {node.kind for node in lineage.nodes.values()} == set(PartKind)
 
 
+@pytest.mark.extended
 @settings(max_examples=few(30))
 @given(st.data())
 def test_every_edge_of_any_history_rests_on_a_leaf_that_names_both_ends(data: st.DataObject) -> None:

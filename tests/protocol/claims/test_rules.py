@@ -164,6 +164,7 @@ UNDECIDED = [
 ]  # fmt: skip
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("case", UNDECIDED, ids=str)
 def test_what_is_sealed_missing_or_elsewhere_is_unable_and_no_failure(case: History) -> None:
     story = Story()
@@ -311,6 +312,7 @@ def test_day_of_a_time_is_the_calendar_s(time: int) -> None:
 # --- any history at all -------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 @settings(max_examples=few(60), suppress_health_check=[HealthCheck.too_slow])
 @given(st.data())
 def test_history_in_any_order_and_part_is_judged(data: st.DataObject) -> None:
@@ -329,6 +331,7 @@ def say(statement: Statement, _: Story) -> Statement:
     return statement
 
 
+@pytest.mark.extended
 @settings(max_examples=few(60), suppress_health_check=[HealthCheck.too_slow])
 @given(st.lists(st.tuples(predicates(PREDICATES), subjects, st.sampled_from((LAB, OTHER_LAB))), max_size=12))
 def test_any_statements_are_judged(said: list[tuple[Predicate, list[Subject], str]]) -> None:

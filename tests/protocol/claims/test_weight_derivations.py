@@ -235,6 +235,7 @@ DERIVATIONS = st.builds(
 )
 
 
+@pytest.mark.extended
 @settings(max_examples=few(30), suppress_health_check=[HealthCheck.too_slow])
 @given(DERIVATIONS, DERIVATIONS, st.lists(st.tuples(ROOTS, DERIVATIONS), min_size=1, max_size=4))
 def test_third_party_derivation_changes_no_verdict(start: Any, output: Any, added: list[tuple[str, Any]]) -> None:

@@ -395,6 +395,7 @@ class ReplicaMachine(RuleBasedStateMachine):
             assert self.replica.deadline >= self.clock or self.replica.halted is not None
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", ["nullify after finalize", "send before persist"])
 def test_machine_finds_a_planted_fault(name: str) -> None:
     """A machine that stays green under these explores nothing."""

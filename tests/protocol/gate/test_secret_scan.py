@@ -34,6 +34,7 @@ def list_waivers(error: GateError) -> list[str]:
     return re.findall(r"\[--waive (\w+)\]", error.fact)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", KEY_TYPES)
 def test_key_is_refused_in_every_context_and_never_repeated(name: str) -> None:
     random, key_type = Random(name), KEY_TYPES[name]

@@ -327,6 +327,7 @@ def statements(draw: st.DrawFn) -> bytes:
     return encode_statement(statement)
 
 
+@pytest.mark.extended
 @given(st.lists(statements(), max_size=8))
 def test_what_passed_before_changes_no_judgement(items: list[bytes]) -> None:
     alone = [

@@ -63,6 +63,7 @@ def test_index_is_the_same_bytes_without_it(tmp_path: Path) -> None:
     assert (tmp_path / "native").read_bytes() == (tmp_path / "plain").read_bytes()
 
 
+@pytest.mark.extended
 @pytest.mark.processes
 def test_tests_say_why_they_were_skipped() -> None:
     command = [

@@ -61,6 +61,7 @@ def count_left(piece: LinesChunk, keying: DigestOptions = PLAIN) -> int:
     return len(made.left)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("way", WAYS)
 @pytest.mark.parametrize("count", [500, pytest.param(100_000, marks=pytest.mark.soak)])
 def test_odd_lines_alone_and_together(way: str, count: int) -> None:
@@ -83,6 +84,7 @@ VALUES = st.recursive(
 )
 
 
+@pytest.mark.extended
 @settings(max_examples=100)
 @given(st.lists(VALUES, max_size=4), st.booleans(), st.sampled_from([reader for reader, _ in WAYS.values()]), KEYINGS)
 def test_any_values_under_any_keying(

@@ -61,6 +61,7 @@ def test_every_predicate_the_issue_of_a_lab_needs_is_there() -> None:
         assert len(set(names)) == len(names)
 
 
+@pytest.mark.extended
 @many
 @given(predicates(PREDICATES), subjects)
 def test_what_is_said_is_read_again_and_fits_the_grammars(said: Predicate, about: list[Subject]) -> None:
@@ -73,6 +74,7 @@ def test_what_is_said_is_read_again_and_fits_the_grammars(said: Predicate, about
     assert fits_grammars(type(said), statement) == (True, True)
 
 
+@pytest.mark.extended
 @many
 @given(predicates(PREDICATES))
 def test_what_was_read_once_is_made_again_without_judging(said: Predicate) -> None:

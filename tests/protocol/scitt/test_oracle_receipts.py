@@ -31,6 +31,7 @@ def statement(oracle: Path) -> bytes:
     return make_statement(oracle)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("signer", SIGNERS)
 def test_strangers_accept_our_receipt_of_a_stranger_s_statement(
     oracle: Path, statement: bytes, signer: ReceiptSigner

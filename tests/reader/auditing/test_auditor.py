@@ -43,6 +43,8 @@ from glasslog_trials.bench.synthetic_log import make_replica
 from support.audit_ledger import LAB, make_statement, write_tiles_folder
 from support.claims_ledger import Step, Story
 
+pytestmark = pytest.mark.extended
+
 GLASSLOG = Path(sys.executable).with_name("glasslog")
 
 # --- shelves ----------------------------------------------------------------------------------------

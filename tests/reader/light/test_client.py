@@ -265,6 +265,7 @@ def round_and_round(handler: BaseHTTPRequestHandler, _data: bytes | None) -> Non
     handler.end_headers()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("answer", "code"),
     [

@@ -60,6 +60,7 @@ def assert_changes_are_found(site: Path, path: str, step: int) -> None:
     assert faults(site) == []
 
 
+@pytest.mark.extended
 def test_changed_bytes_in_the_dates_are_found(site: Path) -> None:
     assert_changes_are_found(site, DATES, 1)
     assert_changes_are_found(site, DAY, 701)

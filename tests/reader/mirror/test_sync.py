@@ -185,6 +185,7 @@ def test_killed_run_leaves_no_checkpoint_and_the_next_goes_on(tmp_path: Path, si
 SPOILT = ["tile/0/000", "tile/0/003.p/*", "tile/1/000.p/*", "tile/entries/001", "tile/entries/003.p/*", "checkpoint"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", SPOILT)
 @pytest.mark.parametrize(("how", "status"), [("flipped", 1), ("cut", 2), ("gone", 2)])
 def test_nothing_that_is_not_of_the_tree_gets_its_name(

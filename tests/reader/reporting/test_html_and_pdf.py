@@ -31,6 +31,8 @@ pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
 from glasslog_reader._reporting.html_page import render_page  # noqa: E402 - needs what was asked for above
 from glasslog_reader._reporting.pdf import render_pdf  # noqa: E402 - needs what was asked for above
 
+pytestmark = pytest.mark.extended
+
 VOID = {"meta", "br", "hr", "img", "link", "input", "wbr"}
 
 

@@ -35,6 +35,7 @@ def stories(draw: st.DrawFn) -> Story:
     return story
 
 
+@pytest.mark.extended
 @settings(max_examples=few(15), deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(
     story=stories(),
@@ -121,6 +122,7 @@ def compared(name: str) -> Compared:
     }[name]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "name",
     [
@@ -299,6 +301,7 @@ def test_member_twice_is_refused(tmp_path: Path, bundle: bytes) -> None:
         replay(path)
 
 
+@pytest.mark.extended
 @settings(max_examples=few(60), deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(at=st.integers(0, 10**9), mask=st.integers(1, 255))
 def test_any_flipped_byte_is_refused_or_shows(tmp_path: Path, bundle: bytes, at: int, mask: int) -> None:

@@ -121,6 +121,7 @@ def test_sentence_of_ours_is_not_turned_by_the_name_that_it_begins_with() -> Non
     assert find_direction(f"»  {isolate(ARABIC)}") == 1
 
 
+@pytest.mark.extended
 def test_long_text_without_letters_has_a_direction() -> None:
     assert set(find_levels("!" * 50_000 + "ع")[1]) == {1}
 
@@ -168,6 +169,7 @@ def test_page_sets_question_and_reply_by_their_own_direction() -> None:
 # --- print ------------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 def test_japanese_comes_back_as_text_and_keeps_the_rules_of_its_lines(japanese: Path) -> None:
     name = "さくら日本語モデル第二版"
     document = name_all(name, question=JAPANESE, reply=JAPANESE.encode(), examiners=("国立研究所",), scope="全体")
@@ -186,6 +188,7 @@ def test_japanese_comes_back_as_text_and_keeps_the_rules_of_its_lines(japanese: 
     assert render_pdf(document, None, [japanese]) == data
 
 
+@pytest.mark.extended
 def test_arabic_comes_back_as_text_and_is_set_from_the_right(arabic: Path) -> None:
     data = render_pdf(report_story(Story(), question=ARABIC, reply=f"{ARABIC}\nYes.".encode()), None, [arabic])
     text = "".join(read_pages(data))
@@ -203,6 +206,7 @@ def test_hindi_comes_back_as_text(hindi: Path) -> None:
     assert "⟨U+" not in text
 
 
+@pytest.mark.extended
 def test_text_of_many_lines_goes_on_on_the_next_page(japanese: Path) -> None:
     reply = "\n".join(f"{number} {JAPANESE}" for number in range(60))
     text = squeeze("".join(read_pages(render_pdf(report_story(Story(), reply=reply.encode()), None, [japanese]))))
@@ -211,6 +215,7 @@ def test_text_of_many_lines_goes_on_on_the_next_page(japanese: Path) -> None:
     )
 
 
+@pytest.mark.extended
 def test_first_font_that_has_a_letter_prints_it(arabic: Path, tmp_path: Path) -> None:
     given = []
     for name in ("First", "Second"):
@@ -245,6 +250,7 @@ def replay(folder: Path, *arguments: str | Path) -> Outcome:
     return glasslog(folder, "--replay", "b.zip", *map(str, arguments))
 
 
+@pytest.mark.extended
 def test_next_step_for_missing_letters_works_as_typed(bundle: Path, japanese: Path, arabic: Path) -> None:
     done = replay(bundle, "-o", "r.pdf")
     assert done.returncode == 0

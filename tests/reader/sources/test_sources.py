@@ -167,6 +167,7 @@ def audit_in_child(folder: Path, world: World, targets: Sequence[Path]) -> list[
     return [json.loads(line) for line in out.splitlines()]
 
 
+@pytest.mark.extended
 @pytest.mark.processes
 def test_torn_and_flipped_files_are_never_wrongly_accepted(tmp_path: Path) -> None:
     """Files put together from two moments, cut short, or with any byte changed: refused, broken, or what was true."""
@@ -202,6 +203,7 @@ def test_torn_and_flipped_files_are_never_wrongly_accepted(tmp_path: Path) -> No
     assert {answer["status"] for answer in answers} >= {0, 1, 2} - ({1} if truths else set())
 
 
+@pytest.mark.extended
 @pytest.mark.processes
 def test_copies_taken_while_a_process_commits_are_intact_or_refused(tmp_path: Path) -> None:
     folder = tmp_path / "store"

@@ -13,7 +13,7 @@ from random import Random
 
 import pytest
 
-from glasslog.audit import Verdict, audit, author_forks, finality
+from glasslog.audit import Verdict, audit, author_forks, finality, leaf_scan
 from glasslog.block import Block
 from glasslog.claims import Claims, Outcome, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore
@@ -111,7 +111,7 @@ def read_ledger(cluster: Cluster) -> MemorySource:
 
 @pytest.mark.parametrize("chunk", range(CHUNKS))
 def test_honest_ledgers_of_seeds_fail_no_rule(chunk: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (author_forks, finality):
+    for module in (author_forks, finality, leaf_scan):
         monkeypatch.setattr(module, "verify_ed25519", suite.verify)  # the simulation's cheap signatures
     statements, outcomes = 0, Counter[str]()
     for seed in range(chunk * SEEDS // CHUNKS, (chunk + 1) * SEEDS // CHUNKS):

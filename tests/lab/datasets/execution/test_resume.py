@@ -159,6 +159,7 @@ def test_torn_leftovers_are_taken_as_far_as_they_are_whole(runs: Runs, name: str
     assert taken > 0 or damage == "gone"
 
 
+@pytest.mark.extended
 def test_leftovers_are_private_and_no_part_of_the_data_set(runs: Runs) -> None:
     index = runs.path / "index"
     expected = measure_dataset(runs.path, index)

@@ -112,6 +112,7 @@ def odd_files(draw: st.DrawFn) -> tuple[bytes, ReadOptions]:
     return data, ReadOptions(field=field, above=above, texts=True)
 
 
+@pytest.mark.extended
 @seed(1)
 @settings(max_examples=few(120))
 @given(odd_files(), KEYINGS, st.sampled_from([3, 1_024]), st.sampled_from([1, 1 << 20]))

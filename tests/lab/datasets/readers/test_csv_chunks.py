@@ -94,6 +94,7 @@ def measure(data: bytes, options: ReadOptions, keying: DigestOptions, run_bytes:
     return found, notes.lines()
 
 
+@pytest.mark.extended
 @seed(1)
 @settings(max_examples=few(150), deadline=None)
 @given(odd_tables(), KEYINGS, st.integers(1, 120))
@@ -110,6 +111,7 @@ def test_pieces_give_what_reading_line_by_line_gives(
 QUOTED = b"id,text\n" + b"1,a\n" * 12 + b'2,"x, y"\r\n\n3,"one\n""two""\n4,four\n"\n5,5" disk\n"6",""\n'
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("tail", "told"),
     [

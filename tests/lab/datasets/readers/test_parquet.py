@@ -169,6 +169,7 @@ words = st.none() | st.text(st.characters(exclude_categories=["Cs"]), max_size=2
 doubles = st.none() | st.floats(allow_nan=False, allow_infinity=False)
 
 
+@pytest.mark.extended
 @given(
     st.lists(st.tuples(plain, words, doubles, st.none() | st.lists(words, max_size=3)), min_size=1, max_size=12),
     st.integers(1, 12),

@@ -76,6 +76,7 @@ def run(interface: ApiEndpoint, folder: Path, temperature: str = "1") -> SavedOu
     return read_usable_outputs(folder / "outputs.jsonl", LENGTH).arrange(PROMPTS)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("failure", "cause"),
     [
@@ -123,6 +124,7 @@ UNUSABLE = [
 ]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("unusable", "problem"), UNUSABLE)
 def test_unusable_outputs_are_requested_again_within_bounds(unusable: Reply, problem: str, tmp_path: Path) -> None:
     def script(body: Body) -> Reply:

@@ -26,6 +26,8 @@ from glasslog_lab._detection.watermark.pair_scores import Passage, Scores, Token
 from glasslog_lab._detection.watermark.token_eligibility import SequenceState, Vocabulary
 from support.command_line import invoke
 
+pytestmark = pytest.mark.extended
+
 V, LENGTH = 40, 30
 SILENT = np.arange(V) == 0  # ends an answer
 KEY = ServingKey(sha256(b"served").digest(), bytes(32), "text", 6)

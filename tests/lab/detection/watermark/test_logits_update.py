@@ -84,6 +84,7 @@ def test_coins_are_those_of_the_reference(seed: int) -> None:
     assert max(abs(one - other) for one, other in zip(chances, expected, strict=True)) > 0.01
 
 
+@pytest.mark.extended
 def test_chances_stay_on_average_over_keys() -> None:
     chances = {" so": 0.3, " we": 0.3, " walk": 0.2, " Paris": 0.15, ".": 0.05}
     keys = 3_000

@@ -265,6 +265,7 @@ def test_a_suspect_that_only_converses_goes_on_with_the_prompts(tmp_path: Path) 
     assert not any(found.told)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("status", "said", "fact"),
     [

@@ -542,6 +542,7 @@ def test_views_of_views_end(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
 # --- all ------------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("name", "data"),
     [
