@@ -332,6 +332,8 @@ class Ledger:
             if value is None:
                 edge = txn.get(schema.META_EDGE, db=self._db.meta)
                 value = None if edge is None else schema.edge_tile(edge, level, index)
+            elif len(value) > TILE_WIDTH * 32:
+                raise self._damaged(f"tile {level}/{index} has {len(value)} bytes, more than a full tile")
             return bytes(value[: width * 32]) if value is not None and 0 < width * 32 <= len(value) else None
 
     def hash_reader(self, size: int) -> HashReader:

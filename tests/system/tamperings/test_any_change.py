@@ -15,6 +15,11 @@ def test_what_is_put_together_again_unchanged_is_intact(form: str) -> None:
     assert FORMS[form].judge(FORMS[form].make()) == "intact"
 
 
+def test_bytes_after_a_stored_tile_are_found() -> None:
+    form, name = FORMS["a store's rows"], "tiles/" + "00" * 9
+    assert form.judge(form.make() | {name: form.make()[name] + b"\0"}) != "intact"
+
+
 @pytest.mark.parametrize("form", FORMS)
 @settings(max_examples=few(100), suppress_health_check=[HealthCheck.too_slow])
 @given(data=st.data())
