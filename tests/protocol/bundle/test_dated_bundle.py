@@ -132,7 +132,7 @@ def test_no_other_height_can_date_an_entry() -> None:
     ):
         put = partial(replace, before=dated().place(at[before]), ending=dated().place(at[ending]))
         assert why in refuse(index, put)
-    assert "not that of height 3" in refuse(index, lambda date: replace(date, before=None))
+    assert "ends height 4, not height 3" in refuse(index, lambda date: replace(date, before=None))
     assert "ends no height" in refuse(index, lambda date: replace(date, ending=dated().place(at[3] - 1)))
     first = entries(dated())[0]
     assert "do not follow" in refuse(first, lambda date: replace(date, before=dated().place(at[1])))
