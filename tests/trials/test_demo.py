@@ -173,7 +173,10 @@ def test_a_lineage_with_a_fault_is_not_told(
         follow(run, tmp_path, plant(stated))
 
 
-def test_a_screen_without_a_terminal_is_plain_lines(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_screen_without_a_terminal_is_plain_lines(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("COLUMNS", "200")  # pytest's workers set it to 80
     told = list[str]()
     screen = Screen(told.append, live=False)
     screen.open({"parameters": 1_810, "digits": 1_297, "steps": 320, "batch": 32})

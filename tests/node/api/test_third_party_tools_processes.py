@@ -22,7 +22,7 @@ from reader.mirror.test_served import NGINX, serve_by_nginx
 from support.aics_oracle import install_oracle
 from support.command_line import run_cli
 from support.paths import TESTS
-from support.running_testnet import run_testnet
+from support.running_testnet import run_testnet, wait_until
 from support.web_server import serve_folder
 
 AUDIT = """
@@ -48,7 +48,7 @@ def glasslog(*arguments: object) -> str:
 
 
 def submit(network: testnets.Testnet, folder: Path, name: str, count: int) -> int:
-    """Have so many statements published; return the size of the checkpoint that has them."""
+    """Publish attestations, and return the log's size once the first validator, which may lag, has them too."""
     stated = [
         {
             "_type": "https://in-toto.io/Statement/v1",
@@ -59,8 +59,10 @@ def submit(network: testnets.Testnet, folder: Path, name: str, count: int) -> in
         for number in range(count)
     ]
     (folder / name).write_text(json.dumps(stated))
-    glasslog("submit", folder / name, "--wait", "--config", network.labs[0].config_path)
-    return published(f"http://{network.validators[0].config.http.bind}").size
+    receipt = json.loads(glasslog("submit", folder / name, "--wait", "--json", "--config", network.labs[0].config_path))
+    url = f"http://{network.validators[0].config.http.bind}"
+    wait_until(lambda: published(url).size >= receipt["checkpoint"])
+    return published(url).size
 
 
 def read(url: str) -> bytes:
