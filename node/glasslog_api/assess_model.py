@@ -17,7 +17,7 @@ from glasslog.predicates.field_types import TENSORS
 from glasslog.timestamps import Date
 from glasslog_api.arguments import OnProgress, StrPath, optional_path, translate_errors
 from glasslog_api.audit_log import date_findings, resolve_settings, run_audit
-from glasslog_api.model_digests import read_roots
+from glasslog_api.model_argument_resolution import read_roots
 from glasslog_api.proof_bundles import Proof, require_policy, write_proofs
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import refuse

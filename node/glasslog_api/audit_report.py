@@ -16,7 +16,7 @@ from glasslog.signed_note import NOTE_BYTES_MAX
 from glasslog.timestamps import format_timestamp
 from glasslog_api.assess_model import read_claims
 from glasslog_api.fork_detection import require_distinct
-from glasslog_api.model_digests import read_roots
+from glasslog_api.model_argument_resolution import read_roots
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_write, read_small

@@ -42,7 +42,7 @@ def run(arguments: list[str]) -> int:
 
             print_text("".join(f"{word}\t{about}\n" for word, about in list_candidates(arguments[1:]).items()))
             return 0
-        from glasslog_cli.app import build_app  # lazy: worker processes import this module too
+        from glasslog_cli.command_dispatch import build_app  # lazy: worker processes import this module too
 
         build_app()(arguments, prog_name="glasslog", standalone_mode=True)
     except SystemExit as stop:
@@ -58,7 +58,7 @@ def run(arguments: list[str]) -> int:
 
 def _print_version(*, as_json: bool) -> None:
     """Print the name and version without loading Typer."""
-    from glasslog_host.installation import NAME, read_version
+    from glasslog_host.install_command_hints import NAME, read_version
 
     if as_json:
         from glasslog_lab._datasets.software import describe_native_extension

@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 
 import typer
 
-from glasslog_cli.app import load_command
+from glasslog_cli.command_dispatch import load_command
 from glasslog_cli.command_table import build_tree
 from glasslog_cli.help_format import list_choices, list_spellings
 from glasslog_cli.output import print_document

@@ -20,7 +20,7 @@ from glasslog.entry import SEALED_START, SIGNED_START
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.network_members import SearchIndex
-from glasslog.search_index.range_lists import (
+from glasslog.search_index.attested_log_ranges import (
     HEAD_BYTES_MAX,
     HEAD_PATH,
     IndexAttestation,

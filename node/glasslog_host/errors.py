@@ -8,7 +8,7 @@ from typing import NoReturn
 
 from glasslog.codes import find_next_step
 from glasslog.errors import PortableError, ProtocolError
-from glasslog_host.installation import advise_packages
+from glasslog_host.install_command_hints import advise_packages
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import on_one_line, quote
 

@@ -26,7 +26,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import HAS_MODES, cannot_write, hold_lock, write_private
 from glasslog_host.governance_key import Governance
 from glasslog_host.key_files import Purpose, SecretKey, check_private_folder, read_private_file
-from glasslog_host.member_candidates import find_key, read_owner, signing_key
+from glasslog_host.membership_requests import find_key, read_owner, signing_key
 
 if TYPE_CHECKING:
     from glasslog_host.pkcs11_keys import Token, TokenKey

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, TypeAlias
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.installation import advise_extra
+from glasslog_host.install_command_hints import advise_extra
 from glasslog_host.pkcs11_uri import TokenUri, is_uri
 
 if TYPE_CHECKING:

@@ -190,7 +190,7 @@ def open_cluster(address: str, *, patience: float | None = None) -> Generator[Cl
     try:
         distributed: Any = import_module("distributed")  # only partly typed
     except ImportError as error:
-        from glasslog_host.installation import advise_extra
+        from glasslog_host.install_command_hints import advise_extra
 
         fact = "a cluster needs dask.distributed, which is not installed"
         raise OperatingError("EXTRA-01", fact, advise_extra("cluster")) from error

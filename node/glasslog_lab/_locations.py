@@ -296,7 +296,7 @@ def _download_from_hub(url: str, kind: Kind, *, weights_only: bool) -> tuple[Hub
     try:
         hub: Any = import_module("huggingface_hub")
     except ImportError as error:
-        from glasslog_host.installation import advise_extra
+        from glasslog_host.install_command_hints import advise_extra
 
         raise OperatingError("EXTRA-01", f"{url} needs the package huggingface_hub", advise_extra("lab")) from error
     repository, below = found["repository"], (found["below"] or "").strip("/")

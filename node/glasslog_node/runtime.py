@@ -55,6 +55,7 @@ from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.statement import encode_statement
 from glasslog_host.errors import RequestError, refuse
 from glasslog_host.shell_commands import format_command
+from glasslog_node.effect_executor import Outbox
 from glasslog_node.network.rate_limit import PeerRateLimiter
 from glasslog_node.network.sync_server import ARCHIVE_SECONDS, SyncServer
 from glasslog_node.network.transport import (
@@ -67,8 +68,7 @@ from glasslog_node.network.transport import (
     TransportEvent,
 )
 from glasslog_node.operations.telemetry import Metrics, release_memory
-from glasslog_node.outbox import Outbox
-from glasslog_node.submission.batches import batch_of
+from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
 from glasslog_store.archive_reader import ArchiveError
 from glasslog_store.search_index import SearchIndex

@@ -21,7 +21,7 @@ from glasslog.identity import Ed25519Key, MlDsa44Key
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.genesis_file import NetworkGenesis, load_genesis
 from glasslog_host.key_files import Purpose, read_key, read_token
-from glasslog_host.member_candidates import find_key, list_folders
+from glasslog_host.membership_requests import find_key, list_folders
 from glasslog_host.node_address import split_address
 from glasslog_node.api.app import node_app, open_listener, remove_unix, serve
 from glasslog_node.api.private_routes import NodeServices, change_routes
@@ -43,8 +43,8 @@ from glasslog_node.submission.rules_declaration import declare_rules
 from glasslog_node.submission.service import Author, AuthorLimits, Signer, SubmissionService
 from glasslog_store.lmdb_environment import check_room
 from glasslog_store.operator_requests import OperatorRequests
-from glasslog_store.published_log import PublishedLog
-from glasslog_store.retired_keys import RetiredKeys
+from glasslog_store.published_log_reader import PublishedLog
+from glasslog_store.retired_peer_keys import RetiredKeys
 from glasslog_store.search_index import INDEX_SUFFIX, SearchIndex
 from glasslog_store.store import Store
 

@@ -22,7 +22,7 @@ from glasslog.bundle.builder import DatedBundles
 from glasslog.errors import DecodeError
 from glasslog.light.epoch_transitions import read_ending
 from glasslog.predicates.base import Predicate
-from glasslog.search_index.range_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexHead
+from glasslog.search_index.attested_log_ranges import HEAD_BYTES_MAX, HEAD_PATH, IndexHead
 from glasslog.search_index.search_keys import list_words
 from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog.timestamps import format_timestamp

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.installation import advise_extra
+from glasslog_host.install_command_hints import advise_extra
 from glasslog_host.task_executors import open_cluster
 from glasslog_lab._datasets.dataset_digests import ExecutionOptions
 from glasslog_lab._progress import READING_BYTES

@@ -19,7 +19,7 @@ import trio
 import typer
 
 from glasslog.predicates.model import Model
-from glasslog_cli.app import build_app
+from glasslog_cli.command_dispatch import build_app
 from glasslog_cli.context_defaults import DEFAULTS, Default, find_decisions
 from glasslog_host import contexts
 from glasslog_host.contexts import Setting

@@ -20,7 +20,7 @@ from threading import Event
 
 import pytest
 
-from glasslog_cli.app import load_command
+from glasslog_cli.command_dispatch import load_command
 from glasslog_cli.command_table import build_tree
 from glasslog_cli.help_format import read_examples
 from glasslog_lab.recorder import Memory, Recorder

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog_cli.app import load_command
+from glasslog_cli.command_dispatch import load_command
 from glasslog_cli.command_table import ALIASES, SUPERSEDED, build_tree
 from glasslog_cli.completion import list_candidates
 from glasslog_cli.help_format import list_spellings, read_examples

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import typer
 
-from glasslog_cli.app import build_app
+from glasslog_cli.command_dispatch import build_app
 from glasslog_cli.options import DATASET_LOCATION_HELP, LOCATION_HELP
 from glasslog_lab._locations import resolve
 from glasslog_lab._weights.model_digests import measure

@@ -86,7 +86,7 @@ def test_command_loads_nothing_heavy_that_it_does_not_use(words: str, unused: st
     done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode == 0, done.stderr
     loaded, read = json.loads(done.stdout.splitlines()[-1])
-    assert "glasslog_cli.app" in loaded
+    assert "glasslog_cli.command_dispatch" in loaded
     assert {*loaded} & {*(NEVER + unused).split()} == set()
     assert not any(name.endswith("codes.toml") for name in read), "the table of codes is for refusals"
 

@@ -31,11 +31,11 @@ from glasslog_lab._detection.fingerprint.extraction import (
     compute_fingerprint,
 )
 from glasslog_lab._detection.fingerprint.findings import SearchedLog, Suspect, describe_exclusions, describe_outcome
-from glasslog_lab._detection.fingerprint.formula_matrices import FORMULAS, name_formula
 from glasslog_lab._detection.fingerprint.matrix_comparison import compare_weights
 from glasslog_lab._detection.fingerprint.matrix_sampling import flatten
 from glasslog_lab._detection.fingerprint.model_matching import match_weights
 from glasslog_lab._detection.fingerprint.simhash import EPOCH, choose, count_signs, read_signs
+from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import FORMULAS, name_formula
 from glasslog_lab._weights.dequantize import COUNTS, PACKINGS, read_numbers
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab._weights.readers.dtypes import GGML_TYPES, SAFETENSORS_BITS

@@ -16,7 +16,7 @@ from structlog.testing import capture_logs
 from explorer.attested_log import COPIES, LISTED, list_files, make_indexed_world, state
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.membership import read_genesis
-from glasslog.search_index.range_lists import IndexHead
+from glasslog.search_index.attested_log_ranges import IndexHead
 from glasslog.statement import encode_statement
 from glasslog_explorer.page import find_network
 from glasslog_explorer.search_index import IndexState
@@ -25,12 +25,12 @@ from glasslog_node.api.app import public_app
 from glasslog_node.api.public_routes import site_routes
 from glasslog_node.config import NodeConfig, parse_config
 from glasslog_node.operations.explorer_site import ExplorerIndexUpdater, IndexIntervals, Site, open_site
-from glasslog_node.submission.batches import batch_of
+from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_reader._mirror.explorer_site import SiteOptions
 from glasslog_reader._mirror.sync import sync_mirror
 from glasslog_reader._sources import open_source
 from glasslog_store import Store
-from glasslog_store.published_log import PublishedLog
+from glasslog_store.published_log_reader import PublishedLog
 from node.api_world import TOKEN, Api, with_api
 from node.author_world import Office, until
 from support.audit_ledger import LAB, make_statement

@@ -19,7 +19,7 @@ from explorer.javascript import ask
 from explorer.text_questions import Attested, attest, command, given
 from glasslog.errors import ProtocolError
 from glasslog.records import Exclusion, Inclusion, encode_proof
-from glasslog.records.text_lookup import TextAnswer, encode_answer, parse_answer, parse_question
+from glasslog.records.text_lookup_messages import TextAnswer, encode_answer, parse_answer, parse_question
 from glasslog.statement import from_json
 from support import audit_ledger
 from support.audit_ledger import LAB, OTHER_LAB

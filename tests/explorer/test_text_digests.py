@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from explorer import text_questions
 from explorer.javascript import ask
 from glasslog_lab._datasets.canonical_json import write
-from glasslog_lab._datasets.record import _normalise_text
+from glasslog_lab._datasets.record_digests import _normalise_text
 from glasslog_lab._datasets.text_lookup import LINES_MAX, digest_text
 from support.example_counts import few
 

@@ -14,8 +14,8 @@ from typing import Any
 
 import pytest
 
-from glasslog_lab import _cache as cache_module
-from glasslog_lab._cache import Cache
+from glasslog_lab import _digest_cache as cache_module
+from glasslog_lab._digest_cache import Cache
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab._weights.tensor_access import find_tensors
 

@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 
 from glasslog.detection.watermark.g_value_scoring import apply_tournament, correlate, derive_g_values
-from glasslog.detection.watermark.score_table import Table, make_table
+from glasslog.detection.watermark.token_pair_score_table import Table, make_table
 from glasslog.predicates.schema import dump_record
 from glasslog_host.errors import OperatingError
 from glasslog_lab._detection.watermark.language_models import LanguageModel

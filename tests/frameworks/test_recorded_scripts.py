@@ -14,8 +14,8 @@ import pytest
 from glasslog.custody import EventKind, Record
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab.recorder import Recorder
+from glasslog_lab.recorder._artifact_locations import BaseInput, read_inputs
 from glasslog_lab.recorder._digests import content_root
-from glasslog_lab.recorder._inputs import BaseInput, read_inputs
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._tensor_lists import read_states
 from glasslog_lab.recorder.torch import Attached, attach, find_model, list_tensors

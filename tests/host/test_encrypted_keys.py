@@ -10,7 +10,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from typer.testing import CliRunner
 
-from glasslog_cli.app import build_app
+from glasslog_cli.command_dispatch import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_host.key_files import (
     KeyEncryption,

@@ -11,7 +11,7 @@ from glasslog.errors import DecodeError, PortableError
 from glasslog.light.errors import LightError
 from glasslog_host.errors import OperatingError, RequestError, StoreError
 from glasslog_node.config import InvalidConfigError, Problem
-from glasslog_node.submission.batches import StatementRefusedError
+from glasslog_node.submission.request_body_parser import StatementRefusedError
 
 ERRORS = [
     DecodeError("CBOR-03", "map keys out of order at byte 17"),

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from glasslog_host.installation import advise_extra, advise_import, advise_packages
+from glasslog_host.install_command_hints import advise_extra, advise_import, advise_packages
 from support.paths import ROOT
 
 COMMIT = "ab" * 20

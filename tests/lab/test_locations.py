@@ -14,7 +14,7 @@ import pytest
 
 from glasslog.tensors import content_root
 from glasslog_host.errors import OperatingError
-from glasslog_host.installation import advise_extra
+from glasslog_host.install_command_hints import advise_extra
 from glasslog_lab._datasets.dataset_digests import measure_dataset
 from glasslog_lab._locations import HubPin, Where, is_metadata, mask_credentials, resolve
 from glasslog_lab._weights.model_digests import measure

@@ -17,8 +17,8 @@ import pytest
 
 from glasslog_host.errors import OperatingError
 from glasslog_lab import _object_stores, _progress
-from glasslog_lab._cache import Cache
 from glasslog_lab._datasets.dataset_digests import ExecutionOptions, measure_dataset
+from glasslog_lab._digest_cache import Cache
 from glasslog_lab._locations import Where, resolve
 from glasslog_lab._object_stores import ObjectReader, StoredObject
 from glasslog_lab._weights.model_digests import measure

@@ -15,7 +15,7 @@ from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.statement import from_json
 from glasslog.tensors import content_root
-from glasslog_cli.app import build_app
+from glasslog_cli.command_dispatch import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_lab._derivation.model_linking import Weights, link_start, redo
 from glasslog_lab._weights.model_digests import measure

@@ -25,8 +25,8 @@ from glasslog.predicates.evaluation import EvaluationBar
 from glasslog.predicates.field_types import Resource
 from glasslog.sealing.commitments import decode_item, seal_item
 from glasslog.sealing.disclosure_encryption import ReaderKey
-from glasslog.sealing.hidden_thresholds import LoggedAttestation, ThresholdState, list_thresholds
 from glasslog.sealing.openings import decode_openings, open_member, read_openings
+from glasslog.sealing.sealed_evaluation_thresholds import LoggedAttestation, ThresholdState, list_thresholds
 from glasslog.statement import Statement, decode_statement, from_json, to_json
 from glasslog_cli.publish import vault as cli
 from glasslog_host.entry_preview import show_entry

@@ -21,7 +21,7 @@ from glasslog_node.api.private_routes import NodeServices
 from glasslog_node.api.request_validation import BodyLimits
 from glasslog_node.operations.status import Cause, NodeStatus, PeerStatus, State
 from glasslog_node.operations.telemetry import Metrics
-from glasslog_store.published_log import PublishedLog
+from glasslog_store.published_log_reader import PublishedLog
 from node.author_world import Office
 
 TOKEN = "t" * 32

@@ -20,9 +20,9 @@ from glasslog_node.api.private_routes import NodeServices
 from glasslog_node.api.request_validation import BodyLimits
 from glasslog_node.api.scitt_routes import RegistrationPolicy, scitt_read_routes, scitt_write_routes
 from glasslog_node.operations.telemetry import Metrics
-from glasslog_node.scitt.receipt_relay import RelayedService, relay_to
 from glasslog_node.scitt.receipt_service import SigningService, TransparencyService
-from glasslog_store.published_log import PublishedLog
+from glasslog_node.scitt.receipt_signing_proxy import RelayedService, relay_to
+from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.search_index import SearchIndex
 from node.api_world import TOKEN, StillNode, bound
 from node.author_world import AUTHOR, Office, until

@@ -15,14 +15,14 @@ from glasslog.reconfiguration.messages import Approval, Stopped, approval_bytes
 from glasslog_host.errors import OperatingError
 from glasslog_host.governance_approval import find_governance_key
 from glasslog_host.key_files import Purpose, key_path
-from glasslog_host.member_candidates import MEMBER_KEYS, MemberRequest, create_candidate, signing_key
+from glasslog_host.membership_requests import MEMBER_KEYS, MemberRequest, create_candidate, signing_key
 from glasslog_node import startup as node_module
 from glasslog_node.operations.reconfiguration import ReconfigurationService, decide_change
 from glasslog_node.runtime import Runtime
 from glasslog_node.startup import timing_of
-from glasslog_node.submission.batches import read_json_batch
+from glasslog_node.submission.request_body_parser import read_json_batch
 from glasslog_store.operator_requests import OperatorRequests
-from glasslog_store.published_log import PublishedLog
+from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.rollback_guard import default_guard_path
 from glasslog_store.spool import Stage
 from glasslog_trials import testnet as testnets

@@ -11,7 +11,7 @@ import trio
 from glasslog.block import decode_header_leaf
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.entry import HEADER_START
-from glasslog_node.submission.batches import StatementRefusedError, read_json_batch
+from glasslog_node.submission.request_body_parser import StatementRefusedError, read_json_batch
 from glasslog_store.spool import Stage
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub

@@ -20,9 +20,9 @@ from glasslog_host.errors import RequestError
 from glasslog_node.api.app import public_app
 from glasslog_node.api.scitt_routes import scitt_read_routes
 from glasslog_node.scitt.receipt_service import SigningService, submission_key
-from glasslog_node.submission.batches import read_cose_batch
+from glasslog_node.submission.request_body_parser import read_cose_batch
 from glasslog_store.ledger import Ledger
-from glasslog_store.published_log import PublishedLog
+from glasslog_store.published_log_reader import PublishedLog
 from node.author_world import Office, until
 from node.scitt_world import signed_statement, start
 from support.command_line import run_cli

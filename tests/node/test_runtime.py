@@ -32,13 +32,13 @@ from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.cose import sign1
 from glasslog.ledger import Tip
 from glasslog_host.errors import StoreError
+from glasslog_node.effect_executor import Outbox
 from glasslog_node.network.transport import Lane, MessageReceived, TransportEvent
 from glasslog_node.operations.health import HealthMonitor
 from glasslog_node.operations.telemetry import Metrics
-from glasslog_node.outbox import Outbox
 from glasslog_node.runtime import Runtime, take_waiting
 from glasslog_node.startup import assemble
-from glasslog_node.submission.batches import read_cose_batch, read_json_batch
+from glasslog_node.submission.request_body_parser import read_cose_batch, read_json_batch
 from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.spool import AdoptTip, Stage
 from glasslog_store.store import Store

@@ -21,7 +21,7 @@ from glasslog_reader._mirror.sync import sync_mirror
 from glasslog_reader._sources import open_source
 from glasslog_store import Store, create_guard, default_guard_path
 from glasslog_store.backup import backup_replica
-from glasslog_store.published_log import PublishedLog
+from glasslog_store.published_log_reader import PublishedLog
 from node.api_world import bound
 from support.audit_ledger import LAB, World, make_dated_world, make_world, write_tiles_folder
 

@@ -11,7 +11,7 @@ import pytest
 from glasslog.entry import LeafKind, leaf_kind, number_entry
 from glasslog.statement import Statement, encode_statement
 from glasslog_api.attest.attestation_lookup import read_statements
-from glasslog_cli.app import build_app
+from glasslog_cli.command_dispatch import build_app
 from glasslog_lab.recorder import Memory, Recorder
 from support.audit_ledger import LAB, World, write_tiles_folder
 from support.command_line import invoke

@@ -48,7 +48,7 @@ from glasslog_store.archive_writer import archive_store
 from glasslog_store.backup import backup_full
 from glasslog_store.ledger import Ledger
 from glasslog_store.lmdb_environment import ALL_NAMES, lock_unopened
-from glasslog_store.published_log import PublishedLog
+from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.spool import SpoolBatch
 from node import store_world
 from node.memory_transport import MemoryHub

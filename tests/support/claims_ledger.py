@@ -48,13 +48,13 @@ from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.release import ContentSummary, Release, Source
-from glasslog.predicates.rights import ApiUsage, Constraint, Rights
-from glasslog.predicates.rights import Rule as Term
 from glasslog.predicates.training import BuildDefinition, TrainingRun, TrainingSegment
+from glasslog.predicates.usage_terms_and_reports import ApiUsage, Constraint, Rights
+from glasslog.predicates.usage_terms_and_reports import Rule as Term
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.sealing.commitments import decode_item, seal_item
 from glasslog.sealing.field_commitments import seal_statement
-from glasslog.sealing.hidden_thresholds import announce_threshold, reveal_threshold
+from glasslog.sealing.sealed_evaluation_thresholds import announce_threshold, reveal_threshold
 from glasslog.statement import Statement, encode_statement
 from support.audit_ledger import LAB, OTHER_LAB, START, World, make_keys, make_statement, seed
 

@@ -21,7 +21,7 @@ import typer
 from typer import testing
 
 from glasslog_cli.__main__ import main
-from glasslog_cli.app import build_app
+from glasslog_cli.command_dispatch import build_app
 
 COMMAND = [sys.executable, "-m", "glasslog_node"]
 

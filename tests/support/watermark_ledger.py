@@ -23,11 +23,11 @@ from glasslog.bundle.disclosure import fits, open_bundle
 from glasslog.claims import Claims
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.claims.watermark_test_inputs import count_attempts, find_case
-from glasslog.detection.watermark.case_file import CaseFile, VerifiedCase, open_case
 from glasslog.detection.watermark.g_value_scoring import apply_tournament, derive_g_values, derive_key
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, evaluate, read_digests
+from glasslog.detection.watermark.key_commitment_proof import CaseFile, VerifiedCase, open_case
 from glasslog.detection.watermark.multiple_testing import LogCounts
-from glasslog.detection.watermark.score_table import Table, make_table
+from glasslog.detection.watermark.token_pair_score_table import Table, make_table
 from glasslog.entry import SealedEntry, encode_leaf
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.examiner_results import GradedFinding, Method

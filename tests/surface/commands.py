@@ -11,7 +11,7 @@ from typing import Any, Literal, Union, get_args, get_origin
 
 import typer
 
-from glasslog_cli.app import build_app
+from glasslog_cli.command_dispatch import build_app
 
 
 def describe_commands() -> dict[str, Any]:

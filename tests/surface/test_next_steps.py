@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from glasslog_cli.app import load_command
+from glasslog_cli.command_dispatch import load_command
 from glasslog_cli.command_table import SUPERSEDED, build_tree
 from glasslog_cli.help_format import list_spellings
 from glasslog_host.shell_commands import format_command

@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from glasslog.detection.watermark.g_value_scoring import TEXT_LAYERS, correlate, derive_g_values
-from glasslog.detection.watermark.score_table import make_table
+from glasslog.detection.watermark.token_pair_score_table import make_table
 from glasslog_host.errors import OperatingError
 from glasslog_trials.calibration.condition_names import describe
 from glasslog_trials.calibration.watermark.null_distribution import derive_all_g_values, list_wrong_keys, score_keys

@@ -26,12 +26,11 @@ from glasslog_api.arguments import (
     translate_errors,
 )
 from glasslog_api.attest.attestation_lookup import LookupSources, make_sources
-from glasslog_api.attest.overlap_case import list_files, read_case
+from glasslog_api.attest.overlap_case_reader import list_files, read_case
 from glasslog_api.attest.references import References
 from glasslog_api.attest.submission import Attestation, Submitter
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._cache import Cache, find_cache_folder
 from glasslog_lab._datasets.attestation import build_statement, check_facts, needs_manifest
 from glasslog_lab._datasets.croissant import open_croissant
 from glasslog_lab._datasets.dataset_digests import (
@@ -45,6 +44,7 @@ from glasslog_lab._datasets.facts import Facts, read_croissant_facts, read_facts
 from glasslog_lab._datasets.index.index_file import find_work_folder, keep_manifest, list_ngram_indexes
 from glasslog_lab._datasets.options import ReadOptions
 from glasslog_lab._datasets.software import describe_native_extension
+from glasslog_lab._digest_cache import Cache, find_cache_folder
 from glasslog_lab._file_listing import reduced_gc
 from glasslog_lab._locations import Location, as_location, is_url
 

@@ -27,18 +27,18 @@ from glasslog_api.arguments import (
 from glasslog_api.attest.attestation_lookup import LookupSources, make_sources
 from glasslog_api.attest.model_origin import ModelOrigin, OriginRequest, check_request, find_model_origin
 from glasslog_api.attest.submission import Attestation, Submitter
-from glasslog_api.model_digests import report_reading
+from glasslog_api.model_argument_resolution import report_reading
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import write_atomically
 from glasslog_host.text_files import quote
-from glasslog_lab._cache import Cache, find_cache_folder
+from glasslog_lab._digest_cache import Cache, find_cache_folder
 from glasslog_lab._file_listing import reduced_gc
 from glasslog_lab._locations import Location, as_location
 from glasslog_lab._weights.attestation import check_facts, check_room, make_model, make_model_attestation
 from glasslog_lab._weights.hashing.file_digests import DIGESTS, hash_file
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
+from glasslog_lab._weights.model_file_grouping import READING
 from glasslog_lab._weights.model_files import list_files, open_file
-from glasslog_lab._weights.shards import READING
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

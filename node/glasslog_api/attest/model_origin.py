@@ -249,7 +249,7 @@ def _cite(source: Weights) -> Resource:
 
 def _write_proof(model: Weights, link: Link, path: Path | None) -> list[str]:
     """Write the proof of the model's step if a path is given, and return the command that verifies it."""
-    from glasslog_lab._derivation.state_guessing import is_state
+    from glasslog_lab._derivation.tensor_list_guessing import is_state
 
     if path is None:
         return []

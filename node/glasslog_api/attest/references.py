@@ -224,7 +224,7 @@ def _resolve_resource(word: str, accepted: ReferenceTarget, field: str, places: 
 def _cite_model(word: str, field: str, places: LookupSources) -> Resource:
     """Read the model at a location and cite it by its digests; a base model from the Hub is pinned (Q13)."""
     from glasslog.predicates.model import pin_base
-    from glasslog_api.model_digests import read_digests
+    from glasslog_api.model_argument_resolution import read_digests
 
     location = as_location(word, weights_only=True)
     digests, pin = read_digests(location, places.on_progress), location.pin

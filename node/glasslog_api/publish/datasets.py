@@ -21,7 +21,7 @@ from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.dataset_digests import load_measurement
 from glasslog_lab._datasets.facts import read_facts
-from glasslog_lab.recorder._inputs import DatasetInput
+from glasslog_lab.recorder._artifact_locations import DatasetInput
 from glasslog_reader._searching.query import Entry
 
 SOURCES: tuple[str, ...] = get_args(SourceCategory)

@@ -33,7 +33,7 @@ from glasslog_api.logged_releases import (
     read_digest,
     select,
 )
-from glasslog_api.publish.provenance import Provenance
+from glasslog_api.publish.lineage_discovery import Provenance
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._weights.attestation import make_model, make_model_attestation

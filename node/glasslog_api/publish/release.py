@@ -35,9 +35,9 @@ from glasslog_api.arguments import (
 from glasslog_api.attest.run_inputs import index_input
 from glasslog_api.logged_releases import describe_evaluation
 from glasslog_api.publish.datasets import Ask, ReleaseDatasets, find_same_records
+from glasslog_api.publish.lineage_discovery import RECORDS_FOLDER, Provenance, ProvenanceFinder
 from glasslog_api.publish.plan import EvaluationResult, OwnEntries, ReleasePlan
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
-from glasslog_api.publish.provenance import RECORDS_FOLDER, Provenance, ProvenanceFinder
 from glasslog_api.publish.submission import LogSession, PlannedAttestation, compare_with_log, make_proof
 from glasslog_api.verify.model import proof_name, read_proof
 from glasslog_api.verify.model_files import cite_main

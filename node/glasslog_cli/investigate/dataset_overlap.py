@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from glasslog.detection.overlap.challenge import (
+from glasslog.detection.overlap.challenge_file_formats import (
     ANSWERS_BYTES_MAX,
     QUESTIONS_BYTES_MAX,
     QUESTIONS_MAX,
@@ -23,7 +23,7 @@ from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import RECORDS, Organisation
 from glasslog.predicates.schema import dump_record
 from glasslog.records import Blinding, Inclusion, encode_proof
-from glasslog_api.attest.overlap_case import list_files, read_case
+from glasslog_api.attest.overlap_case_reader import list_files, read_case
 from glasslog_cli.options import CaseFolder, CasePolicy, JsonFlag, location_argument, location_option
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.dataset_options import DataOptions, Secret, with_data_options

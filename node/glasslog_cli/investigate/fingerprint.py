@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from glasslog_api.model_digests import read_model
+from glasslog_api.model_argument_resolution import read_model
 from glasslog_cli.options import LogOption, PolicyOption, location_argument, location_option
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
@@ -17,7 +17,7 @@ from glasslog_cli.publish.model_weights import FollowLinks, Main
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.file_io import read_small
-from glasslog_host.installation import advise_extra
+from glasslog_host.install_command_hints import advise_extra
 from glasslog_lab._locations import as_location
 from glasslog_lab._progress import show_reading
 

@@ -14,7 +14,7 @@ from glasslog.claims.finding_descriptions import list_examinations, list_links
 from glasslog.report.builder import PARTS_MAX, truncate_lineage
 from glasslog.report.summary import show_claims
 from glasslog_api.assess_model import read_claims
-from glasslog_api.model_digests import read_roots
+from glasslog_api.model_argument_resolution import read_roots
 from glasslog_cli.investigate.assess_model import describe_lineage
 from glasslog_cli.options import LogOption, OutputOrStdout, PolicyOption, Publisher, location_argument
 from glasslog_cli.output import print_document, print_error, print_lines, printable

@@ -26,7 +26,13 @@ from glasslog.records import (
     encode_proof,
     verify_proof,
 )
-from glasslog.records.text_lookup import FILE_BYTES_MAX, TextAnswer, encode_answer, parse_answer, parse_question
+from glasslog.records.text_lookup_messages import (
+    FILE_BYTES_MAX,
+    TextAnswer,
+    encode_answer,
+    parse_answer,
+    parse_question,
+)
 from glasslog.statement import JSON_BYTES_MAX, from_json
 from glasslog_cli.options import JsonFlag, location_argument
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line
@@ -41,7 +47,7 @@ from glasslog_lab._datasets.dataset_digests import open_blinding
 from glasslog_lab._datasets.index.index_file import IndexMetadata, RecordsIndex
 from glasslog_lab._datasets.options import READING
 from glasslog_lab._datasets.readers.content_kinds import choose_field, classify_lines, classify_values
-from glasslog_lab._datasets.record import Record, digest_asked
+from glasslog_lab._datasets.record_digests import Record, digest_asked
 from glasslog_lab._datasets.single_record import (
     KINDS_BY_HAND,
     classify_record_file,

@@ -23,7 +23,7 @@ from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_lines
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.key_files import Purpose, key_path, read_key
-from glasslog_host.member_candidates import MEMBER_KEYS, find_key, list_folders, signing_key
+from glasslog_host.membership_requests import MEMBER_KEYS, find_key, list_folders, signing_key
 from glasslog_host.reconfiguration_file import load_change
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.reconfiguration import open_log

@@ -21,7 +21,7 @@ from glasslog_cli.output import print_error, print_line, print_result
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.governance_key import Governance, describe_token_key, open_governance
 from glasslog_host.key_files import Purpose, key_path
-from glasslog_host.member_candidates import MEMBER_KEYS, MemberRequest, alter_quota, create_candidate, find_new_folder
+from glasslog_host.membership_requests import MEMBER_KEYS, MemberRequest, alter_quota, create_candidate, find_new_folder
 from glasslog_host.reconfiguration_file import load_change, write_change
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.reconfiguration import begin_change, decide_change, open_log

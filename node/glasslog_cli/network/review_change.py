@@ -24,7 +24,7 @@ from glasslog_host.errors import as_operating, refuse
 from glasslog_host.file_io import write_atomically
 from glasslog_host.governance_approval import approve_change, find_governance_key
 from glasslog_host.governance_key import open_governance
-from glasslog_host.member_candidates import MEMBER_KEYS
+from glasslog_host.membership_requests import MEMBER_KEYS
 from glasslog_host.reconfiguration_file import load_change, write_change
 
 _ROLES = {Role.VALIDATOR: "a validator", Role.AUTHOR: "an author", Role.OBSERVER: "an observer"}

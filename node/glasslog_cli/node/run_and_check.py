@@ -34,7 +34,7 @@ from glasslog_cli.output import (
     unwrap_group,
 )
 from glasslog_host.errors import OperatingError, RequestError
-from glasslog_host.installation import read_version
+from glasslog_host.install_command_hints import read_version
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.telemetry import capture_python_errors, configure_logging

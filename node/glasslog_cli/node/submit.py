@@ -18,7 +18,7 @@ from glasslog_host.entry_preview import AS_IS_ENDING, describe_item, show_entry
 from glasslog_host.errors import RequestError, as_operating
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8
-from glasslog_node.submission.batches import PresubmissionError, list_items, run_presubmission_check
+from glasslog_node.submission.request_body_parser import PresubmissionError, list_items, run_presubmission_check
 
 POLL_SECONDS = 30
 _SUFFIXES = {

@@ -21,7 +21,7 @@ from glasslog_cli.publish.destination import Destination, NodeAddress, TokenFile
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._detection.watermark.randomness_beacon import (
+from glasslog_lab._detection.watermark.randomness_beacon_publisher import (
     BeaconEntry,
     find_last,
     make_beacon,

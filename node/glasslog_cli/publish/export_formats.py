@@ -19,7 +19,7 @@ from glasslog_host.text_files import on_one_line
 
 if TYPE_CHECKING:
     from glasslog_lab._formats.cyclonedx import Version
-    from glasslog_lab._formats.keys import PrivateKey
+    from glasslog_lab._formats.dsse_keys import PrivateKey
     from glasslog_lab._formats.oms import Serialization
     from glasslog_lab._formats.proof_bundles import LoggedStatement
 
@@ -124,7 +124,7 @@ def _sign_statement(
     statements: list[Statement], logged: list[LoggedStatement], keys: list[PrivateKey], keyids: list[str]
 ) -> bytes:
     from glasslog_lab._formats.dsse import dump_json, make_envelope
-    from glasslog_lab._formats.keys import VerifyingKey
+    from glasslog_lab._formats.dsse_keys import VerifyingKey
 
     if len(statements) != 1:
         step = "sign one at a time: FILE/0 is the first attestation in FILE"
@@ -171,7 +171,7 @@ def _write_statements(
 
 
 def _read_keys(paths: list[Path], new_key: Path | None) -> list[PrivateKey]:
-    from glasslog_lab._formats.keys import make_signing_key, read_private_key
+    from glasslog_lab._formats.dsse_keys import make_signing_key, read_private_key
 
     if new_key is not None:
         if new_key.exists():

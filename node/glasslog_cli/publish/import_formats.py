@@ -65,7 +65,7 @@ def import_(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     """
     from glasslog_lab._formats.autodetect import ImportOptions, import_path
     from glasslog_lab._formats.certificates import read_roots
-    from glasslog_lab._formats.keys import read_public_key
+    from glasslog_lab._formats.dsse_keys import read_public_key
     from glasslog_lab._formats.sigstore import TrustedSigners
     from glasslog_lab._formats.to_attestations import make_attestations
     from glasslog_lab._locations import as_location

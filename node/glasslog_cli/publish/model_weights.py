@@ -21,7 +21,7 @@ from glasslog_lab._locations import Location, as_location, is_url
 from glasslog_lab._progress import show_reading, show_stages
 
 if TYPE_CHECKING:
-    from glasslog_lab._cache import Cache
+    from glasslog_lab._digest_cache import Cache
     from glasslog_lab._weights.diff import Difference
     from glasslog_lab._weights.distance import TensorDistance
     from glasslog_lab._weights.model_identity import KnownModel
@@ -215,7 +215,7 @@ def _measure_closeness(
     if is_document(first) or is_document(second):
         return None
     if find_spec("numpy") is None:
-        from glasslog_host.installation import advise_extra
+        from glasslog_host.install_command_hints import advise_extra
 
         print_error(f"Distances were not measured, because NumPy is not installed. Next: {advise_extra('detect')}")
         return None
@@ -303,7 +303,7 @@ def _read_side(path: Location, *, main: str | None, follow: bool, cache: bool) -
 
 
 def _open_cache(enabled: bool) -> Cache | None:
-    from glasslog_lab._cache import Cache, find_cache_folder
+    from glasslog_lab._digest_cache import Cache, find_cache_folder
 
     return Cache(find_cache_folder()) if enabled else None
 

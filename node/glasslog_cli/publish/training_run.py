@@ -22,6 +22,7 @@ from glasslog_cli.publish.destination import Destination, emit, publish_option, 
 from glasslog_host.errors import OperatingError
 from glasslog_lab._progress import show_stages
 from glasslog_lab.recorder import Recorder
+from glasslog_lab.recorder._artifact_locations import RunInputs
 from glasslog_lab.recorder._attestations import (
     PUBLISHABLE,
     RunDetails,
@@ -42,7 +43,6 @@ from glasslog_lab.recorder._environment import (
     describe_runs,
 )
 from glasslog_lab.recorder._exit_report import DEFAULT_FOLDER
-from glasslog_lab.recorder._inputs import RunInputs
 from glasslog_lab.recorder._journal import Journal, JournalTail, list_journals, read_journal
 from glasslog_lab.recorder._launch import check_command, launch, read_options
 from glasslog_lab.recorder._recording import describe_counts

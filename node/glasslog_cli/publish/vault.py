@@ -17,7 +17,7 @@ from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, Bundle
 from glasslog.bundle.verifier import read_policy
 from glasslog.entry import SealedEntry, decode_leaf, read_prefix
 from glasslog.policy import POLICY_BYTES_MAX
-from glasslog.sealing import hidden_thresholds
+from glasslog.sealing import sealed_evaluation_thresholds
 from glasslog.sealing.commitments import SEALED_ITEM, FieldOpening, StatementOpening, open_field
 from glasslog.sealing.disclosure_encryption import ENVELOPE_BYTES_MAX, Reader, ReaderKey
 from glasslog.sealing.openings import encode_openings
@@ -285,7 +285,7 @@ def announce_threshold(
     if open_by <= _now()[:10]:
         raise OperatingError("SEAL-14", f"{open_by} is not in the future, so the threshold would be overdue at once")
     _, leaf, _ = _read_threshold(entry, vault, bundle)
-    emit([hidden_thresholds.announce_threshold(leaf.commitment, name=name, open_by=open_by)], to)
+    emit([sealed_evaluation_thresholds.announce_threshold(leaf.commitment, name=name, open_by=open_by)], to)
     step = format_command("vault", "threshold", "reveal", entry, vault=vault, bundle=bundle)
     print_error(f"Reveal it before {open_by}: {step}")
 
@@ -296,7 +296,7 @@ def reveal_threshold(*, entry: EntryId, vault: VaultPath, bundle: BundlePath, to
     """Publish a sealed pass threshold, with the proof that it is the one that you announced."""
     opening, leaf, genesis_hash = _read_threshold(entry, vault, bundle)
     threshold = decode_statement(opening.statement)
-    opened = hidden_thresholds.reveal_threshold(
+    opened = sealed_evaluation_thresholds.reveal_threshold(
         threshold, genesis_hash=genesis_hash, author=leaf.author, number=leaf.seq, salt=opening.salt
     )
     emit([opened], to)
@@ -310,7 +310,7 @@ def _read_threshold(entry: str, vault: Path, bundle: Path) -> tuple[StatementOpe
         ProtocolError: BUNDLE-08 if the bundle is for another entry.
     """
     kept = Vault.open(vault).read(entry)
-    if kept.statement is None or kept.statement["predicateType"] != hidden_thresholds.THRESHOLD_TYPE:
+    if kept.statement is None or kept.statement["predicateType"] != sealed_evaluation_thresholds.THRESHOLD_TYPE:
         raise OperatingError("SEAL-14", f"{entry} is not an evaluation threshold")
     (opening, *_), data = kept.openings(None), read_small(bundle, BUNDLE_BYTES_MAX)
     if not isinstance(opening, StatementOpening):

@@ -18,7 +18,7 @@ import typer
 from glasslog_cli.options import location_option
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.errors import OperatingError
-from glasslog_host.installation import advise_extra
+from glasslog_host.install_command_hints import advise_extra
 from glasslog_host.shell_commands import format_command, format_serve_command
 from glasslog_lab._locations import Location, is_url, mask_credentials, resolve
 from glasslog_trials.demo.progress_bar import PrintLine, Screen, is_terminal

@@ -16,7 +16,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab._datasets.dataset_digests import DatasetMeasurement
 from glasslog_lab._datasets.facts import MEASURED, Facts
 from glasslog_lab._datasets.index.index_file import MANIFEST_TYPE
-from glasslog_lab._datasets.record import NORMAL_FORM
+from glasslog_lab._datasets.record_digests import NORMAL_FORM
 
 FILES_MAX = 200  # listed in the attestation itself
 _FILE_NAMES_BYTES_MAX = 20_000

@@ -15,12 +15,12 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.canonical_json import JsonError
 from glasslog_lab._datasets.options import ReadOptions
-from glasslog_lab._datasets.record import Record, digest_normal
+from glasslog_lab._datasets.record_digests import Record, digest_normal
 from glasslog_lab._datasets.record_schema import ShapeCollector
 from glasslog_lab._datasets.software import describe_software, has_native_extension
 
 if TYPE_CHECKING:
-    from glasslog_kernel.row_packing import KeyedRows, Wanted
+    from glasslog_kernel.table_call_marshalling import KeyedRows, Wanted
     from glasslog_lab._detection.overlap.record_texts import SequenceKeying, SequenceKeys
 
 
@@ -123,7 +123,7 @@ def key_records(name: str, records: Sequence[Record], keying: DigestOptions) -> 
 
 def _blind(digests: Sequence[bytes], blinding: Blinding | None) -> bytes:
     if blinding is not None and digests and has_native_extension():
-        from glasslog_kernel.record_keys import blind
+        from glasslog_kernel.key_sorting_and_merkle import blind
 
         return blind(b"".join(digests), blinding.secret)
     return b"".join(digests) if blinding is None else blinding.blind_all(digests)
@@ -171,7 +171,7 @@ def make_native_request(keying: DigestOptions, members: Members, meant: Members,
     """
     if not has_native_extension():
         return None
-    from glasslog_kernel.row_packing import Wanted
+    from glasslog_kernel.table_call_marshalling import Wanted
 
     fields = keying.normal_fields if keying.normal else ()
     chosen = {name: source for name, source in meant.items() if not fields or name in fields}

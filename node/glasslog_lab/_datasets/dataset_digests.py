@@ -25,7 +25,6 @@ from glasslog.records import SECRET_BYTES, Blinding
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import HAS_MODES, read_small, write_atomically
 from glasslog_host.text_files import in_utf8, quote
-from glasslog_lab._cache import Cache, flush_writes, is_reusable
 from glasslog_lab._datasets.chunks import FILE_OPENING_BYTES, DigestOptions, Job, digest_job
 from glasslog_lab._datasets.croissant import Croissant, DeclaredFile, DigestCheck, open_croissant
 from glasslog_lab._datasets.index.index_file import (
@@ -37,9 +36,10 @@ from glasslog_lab._datasets.index.index_file import (
     total_files,
     write_index,
 )
-from glasslog_lab._datasets.index.record_keys import KeysWriter, RecordRoots, hash_bucket_keys
+from glasslog_lab._datasets.index.record_key_storage import KeysWriter, RecordRoots, hash_bucket_keys
 from glasslog_lab._datasets.options import ReaderNotes, ReadOptions, ReadPlan
 from glasslog_lab._datasets.readers.source_files import OnRead, find_files, find_objects, name_sources
+from glasslog_lab._digest_cache import Cache, flush_writes, is_reusable
 from glasslog_lab._file_listing import (
     Listing,
     PlainKey,

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from glasslog_lab._datasets.record import Meaning, Record
+from glasslog_lab._datasets.record_digests import Meaning, Record
 
 SHAPES_MAX = 256
 _NAMES_CHARACTERS_MAX = 10_000

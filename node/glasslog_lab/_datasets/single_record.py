@@ -16,7 +16,7 @@ from glasslog_lab._datasets.canonical_json import JsonError, parse, write
 from glasslog_lab._datasets.readers.content_kinds import ContentKind, classify_file
 from glasslog_lab._datasets.readers.source_files import ByteStream, SourceFile, open_source, read_source
 from glasslog_lab._datasets.readers.tar import split_sample_name
-from glasslog_lab._datasets.record import RECORD_BYTES_MAX, Record, read_bytes, read_sample, read_value
+from glasslog_lab._datasets.record_digests import RECORD_BYTES_MAX, Record, read_bytes, read_sample, read_value
 from glasslog_lab._locations import Location, Where, as_location
 
 _ROUNDINGS_MAX = 512

@@ -47,12 +47,12 @@ def why_no_native_extension() -> str | None:
 def describe_native_extension() -> str:
     """Describe whether the native extension is in use, and how to build it if not. It is not on any package index."""
     if (why := why_no_native_extension()) is None:
-        from glasslog_kernel.record_keys import name_instructions
+        from glasslog_kernel.key_sorting_and_merkle import name_instructions
 
         return f"in use, with {name_instructions()} SHA-256"
     if _is_off():
         return f"not in use: {why}"
-    from glasslog_host.installation import format_install_command
+    from glasslog_host.install_command_hints import format_install_command
 
     install = format_install_command("--force-reinstall")
     if (_SOURCES / "Cargo.toml").is_file():

@@ -16,11 +16,11 @@ from typing import Literal, NamedTuple, TypeAlias
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import RECORDS
 from glasslog.records import Exclusion, Inclusion, record_digest
-from glasslog.records.text_lookup import Asked, TextAnswer
+from glasslog.records.text_lookup_messages import Asked, TextAnswer
 from glasslog.records.unicode import is_newer
 from glasslog.sentences import say
 from glasslog_lab._datasets.index.index_file import DatasetFile, IndexMetadata
-from glasslog_lab._datasets.record import NORMAL_FORM, TEXT_BYTES_MAX, digest_normal
+from glasslog_lab._datasets.record_digests import NORMAL_FORM, TEXT_BYTES_MAX, digest_normal
 
 LINES_MAX = 256
 _LONG_BYTES = TEXT_BYTES_MAX // 2  # a file of twice this size has no normal form, and another copy may add white space

@@ -12,14 +12,14 @@ from typing import Any
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._derivation.initial_state import Start, link_start
+from glasslog_lab._derivation.base_model_to_run_link import Start, link_start
 from glasslog_lab._derivation.recipe_evaluation import Evaluator, MismatchError
 from glasslog_lab._derivation.recipe_planner import Draft, Planner, decide, plan_average
 from glasslog_lab._derivation.recipe_summary import describe, list_operations
 from glasslog_lab._derivation.recipe_verifier import UnmergedError, Verdict, redo
 from glasslog_lab._derivation.run_states import Run, State, read_runs
-from glasslog_lab._derivation.state_guessing import read_ties
 from glasslog_lab._derivation.state_search import Search, StateMatch
+from glasslog_lab._derivation.tensor_list_guessing import read_ties
 from glasslog_lab._derivation.tensor_matching import list_namesakes
 from glasslog_lab._derivation.tensor_names import has_lora, is_adapter
 from glasslog_lab._derivation.tensor_reader import Weights

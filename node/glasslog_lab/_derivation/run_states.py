@@ -13,7 +13,7 @@ from glasslog.predicates.model import RecordedState
 from glasslog.tensors import Tensor, sort_tensors
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._derivation import state_guessing
+from glasslog_lab._derivation import tensor_list_guessing
 from glasslog_lab._derivation.recipe import FLOATS, TensorSet, cast, key_of
 from glasslog_lab._derivation.tensor_matching import Matcher, list_namesakes, make_pool, pair_by_name
 from glasslog_lab._derivation.tensor_names import has_lora, is_adapter, parse_lora
@@ -67,7 +67,7 @@ class Run:
         yield from (state for state, count in zip(later, shared, strict=True) if count == max(shared))
         seen = set(self.saved)
         for tensors in self._guess(files, matcher) if self.places.keys() - seen else ():
-            if (root := state_guessing.compute_root(tensors)) in self.places and root not in seen:
+            if (root := tensor_list_guessing.compute_root(tensors)) in self.places and root not in seen:
                 seen.add(root)
                 yield State(self, TensorSet(tuple(sort_tensors(tensors))))
         yield from [self.first] if self.first else ()
@@ -80,10 +80,10 @@ class Run:
         models = [weights for weights in files if not is_adapter(weights.listed.tensors)]
         for weights in models:
             for adapter in [*adapters, ()]:
-                yield from state_guessing.guess_states(
+                yield from tensor_list_guessing.guess_states(
                     weights.listed.tensors, self.ties, weights.measured.metadata, adapter
                 )
-            yield from state_guessing.guess_parts(weights.listed.tensors, self.ties)
+            yield from tensor_list_guessing.guess_parts(weights.listed.tensors, self.ties)
         for weights in models:  # a 16-bit model that was loaded as float32
             halves = {leaf.tensor: cast(leaf, "F32") for leaf in weights.listed.refs if leaf.dtype in ("BF16", "F16")}
             wide = {
@@ -91,7 +91,7 @@ class Run:
             }
             for adapter in [*adapters, ()] if wide else ():
                 loaded = [wide.get(tensor, tensor) for tensor in weights.listed.tensors]
-                yield from state_guessing.guess_states(loaded, self.ties, weights.measured.metadata, adapter)
+                yield from tensor_list_guessing.guess_states(loaded, self.ties, weights.measured.metadata, adapter)
 
     def _guess_from_first(self, first: TensorSet, weights: Weights, matcher: Matcher) -> Sequence[Tensor]:
         pairs, updated = pair_by_name(first.tensors, make_pool(weights.listed)), dict[str, bytes]()
@@ -101,7 +101,7 @@ class Run:
             for leaf in list_namesakes(tensor, pairs):
                 if leaf.dtype == tensor.dtype or (leaf.dtype in ("F32", "F64") and tensor.dtype in FLOATS):
                     updated[tensor.name] = matcher.digest(cast(leaf, tensor.dtype))
-        return state_guessing.guess_later_state(first.tensors, updated, self.ties)
+        return tensor_list_guessing.guess_later_state(first.tensors, updated, self.ties)
 
     def describe_end(self) -> str:
         """Describe the run's final state in a clause."""

@@ -13,8 +13,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from glasslog_host.errors import OperatingError
+from glasslog_lab._formats.dsse_keys import PrivateKey, VerifyingKey, sign
 from glasslog_lab._formats.import_result import Checked, Signing
-from glasslog_lab._formats.keys import PrivateKey, VerifyingKey, sign
 from glasslog_lab._formats.parsing import Cursor, decode_base64, load_json, refusal
 
 INTOTO_PAYLOAD = "application/vnd.in-toto+json"

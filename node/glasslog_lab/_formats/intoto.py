@@ -28,8 +28,8 @@ from glasslog_lab._formats.dsse import (
     require_intoto,
     verify_envelope,
 )
+from glasslog_lab._formats.dsse_keys import VerifyingKey
 from glasslog_lab._formats.import_result import Checked, Digests, Imported, Original, Reference, RunFacts, Signing
-from glasslog_lab._formats.keys import VerifyingKey
 from glasslog_lab._formats.parsing import Cursor, Json, is_digest, is_uri, load_json, refusal
 
 PROVENANCE_TYPE = "https://slsa.dev/provenance/v1"

@@ -34,10 +34,10 @@ from glasslog_lab._formats.dsse import (
     read_payload,
     require_intoto,
 )
+from glasslog_lab._formats.dsse_keys import PrivateKey, VerifyingKey, check_public
 from glasslog_lab._formats.file_digests import FileRange, hash_files, is_blob_link
 from glasslog_lab._formats.import_result import Checked, FileFact, Imported, ModelFacts, Original
 from glasslog_lab._formats.intoto import keep_loggable
-from glasslog_lab._formats.keys import PrivateKey, VerifyingKey, check_public
 from glasslog_lab._formats.parsing import Cursor, check_name, find_inside, is_digest, refusal
 from glasslog_lab._formats.sigstore import BUNDLE_MEDIA_TYPE, Material, TrustedSigners, read_top, verify
 from glasslog_lab._locations import Location, Where, as_location

@@ -23,10 +23,10 @@ from glasslog_host.file_io import read_small
 from glasslog_lab._file_listing import Place, find_size
 from glasslog_lab._formats.certificates import describe_identity, read_certificate, verify_chain
 from glasslog_lab._formats.dsse import read_envelope, read_payload, require_intoto
+from glasslog_lab._formats.dsse_keys import VerifyingKey, check_public
 from glasslog_lab._formats.file_digests import find_file
 from glasslog_lab._formats.import_result import Checked, FileFact, Imported, ModelFacts, Original, Signing
 from glasslog_lab._formats.intoto import import_payload
-from glasslog_lab._formats.keys import VerifyingKey, check_public
 from glasslog_lab._formats.parsing import DOCUMENT_BYTES_MAX, Cursor, decode_base64, load_json, refusal
 from glasslog_lab._locations import Where
 

@@ -13,6 +13,7 @@ from glasslog.tensors import Tensor
 from glasslog_host.text_files import quote
 from glasslog_lab._file_names import split_suffix
 from glasslog_lab._locations import Location
+from glasslog_lab._weights.model_file_grouping import FoundModel
 from glasslog_lab._weights.model_files import HashedFile, list_siblings
 from glasslog_lab._weights.readers.dispatch import (
     UNFINISHED,
@@ -22,7 +23,6 @@ from glasslog_lab._weights.readers.dispatch import (
     name_unread,
 )
 from glasslog_lab._weights.readers.tensor_layout import Owner
-from glasslog_lab._weights.shards import FoundModel
 
 _CONSOLIDATE = "consolidate the checkpoint into one state dict first"
 _RANK = re.compile(

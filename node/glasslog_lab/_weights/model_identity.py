@@ -14,12 +14,12 @@ from glasslog.tensors import LIST_BYTES_MAX, LIST_LABEL, Tensor, content_root, d
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import read_small
 from glasslog_host.text_files import in_utf8, quote
-from glasslog_lab._cache import Cache
+from glasslog_lab._digest_cache import Cache
 from glasslog_lab._file_names import split_suffix
 from glasslog_lab._locations import Location, Where, as_location
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
+from glasslog_lab._weights.model_file_grouping import is_index
 from glasslog_lab._weights.model_files import Progress
-from glasslog_lab._weights.shards import is_index
 
 _HEAD_BYTES = 64
 

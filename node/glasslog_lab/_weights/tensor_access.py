@@ -12,11 +12,11 @@ from glasslog_host.text_files import quote
 from glasslog_lab._file_listing import FileKey, Place, find_size
 from glasslog_lab._file_names import UnicodeNames, split_suffix
 from glasslog_lab._locations import Skip, Where, as_location
+from glasslog_lab._weights.model_file_grouping import is_index, list_model, read_index, set_aside
 from glasslog_lab._weights.model_files import HashedFile, HashedTensor, open_file
 from glasslog_lab._weights.model_selection import Selection, drop_bookkeeping
 from glasslog_lab._weights.readers.dispatch import read_container, read_tensor_bytes
 from glasslog_lab._weights.readers.tensor_layout import TensorLocation
-from glasslog_lab._weights.shards import is_index, list_model, read_index, set_aside
 
 if TYPE_CHECKING:
     from glasslog_lab._weights.dequantize import Array

@@ -24,8 +24,8 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import glasslog
 import glasslog_lab
 from glasslog_host.errors import OperatingError
+from glasslog_lab.recorder._artifact_locations import RunInputs
 from glasslog_lab.recorder._exit_report import NOTES, note, open_notes, report, take_notes, watch
-from glasslog_lab.recorder._inputs import RunInputs
 
 if TYPE_CHECKING:
     from glasslog_lab.recorder.torch import Attached

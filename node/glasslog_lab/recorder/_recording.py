@@ -17,10 +17,10 @@ from typing import Any, Self
 
 from glasslog.custody import STATES, Chain, Counts, Event, EventKind, Level, Roots, RunEnd, RunStart
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs
 from glasslog_lab.recorder._digests import Memory, State, batch_digest, content_root, read_state
 from glasslog_lab.recorder._environment import DATASETS, WEIGHTS, describe_claim, describe_environment
 from glasslog_lab.recorder._exit_report import note
-from glasslog_lab.recorder._inputs import RunInputs, add_inputs
 from glasslog_lab.recorder._journal import Journal, JournalFile, read_journal
 from glasslog_lab.recorder._journal_writer import Writer
 from glasslog_lab.recorder._tensor_lists import SavedState, write_state

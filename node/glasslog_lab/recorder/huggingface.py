@@ -13,8 +13,8 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+from glasslog_lab.recorder._artifact_locations import note_loaded
 from glasslog_lab.recorder._exit_report import note
-from glasslog_lab.recorder._inputs import note_loaded
 from glasslog_lab.recorder.torch import Attached, attach
 
 

@@ -21,12 +21,19 @@ from types import FrameType
 from typing import Any
 
 from glasslog.custody import Level, RunStart
+from glasslog_lab.recorder._artifact_locations import RunInputs, find_base
 from glasslog_lab.recorder._digests import Memory
 from glasslog_lab.recorder._environment import UNWATCHED, describe_runs
-from glasslog_lab.recorder._inputs import RunInputs, find_base
-from glasslog_lab.recorder._modules import find_model, find_models, list_tensors, rng_digest, skip_in_compiler, unwrap
 from glasslog_lab.recorder._recording import Recorder, warn
-from glasslog_lab.recorder._training import Training, find_ids
+from glasslog_lab.recorder._torch_model_tracker import Training, find_ids
+from glasslog_lab.recorder._torch_module_inspection import (
+    find_model,
+    find_models,
+    list_tensors,
+    rng_digest,
+    skip_in_compiler,
+    unwrap,
+)
 
 __all__ = ["Attached", "attach", "find_model", "gather_roots", "list_tensors", "rng_digest", "unwrap"]
 

@@ -30,8 +30,8 @@ from glasslog_node.api.public_routes import read_routes, site_routes
 from glasslog_node.api.scitt_routes import scitt_read_routes
 from glasslog_node.config import NodeConfig
 from glasslog_node.operations.explorer_site import open_site
-from glasslog_node.scitt.receipt_relay import relay_to
-from glasslog_store.published_log import PublishedLog
+from glasslog_node.scitt.receipt_signing_proxy import relay_to
+from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.store import Store
 
 _BACKLOG = 256

@@ -33,9 +33,9 @@ from glasslog_node.network.socket_io import acquire
 from glasslog_node.operations.reconfiguration import EpochProgress, ReconfigurationService
 from glasslog_node.operations.status import NodeStatus, cause_value, status_value
 from glasslog_node.operations.telemetry import METRICS_CONTENT_TYPE, Metrics
-from glasslog_node.submission.batches import read_batch
+from glasslog_node.submission.request_body_parser import read_batch
 from glasslog_node.submission.service import SubmissionService, SubmissionState, state_value
-from glasslog_store.published_log import PublishedLog
+from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.spool import Stage
 
 BODIES_AT_ONCE = 8  # limits the memory for request bodies to this many times the body limit

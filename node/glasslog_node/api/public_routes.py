@@ -38,7 +38,7 @@ from glasslog_node.api.error_responses import PUBLIC
 from glasslog_node.api.request_validation import read_number
 from glasslog_node.operations.explorer_site import Site
 from glasslog_node.store_io import read_without_blocking
-from glasslog_store.published_log import PublishedLog
+from glasslog_store.published_log_reader import PublishedLog
 
 IMMUTABLE = {"cache-control": "public, max-age=31536000, immutable", **PUBLIC}
 CHANGING = {"cache-control": "no-cache", **PUBLIC}  # cacheable, but revalidated on each request

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from glasslog.errors import AdmissionError, ProtocolError
-from glasslog_host.installation import NAME, read_version
+from glasslog_host.install_command_hints import NAME, read_version
 from glasslog_node.network import libp2p_imports
 from glasslog_node.network.link import (
     DEFAULT_TIMEOUTS,

@@ -22,7 +22,7 @@ from types import ModuleType
 from typing import NoReturn
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.installation import format_install_command
+from glasslog_host.install_command_hints import format_install_command
 
 VERSION = "0.8.1"
 BUNDLED = Path(__file__).parents[2] / "glasslog_bundled"

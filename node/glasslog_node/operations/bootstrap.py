@@ -35,8 +35,8 @@ from glasslog_host.key_files import (
     read_key,
     read_private_file,
 )
-from glasslog_host.member_candidates import KEYS_OF_ROLE, MEMBER_KEYS, read_owner, signing_key
 from glasslog_host.member_cards import Signature, check_addresses, check_signatures
+from glasslog_host.membership_requests import KEYS_OF_ROLE, MEMBER_KEYS, read_owner, signing_key
 from glasslog_host.node_address import split_address
 from glasslog_node.config import InvalidConfigError, parse_config
 from glasslog_store.rollback_guard import NEW_KEYS, adopt_guard, create_guard, default_guard_path

@@ -30,7 +30,7 @@ from glasslog_explorer.site import SiteFiles, attest_site, choose_epoch, make_si
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.file_io import cannot_read, describe_os_error
 from glasslog_node.config import NodeConfig
-from glasslog_node.submission.batches import batch_of
+from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
 from glasslog_store.ledger import Ledger
 

@@ -20,7 +20,7 @@ from glasslog.codes import find_next_step
 from glasslog.consensus.messages import Participation, VoteKind
 from glasslog.consensus.replica import Replica
 from glasslog.entry import Member
-from glasslog_host.installation import read_version
+from glasslog_host.install_command_hints import read_version
 from glasslog_host.shell_commands import format_command
 from glasslog_node.network.transport import PeerState
 from glasslog_node.operations.status import Accusation, Cause, NodeStatus, PeerStatus, RecoveryStatus, State

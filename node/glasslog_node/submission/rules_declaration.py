@@ -19,7 +19,7 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement, encode_statement
 from glasslog.timestamps import ClockRuleTracker, read_clock_declaration
 from glasslog_host.errors import RequestError
-from glasslog_node.submission.batches import batch_of
+from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
 from glasslog_store.search_index import SearchIndex
 from glasslog_store.store import Store

@@ -34,7 +34,7 @@ from glasslog.validation_cache import SHAPES, ShapeCache
 from glasslog_host.errors import RequestError, StoreError
 from glasslog_node.operations.telemetry import Metrics
 from glasslog_node.store_io import await_commit
-from glasslog_node.submission.batches import Batch, PresubmissionError, StatementRefusedError
+from glasslog_node.submission.request_body_parser import Batch, PresubmissionError, StatementRefusedError
 from glasslog_store.spool import AdoptTip, CloseBlock, SpoolBatch, Stage
 from glasslog_store.store import Store
 

@@ -59,7 +59,7 @@ def measure_software() -> Software:
     """
     # Imported late: both are slow to load, and few audits need them.
     from glasslog.report.document import Software
-    from glasslog_host.installation import NAME, read_version
+    from glasslog_host.install_command_hints import NAME, read_version
 
     lines: list[tuple[bytes, bytes]] = []
     for package in ("glasslog", "glasslog_host", "glasslog_reader", "glasslog_store"):

@@ -7,7 +7,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from glasslog.policy import POLICY_BYTES_MAX
-from glasslog.search_index.range_lists import IndexAttestation, list_path
+from glasslog.search_index.attested_log_ranges import IndexAttestation, list_path
 from glasslog.search_index.shards import SMALL
 from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, find_network
 from glasslog_explorer.search_index import Progress, update_index

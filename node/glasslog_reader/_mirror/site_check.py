@@ -15,7 +15,7 @@ from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, change_path, ha
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog.policy import POLICY_BYTES_MAX, Policy, make_policy, select_validators
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
-from glasslog.search_index.range_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexAttestation, IndexHead
+from glasslog.search_index.attested_log_ranges import HEAD_BYTES_MAX, HEAD_PATH, IndexAttestation, IndexHead
 from glasslog.search_index.shards import SMALL
 from glasslog.signed_note import NOTE_BYTES_MAX
 from glasslog.tiles import TILE_WIDTH

@@ -13,6 +13,14 @@ from glasslog.errors import ProtocolError
 from glasslog.merkle import hash_leaf
 from glasslog.policy import Bft
 from glasslog.predicates.network_members import SearchIndex
+from glasslog.search_index.attested_log_ranges import (
+    HEAD_PATH,
+    IndexAttestation,
+    IndexHead,
+    RangeSummary,
+    list_path,
+    read_index_attestation,
+)
 from glasslog.search_index.parser import (
     LIST_BYTES_MAX,
     SHARD_BYTES_MAX,
@@ -21,14 +29,6 @@ from glasslog.search_index.parser import (
     parse_list,
     shard_number,
     verify_shard,
-)
-from glasslog.search_index.range_lists import (
-    HEAD_PATH,
-    IndexAttestation,
-    IndexHead,
-    RangeSummary,
-    list_path,
-    read_index_attestation,
 )
 from glasslog.search_index.search_keys import TYPE_BYTES, Role, make_key
 from glasslog.search_index.shards import LARGE, SMALL, Range

@@ -9,7 +9,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from glasslog.detection.overlap.challenge import QUESTIONS_USUAL, rank
+from glasslog.detection.overlap.challenge_file_formats import QUESTIONS_USUAL, rank
 from glasslog.detection.overlap.confidence_interval import WHOLE, bound_share
 from glasslog.detection.overlap.ngrams import WORDS, split_words
 from glasslog.detection.overlap.overlap_inputs import PUBLIC_EPOCH

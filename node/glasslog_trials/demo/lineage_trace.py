@@ -28,7 +28,7 @@ from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.statement import Statement, decode_statement, from_json
 from glasslog_host.errors import OperatingError
 from glasslog_store import SearchIndex, Store
-from glasslog_store.published_log import PublishedLog
+from glasslog_store.published_log_reader import PublishedLog
 from glasslog_trials.demo.cli_driver import glasslog
 
 _DATASET = "data set"  # as spelt in the JSON output

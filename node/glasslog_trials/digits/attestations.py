@@ -17,7 +17,7 @@ from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, TEN
 from glasslog.predicates.release import Release
 from glasslog.statement import Statement
 from glasslog_lab._datasets.dataset_digests import DatasetMeasurement
-from glasslog_lab._datasets.record import NORMAL_FORM
+from glasslog_lab._datasets.record_digests import NORMAL_FORM
 from glasslog_lab._weights.attestation import make_model
 from glasslog_lab._weights.attestation import make_model_attestation as state_weights
 from glasslog_lab._weights.model_digests import measure

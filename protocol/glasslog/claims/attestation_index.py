@@ -22,9 +22,9 @@ from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, SEALED, STATEM
 from glasslog.predicates.model import Model, PinnedBase, read_pin
 from glasslog.predicates.network_members import CompromiseNotice, SearchIndex, ValidatorRules
 from glasslog.predicates.registry import BY_TYPE
-from glasslog.predicates.rights import Rights
 from glasslog.predicates.schema import load_record
 from glasslog.predicates.training import TrainingRun
+from glasslog.predicates.usage_terms_and_reports import Rights
 from glasslog.predicates.withdrawal import Key, Withdrawal, list_keys, list_targets, reaches
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.statement import Statement

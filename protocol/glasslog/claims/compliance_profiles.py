@@ -23,7 +23,7 @@ from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import ContentSummary, Release
-from glasslog.predicates.rights import Rights
+from glasslog.predicates.usage_terms_and_reports import Rights
 
 SYSTEMIC_RISK = 10**25  # FLOP; presumed above this: Regulation (EU) 2024/1689 Article 51(2)
 

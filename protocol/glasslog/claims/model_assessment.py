@@ -24,8 +24,8 @@ from glasslog.predicates.examiner_results import Replay
 from glasslog.predicates.field_types import HEAD, STATEMENT
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.predicates.rights import Rights
 from glasslog.predicates.training import TrainingRun
+from glasslog.predicates.usage_terms_and_reports import Rights
 from glasslog.timestamps import Date, day_of
 
 

@@ -20,7 +20,7 @@ from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import TENSORS, Organisation
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.predicates.rights import Rights
+from glasslog.predicates.usage_terms_and_reports import Rights
 from glasslog.sentences import say
 
 _GRANTS_SHOWN = 3

@@ -10,7 +10,7 @@ from hashlib import sha256
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.detection.watermark.case_file import LOGGED_MAX, CaseEntry, VerifiedCase
+from glasslog.detection.watermark.key_commitment_proof import LOGGED_MAX, CaseEntry, VerifiedCase
 from glasslog.detection.watermark.multiple_testing import LogCounts
 from glasslog.errors import MissingError
 from glasslog.predicates.base import Predicate

@@ -13,8 +13,8 @@ from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, R
 from glasslog.predicates.model import Derivation, Model, RecordedState
 from glasslog.predicates.registry import PredicateType, read_statement
 from glasslog.predicates.release import ContentSummary, Release, Source
-from glasslog.predicates.rights import ApiUsage, Rights
 from glasslog.predicates.training import BuildDefinition, TrainingRun, TrainingSegment
+from glasslog.predicates.usage_terms_and_reports import ApiUsage, Rights
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 

@@ -23,8 +23,8 @@ from glasslog.predicates.field_types import TENSORS, Period, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import ValidatorRules
 from glasslog.predicates.release import ContentSummary, Release
-from glasslog.predicates.rights import ApiUsage, Rights, Rule
 from glasslog.predicates.training import TrainingSegment
+from glasslog.predicates.usage_terms_and_reports import ApiUsage, Rights, Rule
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.report.document import ShownAttestation, ShownClaim, ShownClaims, Summary, VerdictAnswer
 from glasslog.sentences import format_log_indices, say

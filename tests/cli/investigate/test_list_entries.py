@@ -21,7 +21,7 @@ from glasslog.cose import TAG
 from glasslog.entry import HeaderLeaf, HeightEnd, SealedEntry, StatementEntry, decode_leaf
 from glasslog.errors import ProofError
 from glasslog.statement import decode_statement, from_json
-from glasslog_cli.app import build_app
+from glasslog_cli.command_dispatch import build_app
 from glasslog_cli.investigate.log.list_entries import ENTRY_COLUMNS, to_row, write_csv
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import hold_lock

@@ -19,7 +19,7 @@ from glasslog_cli.network.review_change import format_fingerprint
 from glasslog_host.errors import OperatingError
 from glasslog_host.governance_approval import approve_change
 from glasslog_host.key_files import Purpose, SecretKey, encode_key, key_path
-from glasslog_host.member_candidates import find_key
+from glasslog_host.membership_requests import find_key
 from glasslog_host.reconfiguration_file import load_change, write_change
 from glasslog_store import Store
 from glasslog_trials.testnet import new_testnet

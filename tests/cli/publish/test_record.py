@@ -15,7 +15,7 @@ import pytest
 
 from glasslog_api.attest.dataset import attest_dataset
 from glasslog_lab._weights.model_digests import measure
-from glasslog_lab.recorder._inputs import BaseInput, RunInputs
+from glasslog_lab.recorder._artifact_locations import BaseInput, RunInputs
 from support.hub_server import Hub, serve_hub
 from support.weights_files import make_raw_safetensors
 

@@ -19,13 +19,13 @@ from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, C
 from glasslog.predicates.reference_fields import ABOUT, REFERENCES, REPEATED
 from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.release import ContentSummary, Release
-from glasslog.predicates.rights import ApiUsage, Rights
 from glasslog.predicates.schema import ListKind, RecordKind, list_members
 from glasslog.predicates.training import TrainingRun
+from glasslog.predicates.usage_terms_and_reports import ApiUsage, Rights
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import encode_statement, from_json, to_json
 from glasslog_api.attest.references import References, parse_resource
-from glasslog_cli.app import build_app
+from glasslog_cli.command_dispatch import build_app
 from glasslog_cli.command_table import COMMANDS
 from glasslog_cli.publish.generated_attest import make_command
 from glasslog_cli.publish.training_run import _make_data_options

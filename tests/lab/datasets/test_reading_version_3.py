@@ -212,7 +212,7 @@ def test_backslashes_outside_json_stay() -> None:
 @needs_kernel
 def test_kernel_and_python_decode_alike() -> None:
     from glasslog_kernel.boundary import pack
-    from glasslog_lab._datasets.record import read_bytes
+    from glasslog_lab._datasets.record_digests import read_bytes
 
     words = "one two three four five six seven eight nine"
     texts = [ESCAPED, words, f'"{words}"', f"No {ESCAPED}", f"Not \\ud800 {words}", f'A "{words}"', f'NaN,"{words}"']

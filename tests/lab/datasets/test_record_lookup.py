@@ -19,7 +19,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab._datasets.canonical_json import JsonError, parse
 from glasslog_lab._datasets.croissant import DigestCheck
 from glasslog_lab._datasets.dataset_digests import load_measurement
-from glasslog_lab._datasets.record import digest_normal
+from glasslog_lab._datasets.record_digests import digest_normal
 from support.example_counts import few
 
 ROWS = [{"id": 1, "text": "Grüße  aus\u00a0Köln", "score": 0.5}, {"id": 2, "text": "yes", "score": 12.0}]

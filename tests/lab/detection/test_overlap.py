@@ -16,7 +16,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.detection.overlap.challenge import Challenge, rank
+from glasslog.detection.overlap.challenge_file_formats import Challenge, rank
 from glasslog.detection.overlap.ngrams import WORDS, hash_sequence, largest_kept, split_words
 from glasslog.detection.overlap.overlap_inputs import PUBLIC_EPOCH
 from glasslog.statement import from_json

@@ -20,6 +20,7 @@ from glasslog.statement import from_json, to_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.bom import collect_bom
 from glasslog_lab._formats.dsse import dump_json, make_envelope, pae
+from glasslog_lab._formats.dsse_keys import PrivateKey, VerifyingKey, check_public
 from glasslog_lab._formats.import_result import Checked
 from glasslog_lab._formats.intoto import (
     PROVENANCE_TYPE,
@@ -29,7 +30,6 @@ from glasslog_lab._formats.intoto import (
     import_statement,
     write_provenance,
 )
-from glasslog_lab._formats.keys import PrivateKey, VerifyingKey, check_public
 from glasslog_lab._formats.parsing import Cursor, load_json
 from glasslog_lab._formats.to_attestations import make_attestations
 from lab.formats.world import change, make_statements, model_statement, run_statement

@@ -22,7 +22,7 @@ from typer.testing import CliRunner
 
 from glasslog_cli.publish.export_formats import export
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.keys import read_private_key, read_public_key
+from glasslog_lab._formats.dsse_keys import read_private_key, read_public_key
 from lab.formats.world import make_certificate, make_folder, write_private
 
 KEY = ec.generate_private_key(ec.SECP256R1())

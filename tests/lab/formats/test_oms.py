@@ -23,8 +23,8 @@ from glasslog.statement import to_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.certificates import describe_identity
 from glasslog_lab._formats.dsse import INTOTO_PAYLOAD, pae
+from glasslog_lab._formats.dsse_keys import VerifyingKey, make_signing_key, read_private_key, read_public_key, sign
 from glasslog_lab._formats.import_result import Checked
-from glasslog_lab._formats.keys import VerifyingKey, make_signing_key, read_private_key, read_public_key, sign
 from glasslog_lab._formats.oms import (
     OMS_TYPE,
     HashType,

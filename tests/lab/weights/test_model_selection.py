@@ -14,7 +14,7 @@ import pytest
 import glasslog
 from glasslog.predicates.field_types import TENSORS
 from glasslog.tensors import content_root
-from glasslog_api.model_digests import read_model, read_roots, resolve_digests
+from glasslog_api.model_argument_resolution import read_model, read_roots, resolve_digests
 from glasslog_host.errors import OperatingError
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab._weights.readers.dtypes import BITS

@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from glasslog_host.installation import read_version
+from glasslog_host.install_command_hints import read_version
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import DuplicateReported, Endpoint, MessageReceived, PeerConnected, PeerLost
 from node.network_rig import GENESIS, QUICK, Town, next_event, run, running, seed_of, until

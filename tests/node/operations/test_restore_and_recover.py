@@ -14,7 +14,7 @@ from glasslog_cli.node.status import describe_recovery
 from glasslog_host.errors import OperatingError
 from glasslog_node.operations.health import HealthMonitor
 from glasslog_node.operations.status import status_value
-from glasslog_node.submission.batches import read_json_batch
+from glasslog_node.submission.request_body_parser import read_json_batch
 from glasslog_store import Store, backup_replica, default_guard_path
 from glasslog_store.spool import Stage
 from glasslog_trials import testnet as testnets

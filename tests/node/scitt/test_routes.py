@@ -19,7 +19,7 @@ from glasslog.scitt.receipt_keys import EdDsaSigner, Es256Signer, ReceiptKey, de
 from glasslog.scitt.transparent_statement import TransparentStatement
 from glasslog.statement import encode_statement
 from glasslog_node.api.scitt_routes import RegistrationPolicy
-from glasslog_node.scitt import receipt_relay
+from glasslog_node.scitt import receipt_signing_proxy
 from node.api_world import TOKEN
 from node.author_world import AUTHOR, Office, until
 from node.scitt_world import COSE, ORIGIN, SIGNER, Scitt, problem_of, signed_statement, with_scitt
@@ -295,13 +295,13 @@ def test_node_without_a_receipt_key_says_so_and_takes_no_statement(office: Offic
 def test_public_s_process_asks_the_node_once_for_a_checkpoint(office: Office, monkeypatch: pytest.MonkeyPatch) -> None:
     """E8: it holds no key. Every entry of a checkpoint is served with one signature of the node's."""
     asked: list[str] = []
-    ask = receipt_relay.RelayedService._ask
+    ask = receipt_signing_proxy.RelayedService._ask
 
-    async def counted(self: receipt_relay.RelayedService, path: str) -> httpx.Response:
+    async def counted(self: receipt_signing_proxy.RelayedService, path: str) -> httpx.Response:
         asked.append(path)
         return await ask(self, path)
 
-    monkeypatch.setattr(receipt_relay.RelayedService, "_ask", counted)
+    monkeypatch.setattr(receipt_signing_proxy.RelayedService, "_ask", counted)
 
     async def work(scitt: Scitt) -> None:
         size = office.publish()
@@ -319,8 +319,8 @@ def test_public_s_process_asks_the_node_once_for_a_checkpoint(office: Office, mo
 def test_flood_of_questions_is_refused_and_the_newest_receipt_still_served(
     office: Office, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(receipt_relay, "WAITING_MAX", 3)
-    monkeypatch.setattr(receipt_relay, "PAUSE_SECONDS", 0.05)
+    monkeypatch.setattr(receipt_signing_proxy, "WAITING_MAX", 3)
+    monkeypatch.setattr(receipt_signing_proxy, "PAUSE_SECONDS", 0.05)
 
     async def work(scitt: Scitt) -> None:
         office.publish()

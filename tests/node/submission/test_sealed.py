@@ -22,7 +22,12 @@ from glasslog.entry import SealedEntry, decode_leaf, number_entry
 from glasslog.sealing.commitments import compute_commitment, encode_item
 from glasslog.tiles import split_entries
 from glasslog_host.errors import RequestError
-from glasslog_node.submission.batches import StatementRefusedError, batch_of, read_cbor_batch, read_sealed_batch
+from glasslog_node.submission.request_body_parser import (
+    StatementRefusedError,
+    batch_of,
+    read_cbor_batch,
+    read_sealed_batch,
+)
 from glasslog_node.submission.service import AuthorLimits
 from glasslog_store.spool import Stage
 from node.api_world import Api, with_api
@@ -195,7 +200,7 @@ from pathlib import Path
 sys.path.insert(0, sys.argv[3])
 from node.author_world import Office
 from node.test_sealed import item
-from glasslog_node.submission.batches import read_sealed_batch
+from glasslog_node.submission.request_body_parser import read_sealed_batch
 async def main():
     office = Office.new(Path(sys.argv[1]))
     async with trio.open_nursery() as nursery:

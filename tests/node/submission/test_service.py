@@ -20,7 +20,7 @@ from glasslog.ledger import Tip
 from glasslog.limits import BLOCK_ENTRIES_MAX
 from glasslog.statement import decode_statement, to_json
 from glasslog_host.errors import RequestError, StoreError
-from glasslog_node.submission.batches import (
+from glasslog_node.submission.request_body_parser import (
     BATCH_STATEMENTS_MAX,
     Batch,
     StatementRefusedError,

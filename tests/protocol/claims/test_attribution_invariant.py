@@ -20,7 +20,7 @@ from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Quantity, Resource
 from glasslog.predicates.model import pin_base
 from glasslog.predicates.registry import PREDICATES
-from glasslog.predicates.rights import Rule as Term
+from glasslog.predicates.usage_terms_and_reports import Rule as Term
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement, encode_statement
 from support import claims_ledger as told

@@ -9,8 +9,8 @@ import pytest
 from glasslog.claims import PROFILES, Coverage
 from glasslog.claims.compliance_profiles import SYSTEMIC_RISK, RequirementResult
 from glasslog.predicates.field_types import TENSORS
-from glasslog.predicates.rights import Rights
-from glasslog.predicates.rights import Rule as Term
+from glasslog.predicates.usage_terms_and_reports import Rights
+from glasslog.predicates.usage_terms_and_reports import Rule as Term
 from protocol.claims.test_lineage_and_search import answered, assessed
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB

@@ -43,8 +43,8 @@ from glasslog.predicates.field_types import (
 from glasslog.predicates.network_members import CompromiseNotice, SearchIndex, ValidatorRules
 from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.release import Source
-from glasslog.predicates.rights import Constraint
-from glasslog.predicates.rights import Rule as Term
+from glasslog.predicates.usage_terms_and_reports import Constraint
+from glasslog.predicates.usage_terms_and_reports import Rule as Term
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 from glasslog.timestamps import day_of, format_timestamp

@@ -14,7 +14,7 @@ from glasslog.claims.lineage import describe_releases, describe_withdrawn
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model, Operation, RecordedState, pin_base, read_pin
-from glasslog.predicates.rights import Rule as Term
+from glasslog.predicates.usage_terms_and_reports import Rule as Term
 from glasslog.predicates.withdrawal import Withdrawal, withdrawal_applies
 from glasslog.report.builder import truncate_lineage
 from glasslog.statement import Statement

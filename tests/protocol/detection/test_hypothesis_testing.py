@@ -17,7 +17,6 @@ from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.disclosure import open_bundle
 from glasslog.claims.watermark_test_inputs import count_attempts
 from glasslog.detection.grading import count_tries, recompute_grade
-from glasslog.detection.watermark.case_file import add_entry, open_case
 from glasslog.detection.watermark.finding import make_finding
 from glasslog.detection.watermark.g_value_scoring import (
     Correlation,
@@ -30,8 +29,9 @@ from glasslog.detection.watermark.g_value_scoring import (
     required_z_score,
 )
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, evaluate, read_digests
+from glasslog.detection.watermark.key_commitment_proof import add_entry, open_case
 from glasslog.detection.watermark.multiple_testing import KEYS, SUSPECTS
-from glasslog.detection.watermark.score_table import Table, make_table
+from glasslog.detection.watermark.token_pair_score_table import Table, make_table
 from glasslog.errors import DecodeError, ProofError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding

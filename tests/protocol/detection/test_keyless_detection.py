@@ -26,7 +26,7 @@ from glasslog.detection.watermark.keyless_detection import (
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import TENSORS, Commitment, Organisation, Period, Resource
-from glasslog.predicates.rights import ApiUsage, Sketch
+from glasslog.predicates.usage_terms_and_reports import ApiUsage, Sketch
 
 CHANCES = (0.5, 0.3, 0.2)
 DAY = [("Red?", "No"), ("Blue?", "Yes"), ("Blue?", "Yes")]

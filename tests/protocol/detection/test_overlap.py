@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.detection.overlap.challenge import (
+from glasslog.detection.overlap.challenge_file_formats import (
     Challenge,
     ChallengeResponse,
     DisclosedRecord,

@@ -13,7 +13,6 @@ from hypothesis import strategies as st
 
 from glasslog import codec
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
-from glasslog.detection.watermark.case_file import CASE_DOMAIN, CaseFile, open_case
 from glasslog.detection.watermark.g_value_scoring import (
     apply_tournament,
     correlate,
@@ -22,7 +21,15 @@ from glasslog.detection.watermark.g_value_scoring import (
     derive_key,
     max_z_score,
 )
-from glasslog.detection.watermark.score_table import G_VALUES_MAX, LARGEST, TABLE_HEAD, TOKENS_MAX, Table, make_table
+from glasslog.detection.watermark.key_commitment_proof import CASE_DOMAIN, CaseFile, open_case
+from glasslog.detection.watermark.token_pair_score_table import (
+    G_VALUES_MAX,
+    LARGEST,
+    TABLE_HEAD,
+    TOKENS_MAX,
+    Table,
+    make_table,
+)
 from glasslog.errors import DecodeError, ProofError
 from support.audit_ledger import make_world, seed
 from support.example_counts import few

@@ -14,12 +14,12 @@ from glasslog.bundle.builder import make_dated_bundle
 from glasslog.claims.watermark_test_inputs import count_attempts
 from glasslog.detection.finding_text import describe_grade
 from glasslog.detection.grading import recompute_grade
-from glasslog.detection.watermark.case_file import open_case
 from glasslog.detection.watermark.finding import make_finding
 from glasslog.detection.watermark.g_value_scoring import Correlation, derive_key, required_z_score
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, evaluate, read_digests
+from glasslog.detection.watermark.key_commitment_proof import open_case
 from glasslog.detection.watermark.multiple_testing import SUSPECTS
-from glasslog.detection.watermark.score_table import Table
+from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog.entry import SealedEntry, encode_leaf
 from glasslog.errors import MissingError
 from glasslog.predicates.base import Subject, statement_id

@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from glasslog.records import Blinding
-from glasslog_lab._datasets.index.record_keys import hash_bucket_keys
+from glasslog_lab._datasets.index.record_key_storage import hash_bucket_keys
 from support.native_switch import needs_kernel
 
 pytestmark = needs_kernel
@@ -16,7 +16,7 @@ pytestmark = needs_kernel
 
 @pytest.mark.parametrize("portable", [False, True])
 def test_sha256_is_that_of_hashlib(portable: bool) -> None:
-    from glasslog_kernel.record_keys import hash_messages
+    from glasslog_kernel.key_sorting_and_merkle import hash_messages
 
     random = Random(1)
     sizes = [*range(300), *(random.randrange(1 << random.randrange(17)) for _ in range(500))]
@@ -26,7 +26,7 @@ def test_sha256_is_that_of_hashlib(portable: bool) -> None:
 
 
 def test_keys_are_those_of_python_under_one_secret_after_another() -> None:
-    from glasslog_kernel.record_keys import blind
+    from glasslog_kernel.key_sorting_and_merkle import blind
 
     random = Random(2)
     digests = [bytes(32), b"\xff" * 32, *(random.randbytes(32) for _ in range(999))]

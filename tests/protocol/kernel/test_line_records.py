@@ -20,7 +20,7 @@ from glasslog_lab._datasets.options import ReaderNotes, ReadOptions
 from glasslog_lab._datasets.readers.json_reader import _JsonReader, read_json
 from glasslog_lab._datasets.readers.lines import LineReader, LinesChunk, _TextReader, _want, read_text_lines
 from glasslog_lab._datasets.readers.source_files import ByteStream
-from glasslog_lab._datasets.record import RECORD_BYTES_MAX, TEXT_BYTES_MAX
+from glasslog_lab._datasets.record_digests import RECORD_BYTES_MAX, TEXT_BYTES_MAX
 from support.chunk_digests import KEYINGS, PLAIN, TEXTS, key_all
 from support.native_switch import needs_kernel, without_kernel
 from support.unusual_json import draw_line, draw_number

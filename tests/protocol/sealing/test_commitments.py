@@ -28,14 +28,14 @@ from glasslog.sealing.field_commitments import (
     seal_period,
     seal_statement,
 )
-from glasslog.sealing.hidden_thresholds import (
+from glasslog.sealing.openings import decode_openings, encode_openings, open_member, read_openings, select_opening
+from glasslog.sealing.sealed_evaluation_thresholds import (
     LoggedAttestation,
     ThresholdState,
     announce_threshold,
     list_thresholds,
     reveal_threshold,
 )
-from glasslog.sealing.openings import decode_openings, encode_openings, open_member, read_openings, select_opening
 from glasslog.statement import STATEMENT_TYPE, Statement, decode_statement, encode_statement
 from support.audit_ledger import LAB, World, make_sealed_entry, make_statement, make_world
 from support.example_counts import few

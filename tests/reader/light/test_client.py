@@ -25,7 +25,7 @@ from glasslog_host.genesis_file import found_network, print_genesis
 from glasslog_node.api.app import public_app, serve
 from glasslog_reader.light import Claim, ForkError, LightClient, LightError, RollbackError, UnknowableError
 from glasslog_store import Store, create_guard, default_guard_path
-from glasslog_store.published_log import PublishedLog
+from glasslog_store.published_log_reader import PublishedLog
 from node.api_world import bound
 from support.audit_ledger import LAB, World, flip, write_tiles_folder
 from support.command_line import run_cli

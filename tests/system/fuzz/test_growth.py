@@ -21,14 +21,14 @@ from glasslog.statement import decode_statement, from_json
 from glasslog.tiles import split_entries
 from glasslog.validation_cache import ShapeCache
 from glasslog_host.errors import OperatingError
+from glasslog_lab._weights.model_file_grouping import read_index
 from glasslog_lab._weights.readers.random_access import MemoryWindow
 from glasslog_lab._weights.readers.safetensors import read_safetensors
-from glasslog_lab._weights.shards import read_index
 from glasslog_node.config import load_config
 from glasslog_node.network.frames import frame_header, join_payloads, split_payloads
 from glasslog_node.network.transport import Lane
 from glasslog_node.network.yamux import DATA, SYN, YamuxConnection
-from glasslog_node.submission.batches import read_cbor_batch, read_json_batch, read_ndjson_batch
+from glasslog_node.submission.request_body_parser import read_cbor_batch, read_json_batch, read_ndjson_batch
 from system.fuzz.specimens import statements, statements_json
 from system.fuzz.targets.network import OWN, _read_frames, _yamux
 from system.fuzz.targets.node import CONFIG, MemoryPath

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 
 from glasslog.entry import Role
-from glasslog_host.member_candidates import MEMBER_KEYS
+from glasslog_host.membership_requests import MEMBER_KEYS
 from glasslog_store.store import Store
 from glasslog_trials.testnet import load_testnet
 from system.chaos.rig import Load, kill

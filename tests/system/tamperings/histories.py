@@ -12,9 +12,9 @@ from glasslog.predicates.dataset import Reservation
 from glasslog.predicates.examiner_results import ReplayedSegment
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Period, Quantity, Resource
 from glasslog.predicates.release import Source
-from glasslog.predicates.rights import Constraint
-from glasslog.predicates.rights import Rule as Term
 from glasslog.predicates.training import BuildDefinition, Seam
+from glasslog.predicates.usage_terms_and_reports import Constraint
+from glasslog.predicates.usage_terms_and_reports import Rule as Term
 from glasslog.statement import Statement, decode_statement
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB, make_statement

@@ -23,7 +23,7 @@ from glasslog_cli.verify.audit import describe_answers
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import write_atomically
-from glasslog_host.installation import advise_extra
+from glasslog_host.install_command_hints import advise_extra
 from glasslog_reader._reporting.shared_wording import name_verdict
 from glasslog_reader._reporting.signature import ExaminerKeys, open_examiner_keys
 

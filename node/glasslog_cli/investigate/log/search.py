@@ -17,7 +17,7 @@ from glasslog.report.summary import show_claims
 from glasslog.timestamps import format_timestamp
 from glasslog_api.arguments import OnProgress
 from glasslog_api.audit_log import run_audit
-from glasslog_api.model_digests import Digests, resolve_digests
+from glasslog_api.model_argument_resolution import Digests, resolve_digests
 from glasslog_api.proof_bundles import Proof, describe_proofs, require_policy, write_proofs
 from glasslog_cli.investigate.log.list_entries import name_type
 from glasslog_cli.options import JsonFlag, LogOption, PolicyOption, location_argument

@@ -46,7 +46,11 @@ def apply(
     The key chooses between two candidate labels for each input of the plan, or between two versions of each record.
     Text is watermarked while you serve it, with SynthID-Text sampling, and does not need this command.
     """
-    from glasslog_lab._detection.watermark.candidate_selection import answer_inputs, list_choices, pick_versions
+    from glasslog_lab._detection.watermark.label_and_dataset_watermarking import (
+        answer_inputs,
+        list_choices,
+        pick_versions,
+    )
     from glasslog_lab._locations import as_location
 
     pair, notes = [as_location(version, "dataset") for version in versions or []], ReaderNotes()
@@ -116,7 +120,7 @@ def evaluate(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argumen
     """
     from glasslog_lab._detection.watermark.api_client import read_token
     from glasslog_lab._detection.watermark.quality_evaluation import measure_quality, read_tasks
-    from glasslog_lab._detection.watermark.quality_models import LoadedModel, ServedModel
+    from glasslog_lab._detection.watermark.quality_text_generation import LoadedModel, ServedModel
 
     serving_key, notes = ServingKey.read(key), ReaderNotes()
     serving_key.require("text")

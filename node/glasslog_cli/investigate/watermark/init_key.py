@@ -11,7 +11,7 @@ from typing import Annotated, cast
 
 import typer
 
-from glasslog.detection.watermark.case_file import Announcement
+from glasslog.detection.watermark.key_commitment_proof import Announcement
 from glasslog.detection.watermark.multiple_testing import KEYS
 from glasslog.policy import Policy
 from glasslog.predicates.field_types import STATEMENT
@@ -29,7 +29,7 @@ from glasslog_lab._detection.watermark.key_file import ServingKey, Use
 from glasslog_lab._detection.watermark.key_setup import KeyPurpose, KeySetup, wait_for_beacon
 from glasslog_lab._detection.watermark.measurement_plan import Plan, read_plan
 from glasslog_lab._detection.watermark.plan_settings import find_given_model
-from glasslog_lab._detection.watermark.randomness_beacon import PERIOD_MS, BeaconSearch, find_first_beacon
+from glasslog_lab._detection.watermark.randomness_beacon_publisher import PERIOD_MS, BeaconSearch, find_first_beacon
 from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.client import Client
 from glasslog_reader._entry_listing import CheckedLog

@@ -19,8 +19,6 @@ from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
 from glasslog.claims import Claims
 from glasslog.claims.watermark_test_inputs import count_attempts, find_case
 from glasslog.detection.grading import EVIDENCE_BOUND, LEAD_BOUND, count_tries, format_count, format_odds
-from glasslog.detection.watermark.case_file import CASE_BYTES_MAX, CaseFile, VerifiedCase, add_entry
-from glasslog.detection.watermark.case_file import open_case as read_case
 from glasslog.detection.watermark.finding import make_finding
 from glasslog.detection.watermark.g_value_scoring import (
     correlate,
@@ -29,14 +27,16 @@ from glasslog.detection.watermark.g_value_scoring import (
     required_z_score,
 )
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, evaluate, read_digests
+from glasslog.detection.watermark.key_commitment_proof import CASE_BYTES_MAX, CaseFile, VerifiedCase, add_entry
+from glasslog.detection.watermark.key_commitment_proof import open_case as read_case
 from glasslog.detection.watermark.multiple_testing import KEYS, SUSPECTS, LogCounts
-from glasslog.detection.watermark.score_table import TABLE_BYTES_MAX, Table
+from glasslog.detection.watermark.token_pair_score_table import TABLE_BYTES_MAX, Table
 from glasslog.predicates.examiner_results import GradedFinding, TestedRule
 from glasslog.predicates.field_types import Organisation, is_date
 from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
 from glasslog.sentences import say
 from glasslog.timestamps import format_timestamp
-from glasslog_api.model_digests import Digests
+from glasslog_api.model_argument_resolution import Digests
 from glasslog_cli.options import LOG_HELP, POLICY_HELP, JsonFlag, LogOption, with_headings
 from glasslog_cli.output import print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, emit_test_result, with_destination
@@ -48,10 +48,10 @@ from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_reader._auditing.auditor import open_auditor
-from glasslog_reader._null_distribution import NullDistribution, sample_null_distribution
 from glasslog_reader._sources import open_source
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._trust_files import about_file, load_policy
+from glasslog_reader._watermark_null_distribution import NullDistribution, sample_null_distribution
 
 EXIT_UNTESTED, EXIT_LEAD, EXIT_NOTHING = 1, 3, 4
 _LIST_BYTES_MAX = 16 << 20

@@ -174,7 +174,7 @@ def _read_day(bundle: Path, policy: Path | None) -> Callable[[Sequence[tuple[str
     from glasslog.bundle.verifier import verify_bundle
     from glasslog.detection.watermark.keyless_detection import DAY_METHOD, check_day
     from glasslog.predicates.registry import read_statement
-    from glasslog.predicates.rights import ApiUsage
+    from glasslog.predicates.usage_terms_and_reports import ApiUsage
     from glasslog_reader._trust_files import about_file, load_policy
 
     if policy is None:
@@ -205,7 +205,6 @@ def _measure(files: Sequence[Path], serving: Serving, model: str, reference: str
     """Measure the suspect's fit to the outputs in the first file, and to those in the second if there is one."""
     from glasslog.predicates.base import Subject
     from glasslog.predicates.field_types import TENSORS
-    from glasslog_lab._cache import Cache, find_cache_folder
     from glasslog_lab._detection.watermark.keyless_measurement import (
         KeylessMeasurement,
         find_longest,
@@ -213,6 +212,7 @@ def _measure(files: Sequence[Path], serving: Serving, model: str, reference: str
         reconstruct_sampling,
     )
     from glasslog_lab._detection.watermark.language_models import LanguageModel
+    from glasslog_lab._digest_cache import Cache, find_cache_folder
     from glasslog_lab._progress import show_steps
 
     own = LanguageModel.open(model)

@@ -20,7 +20,7 @@ from glasslog_lab._locations import is_url, mask_credentials
 from glasslog_lab._progress import show_steps
 
 if TYPE_CHECKING:
-    from glasslog.detection.watermark.score_table import Table
+    from glasslog.detection.watermark.token_pair_score_table import Table
     from glasslog.statement import Statement
 
 _ID = re.compile("[0-9a-f]{64}")
@@ -136,7 +136,7 @@ def _print_logging_step(table: Path, plan: Path, watermark_id: str, examiner: st
 
 def _read_table(path: Path) -> Table | None:
     """Return the measurement table in a file, or None if the path is not a table."""
-    from glasslog.detection.watermark.score_table import TABLE_BYTES_MAX, TABLE_HEAD, Table
+    from glasslog.detection.watermark.token_pair_score_table import TABLE_BYTES_MAX, TABLE_HEAD, Table
     from glasslog_reader._trust_files import about_file
 
     if not path.is_file():
@@ -169,10 +169,10 @@ def _measure(
     *,
     as_text: bool,
 ) -> Table:
-    from glasslog_lab._cache import Cache, find_cache_folder
     from glasslog_lab._detection.watermark.api_client import read_token
     from glasslog_lab._detection.watermark.measurement_plan import read_plan
     from glasslog_lab._detection.watermark.suspect_measurement import SuspectMeasurement
+    from glasslog_lab._digest_cache import Cache, find_cache_folder
 
     with show_steps() as steps:
         return SuspectMeasurement(
@@ -194,7 +194,7 @@ def _make_pending_finding(table: Table, data: bytes, name: str, watermark_id: st
     """Return the pending finding that commits to a table before the secret is revealed."""
     from glasslog.detection.watermark.finding import make_pending
     from glasslog.predicates.field_types import Organisation, Resource
-    from glasslog_host.installation import NAME, read_version
+    from glasslog_host.install_command_hints import NAME, read_version
 
     program, by = Resource(name=f"{NAME} {read_version()}"), Organisation(name=examiner)
     with as_operating():

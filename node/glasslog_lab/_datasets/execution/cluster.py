@@ -126,7 +126,7 @@ def _blind(job: Job, level: int, digests: bytes) -> bytes:
     if blinding is None:
         return digests
     if has_native_extension():
-        from glasslog_kernel.record_keys import blind
+        from glasslog_kernel.key_sorting_and_merkle import blind
 
         return blind(digests, blinding.secret)
     return blinding.blind_all(cut(digests, 32))

@@ -30,8 +30,8 @@ from glasslog.errors import DecodeError
 from glasslog.records import Blinding
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_read, write_atomically
-from glasslog_lab._datasets.index import record_keys
-from glasslog_lab._datasets.index.record_keys import IndexSection, KeysReader, KeysWriter, RecordRoots
+from glasslog_lab._datasets.index import record_key_storage
+from glasslog_lab._datasets.index.record_key_storage import IndexSection, KeysReader, KeysWriter, RecordRoots
 from glasslog_lab._datasets.record_schema import RecordShape, RecordShapes
 
 MAGIC = b"glasslog-records-index/v2\n"
@@ -141,7 +141,7 @@ class RecordsIndex:
 
     def _open(self) -> None:
         whole = IndexSection(self._path, self._file, 0, self._file.seek(0, os.SEEK_END))
-        if whole.read(0, len(MAGIC)) == record_keys.MAGIC:
+        if whole.read(0, len(MAGIC)) == record_key_storage.MAGIC:
             self.exact = KeysReader(whole)
             return
         r, last = whole.read_footer(MAGIC, _DOMAIN)

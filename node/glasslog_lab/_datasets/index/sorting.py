@@ -40,9 +40,9 @@ def cut(packed: bytes, size: int) -> list[bytes]:
 def sort_keys(keys: bytes) -> bytes:
     """Return sorted entries for keys: each distinct key with its count."""
     if has_native_extension():
-        from glasslog_kernel import record_keys
+        from glasslog_kernel import key_sorting_and_merkle
 
-        return record_keys.sort_keys(keys)
+        return key_sorting_and_merkle.sort_keys(keys)
     by_first = [list[bytes]() for _ in range(256)]  # each bucket is then sorted within the CPU cache
     for (key,) in iter_unpack("32s", keys):
         by_first[key[0]].append(key)
@@ -55,9 +55,9 @@ def sort_keys(keys: bytes) -> bytes:
 def merge_entries(entries: bytes) -> bytes:
     """Sort entries, and merge those with the same key."""
     if has_native_extension():
-        from glasslog_kernel import record_keys
+        from glasslog_kernel import key_sorting_and_merkle
 
-        return record_keys.merge_entries(entries)
+        return key_sorting_and_merkle.merge_entries(entries)
     found = sorted(cut(entries, ENTRY_BYTES))  # Timsort finds the runs and merges them
     merged = b"".join(found)
     beginnings = memoryview(merged).cast("Q")[:: ENTRY_BYTES // 8]

@@ -32,7 +32,7 @@ from glasslog_lab._datasets.options import ReaderNotes, ReadOptions
 from glasslog_lab._datasets.readers.arrow_rows import ArrowObject, ArrowRowConverter
 from glasslog_lab._datasets.readers.magic_bytes import identify_error_page, identify_format
 from glasslog_lab._datasets.readers.source_files import EXPANSION_FREE_BYTES, InputFile
-from glasslog_lab._datasets.record import Record
+from glasslog_lab._datasets.record_digests import Record
 
 _FAILURES = (
     OSError,

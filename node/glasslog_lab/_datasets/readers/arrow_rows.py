@@ -29,7 +29,7 @@ from glasslog_lab._datasets.canonical_json import (
 )
 from glasslog_lab._datasets.chunks import Members
 from glasslog_lab._datasets.options import ReadOptions
-from glasslog_lab._datasets.record import Record, read_bytes, read_field, read_value
+from glasslog_lab._datasets.record_digests import Record, read_bytes, read_field, read_value
 
 _NESTING_MAX = 32
 _COUNTS = re.compile(r"__index_level_\d+__")  # pandas' row index, which is not data

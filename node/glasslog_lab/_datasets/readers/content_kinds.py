@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from typing import Literal, TypeAlias
 
 from glasslog_lab._datasets.readers.magic_bytes import HEAD_BYTES, is_text
-from glasslog_lab._datasets.record import TEXT_BYTES_MAX, Meaning
+from glasslog_lab._datasets.record_digests import TEXT_BYTES_MAX, Meaning
 
 ContentKind: TypeAlias = Literal["text", "media", "document", "structured", "tokens", "collection", "binary", "float32"]
 

@@ -12,7 +12,7 @@ from typing import cast
 from glasslog_lab._datasets.canonical_json import Json, order_members
 from glasslog_lab._datasets.chunks import Members
 from glasslog_lab._datasets.options import PartitionColumns
-from glasslog_lab._datasets.record import RECORD_BYTES_MAX, Record, read_field, read_value
+from glasslog_lab._datasets.record_digests import RECORD_BYTES_MAX, Record, read_field, read_value
 
 _JUDGED_MAX = 50  # rows below the header that are inspected
 

@@ -29,7 +29,7 @@ from glasslog_lab._datasets.readers.csv_dialect import (
 )
 from glasslog_lab._datasets.readers.source_files import ByteStream
 from glasslog_lab._datasets.readers.text_encoding import TEXT_HEAD_BYTES, read_utf8, refuse_encoding
-from glasslog_lab._datasets.record import RECORD_BYTES_MAX
+from glasslog_lab._datasets.record_digests import RECORD_BYTES_MAX
 
 _RUN_BYTES_MAX = 2 << 20
 _RUN_BYTES_MIN = 1 << 12  # a shorter run of regular rows is not worth a chunk

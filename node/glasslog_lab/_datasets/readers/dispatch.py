@@ -33,7 +33,7 @@ from glasslog_lab._datasets.readers.source_files import (
     refuse_pointer,
 )
 from glasslog_lab._datasets.readers.whole_files import note_whole
-from glasslog_lab._datasets.record import Meaning, Record, read_file
+from glasslog_lab._datasets.record_digests import Meaning, Record, read_file
 
 _IN_COLUMNS = {"json", "csv", "tsv", "parquet", "arrow"}
 

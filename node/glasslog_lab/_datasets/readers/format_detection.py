@@ -44,7 +44,7 @@ from glasslog_lab._datasets.readers.source_files import (
     split_compression,
 )
 from glasslog_lab._datasets.readers.text_encoding import TEXT_HEAD_BYTES
-from glasslog_lab._datasets.record import RECORD_BYTES_MAX
+from glasslog_lab._datasets.record_digests import RECORD_BYTES_MAX
 
 if TYPE_CHECKING:
     from glasslog_lab._datasets.croissant import Croissant

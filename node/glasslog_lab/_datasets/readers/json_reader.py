@@ -23,7 +23,7 @@ from glasslog_lab._datasets.readers.source_files import (
     find_suffix,
 )
 from glasslog_lab._datasets.readers.text_encoding import TEXT_HEAD_BYTES, read_utf8, refuse_encoding
-from glasslog_lab._datasets.record import RECORD_BYTES_MAX, Record, in_lists, read_field, read_value
+from glasslog_lab._datasets.record_digests import RECORD_BYTES_MAX, Record, in_lists, read_field, read_value
 
 if TYPE_CHECKING:
     from glasslog_kernel.line_records import KeyedLines, Wanted

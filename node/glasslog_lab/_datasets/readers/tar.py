@@ -22,7 +22,7 @@ from glasslog_lab._datasets.readers.file_roles import is_leftover
 from glasslog_lab._datasets.readers.magic_bytes import HEAD_BYTES
 from glasslog_lab._datasets.readers.source_files import CHUNK_BYTES, ByteStream, refuse_pointer
 from glasslog_lab._datasets.readers.whole_files import CONTENT_BYTES_MAX, FilesChunk, SamplesChunk
-from glasslog_lab._datasets.record import Record, read_bytes, read_file, read_sample
+from glasslog_lab._datasets.record_digests import Record, read_bytes, read_file, read_sample
 
 _BLOCK = 512
 _NAME_BYTES_MAX = 4_096

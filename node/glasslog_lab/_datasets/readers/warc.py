@@ -21,7 +21,7 @@ from glasslog_lab._datasets.readers.magic_bytes import HEAD_BYTES, is_text
 from glasslog_lab._datasets.readers.source_files import ByteStream
 from glasslog_lab._datasets.readers.tar import group_into_chunks
 from glasslog_lab._datasets.readers.whole_files import CONTENT_BYTES_MAX, FilesChunk
-from glasslog_lab._datasets.record import RECORD_BYTES_MAX, Record, read_file
+from glasslog_lab._datasets.record_digests import RECORD_BYTES_MAX, Record, read_file
 
 _HEADER_BYTES_MAX = 1 << 20
 _BLANK_LINE = re.compile(rb"\n\r?\n")

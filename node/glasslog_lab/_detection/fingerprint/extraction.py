@@ -8,10 +8,10 @@ from dataclasses import dataclass
 
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._detection.fingerprint.formula_matrices import name_formula
 from glasslog_lab._detection.fingerprint.matrix_sampling import Matrix, Rows, Sample, flatten, list_matrices, spread
 from glasslog_lab._detection.fingerprint.significance import MATCH, compare_signs
 from glasslog_lab._detection.fingerprint.simhash import EPOCH, count_signs, read_signs
+from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import name_formula
 from glasslog_lab._locations import Location, Where, as_location
 from glasslog_lab._weights.dequantize import Array
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure

@@ -12,7 +12,7 @@ from glasslog.predicates.examiner_results import FINGERPRINT_TEST, GradedFinding
 from glasslog.predicates.field_types import TENSORS, Organisation, Resource
 from glasslog.sentences import say
 from glasslog.statement import Statement
-from glasslog_host.installation import NAME, read_version
+from glasslog_host.install_command_hints import NAME, read_version
 from glasslog_lab._detection.fingerprint.attestations import METHOD
 from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN
 from glasslog_lab._detection.fingerprint.model_matching import ModelMatch, Outcome

@@ -17,10 +17,10 @@ from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.fingerprint.attestations import LoggedFingerprint, LoggedFingerprints
 from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN, MatrixSigns
-from glasslog_lab._detection.fingerprint.formula_matrices import name_formula
 from glasslog_lab._detection.fingerprint.matrix_comparison import Match, WeightComparison, compare_weights
 from glasslog_lab._detection.fingerprint.significance import MATCH
 from glasslog_lab._detection.fingerprint.simhash import EPOCH
+from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import name_formula
 from glasslog_lab._locations import Location
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab._weights.model_files import Progress

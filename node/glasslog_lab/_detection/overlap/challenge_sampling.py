@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from glasslog.detection.overlap.challenge import (
+from glasslog.detection.overlap.challenge_file_formats import (
     QUESTIONS_BYTES_MAX,
     Challenge,
     DisclosedRecord,
@@ -23,7 +23,7 @@ from glasslog_lab._datasets.dataset_digests import ExecutionOptions, measure_dat
 from glasslog_lab._datasets.execution.scheduler import OnRecords
 from glasslog_lab._datasets.index.index_file import RecordsIndex
 from glasslog_lab._datasets.options import ReadOptions
-from glasslog_lab._datasets.record import Record
+from glasslog_lab._datasets.record_digests import Record
 from glasslog_lab._detection.overlap.record_texts import (
     NgramPosition,
     SequenceReader,

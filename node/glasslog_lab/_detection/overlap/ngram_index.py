@@ -24,7 +24,7 @@ from glasslog.records.unicode import PINNED_READING
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import cannot_read, cannot_write
 from glasslog_lab._datasets.facts import Facts
-from glasslog_lab._datasets.index.record_keys import IndexSection, KeysReader, KeysWriter, hash_bucket_keys
+from glasslog_lab._datasets.index.record_key_storage import IndexSection, KeysReader, KeysWriter, hash_bucket_keys
 
 if TYPE_CHECKING:
     from glasslog_lab._datasets.execution.resume import RunSummary
@@ -159,6 +159,8 @@ class OverlapIndex:
         Raises:
             OperatingError: DATA-26 if the index is damaged; DATA-30 if it was built with another secret.
         """
-        from glasslog.detection.overlap.challenge import sequence_digest  # lazy: attesting does not need it
+        from glasslog.detection.overlap.challenge_file_formats import (
+            sequence_digest,  # lazy: attesting does not need it
+        )
 
         return self._keys.prove(sequence_digest(number, self.epoch), blinding)

@@ -6,12 +6,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from glasslog.detection.overlap.challenge import DisclosedRecord, Part, sequence_digest
+from glasslog.detection.overlap.challenge_file_formats import DisclosedRecord, Part, sequence_digest
 from glasslog.detection.overlap.ngrams import decode_texts, find_texts, largest_kept, list_texts
 from glasslog.records import Blinding
 from glasslog.records.unicode import PINNED_READING
 from glasslog_lab._datasets.canonical_json import write
-from glasslog_lab._datasets.record import Record
+from glasslog_lab._datasets.record_digests import Record
 from glasslog_lab._detection.overlap.ngram_hashing import Hasher, SampledNgrams, decode_packed, find_packed
 
 if TYPE_CHECKING:

@@ -26,7 +26,7 @@ import tenacity
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_read, cannot_write, read_small
 from glasslog_host.text_files import in_utf8, quote
-from glasslog_lab._datasets.record import RECORD_BYTES_MAX
+from glasslog_lab._datasets.record_digests import RECORD_BYTES_MAX
 from glasslog_lab._detection.watermark.model_outputs import Output, Problem, count_problems, read_output, read_outputs
 from glasslog_lab._detection.watermark.plan_settings import Settings
 from glasslog_lab._locations import mask_credentials

@@ -15,7 +15,7 @@ from glasslog_lab._datasets.options import CsvOptions, ReaderNotes, ReadOptions
 from glasslog_lab._datasets.readers.dispatch import read_records
 from glasslog_lab._datasets.readers.format_detection import plan
 from glasslog_lab._datasets.readers.source_files import find_suffix, list_sources, read_source
-from glasslog_lab._datasets.record import Record
+from glasslog_lab._datasets.record_digests import Record
 from glasslog_lab._locations import Location
 
 Row: TypeAlias = Mapping[str, Json]

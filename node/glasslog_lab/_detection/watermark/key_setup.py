@@ -18,8 +18,8 @@ from typing import Any, Self
 
 from glasslog.bundle.disclosure import check_openings
 from glasslog.bundle.encoding import Bundle
-from glasslog.detection.watermark.case_file import Announcement, read_announcement, read_beacon_value
 from glasslog.detection.watermark.g_value_scoring import derive_key
+from glasslog.detection.watermark.key_commitment_proof import Announcement, read_announcement, read_beacon_value
 from glasslog.entry import SealedEntry, decode_leaf
 from glasslog.errors import ProtocolError
 from glasslog.policy import Policy
@@ -31,7 +31,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import make_private_folder, write_private
 from glasslog_lab._detection.watermark.key_file import ServingKey, Use
 from glasslog_lab._detection.watermark.measurement_plan import Plan, attest_plan, list_differences
-from glasslog_lab._detection.watermark.randomness_beacon import BeaconSearch
+from glasslog_lab._detection.watermark.randomness_beacon_publisher import BeaconSearch
 from glasslog_lab._sealing.vault import Vault, read_private
 from glasslog_lab.client import Client, Receipt
 from glasslog_lab.spool import MEDIA_TYPES, Waiting

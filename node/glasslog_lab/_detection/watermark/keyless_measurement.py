@@ -27,7 +27,7 @@ from glasslog_lab._detection.watermark.language_models import LanguageModel, Tor
 from glasslog_lab._detection.watermark.logits_update import Watermarker
 from glasslog_lab._detection.watermark.model_outputs import read_outputs
 from glasslog_lab._detection.watermark.pair_scores import Passage, Scorer, Scores, Tokens, softmax
-from glasslog_lab._detection.watermark.quality_models import apply_chat_template
+from glasslog_lab._detection.watermark.quality_text_generation import apply_chat_template
 from glasslog_lab._detection.watermark.token_eligibility import SequenceState, Vocabulary
 from glasslog_lab._progress import Steps, ignore_progress
 

@@ -22,7 +22,7 @@ from glasslog.predicates.watermark import NamedSuspects, WatermarkPlan
 from glasslog.statement import Statement
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import cannot_read, read_small
-from glasslog_host.installation import NAME, read_version
+from glasslog_host.install_command_hints import NAME, read_version
 from glasslog_host.text_files import TextError, decode_text, quote
 from glasslog_lab._detection.watermark.key_file import Use
 from glasslog_lab._detection.watermark.plan_settings import Settings, SuspectList, read_settings

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, Protocol, TypeAlias
 import numpy as np
 from numpy.typing import NDArray
 
-from glasslog.detection.watermark.score_table import LARGEST, Table
+from glasslog.detection.watermark.token_pair_score_table import LARGEST, Table
 
 Tokens: TypeAlias = NDArray[np.int64]
 Scores: TypeAlias = NDArray[np.float64]

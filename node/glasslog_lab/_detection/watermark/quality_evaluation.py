@@ -13,7 +13,7 @@ from typing import Any, Protocol, TypeAlias, cast
 from unicodedata import normalize
 
 from glasslog.detection.watermark.g_value_scoring import correlate
-from glasslog.detection.watermark.score_table import make_table
+from glasslog.detection.watermark.token_pair_score_table import make_table
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.options import ReaderNotes

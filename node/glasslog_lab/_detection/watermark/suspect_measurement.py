@@ -14,15 +14,14 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from glasslog.detection.watermark.score_table import Table
+from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog.predicates.field_types import TENSORS, Commitment
 from glasslog.predicates.watermark import WatermarkPlan
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import write_atomically
 from glasslog_host.text_files import quote
-from glasslog_lab._cache import Cache
 from glasslog_lab._detection.watermark.api_client import SAMPLES_MAX, ApiEndpoint, collect_outputs
-from glasslog_lab._detection.watermark.candidate_scores import measure_labels, measure_versions
+from glasslog_lab._detection.watermark.label_preference_scores import measure_labels, measure_versions
 from glasslog_lab._detection.watermark.language_models import LanguageModel
 from glasslog_lab._detection.watermark.logprob_alignment import align_logprobs
 from glasslog_lab._detection.watermark.measurement_plan import TOKENIZER, Plan, describe_plan, make_table_header
@@ -34,6 +33,7 @@ from glasslog_lab._detection.watermark.model_outputs import (
 )
 from glasslog_lab._detection.watermark.pair_scores import Passage, Scorer, measure_passages
 from glasslog_lab._detection.watermark.tokenization import PASSAGE_TOKENS, Tokenizer, split_outputs, split_texts
+from glasslog_lab._digest_cache import Cache
 from glasslog_lab._locations import is_url
 from glasslog_lab._progress import Steps, ignore_progress
 from glasslog_lab._weights.readers.dispatch import is_weights

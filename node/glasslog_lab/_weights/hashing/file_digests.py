@@ -21,11 +21,11 @@ from blake3 import blake3
 
 from glasslog_lab._file_listing import FileKey, Place, read_small_file
 from glasslog_lab._placeholder_files import recognise, recognise_pointer
+from glasslog_lab._weights.model_file_grouping import is_index
 from glasslog_lab._weights.model_files import HashedFile, OpenFile, Progress, is_archive
 from glasslog_lab._weights.readers.dispatch import HEAD_BYTES, is_looked_into, is_weights, recognise_format
 from glasslog_lab._weights.readers.random_access import MemoryWindow
 from glasslog_lab._weights.readers.tensor_layout import ByteRun
-from glasslog_lab._weights.shards import is_index
 
 BATCH_FILES = 256  # a model with fewer files gains nothing from batching
 Digest: TypeAlias = Literal["sha256", "blake3", "tensors"]

@@ -8,7 +8,14 @@ from collections.abc import Iterator, Sequence
 import httpx
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_trials.bench.compare import command_line, datasets, file_hashing, long_log, network, reproducibility
+from glasslog_trials.bench.compare import (
+    cli_startup_benchmarks,
+    dataset_benchmarks,
+    file_hashing,
+    identical_output_checks,
+    long_log,
+    network,
+)
 from glasslog_trials.bench.compare.process_cost import OtherWork, adopt_orphans
 from glasslog_trials.bench.compare.result_types import (
     BenchSettings,
@@ -21,7 +28,7 @@ from glasslog_trials.bench.compare.result_types import (
 )
 
 TRIALS: tuple[Trial, ...] = (
-    *network.TRIALS, *datasets.TRIALS, *reproducibility.TRIALS, *file_hashing.TRIALS, *command_line.TRIALS,
+    *network.TRIALS, *dataset_benchmarks.TRIALS, *identical_output_checks.TRIALS, *file_hashing.TRIALS, *cli_startup_benchmarks.TRIALS,
     *long_log.TRIALS,
 )  # fmt: skip
 

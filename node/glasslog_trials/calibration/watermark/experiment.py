@@ -12,7 +12,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from glasslog.detection.watermark.g_value_scoring import TEXT_LAYERS, correlate
-from glasslog.detection.watermark.score_table import Table
+from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog_host.file_io import cannot_write, read_small, write_atomically
 from glasslog_lab._detection.watermark.pair_scores import Passage, Scores, Tokens, measure_passages
 from glasslog_trials.calibration.watermark.corpus import ROW, VOCABULARY, Rows, read_texts

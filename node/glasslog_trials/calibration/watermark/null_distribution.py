@@ -9,7 +9,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from glasslog.detection.watermark.g_value_scoring import TEXT_LAYERS, derive_g_values, derive_key
-from glasslog.detection.watermark.score_table import Table, read_columns
+from glasslog.detection.watermark.token_pair_score_table import Table, read_columns
 
 
 def derive_all_g_values(key: bytes, size: int) -> NDArray[np.uint8]:

@@ -27,7 +27,12 @@ from glasslog.predicates.evaluation import Evaluation, EvaluationBar
 from glasslog.predicates.field_types import RECORDS, SEALED, STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.sealing.hidden_thresholds import HiddenThreshold, LoggedAttestation, ThresholdState, list_thresholds
+from glasslog.sealing.sealed_evaluation_thresholds import (
+    HiddenThreshold,
+    LoggedAttestation,
+    ThresholdState,
+    list_thresholds,
+)
 from glasslog.timestamps import day_of
 
 

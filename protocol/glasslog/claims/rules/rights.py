@@ -29,8 +29,8 @@ from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import TENSORS, Organisation, Resource
 from glasslog.predicates.model import Model, read_pin
 from glasslog.predicates.release import Release
-from glasslog.predicates.rights import ApiUsage, Rights, Rule
 from glasslog.predicates.training import TrainingRun
+from glasslog.predicates.usage_terms_and_reports import ApiUsage, Rights, Rule
 
 _MODEL_ACTIONS = {
     "finetune": {"finetune", "derive"},

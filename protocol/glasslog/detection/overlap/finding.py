@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from glasslog.detection.grading import grade
-from glasslog.detection.overlap.challenge import Challenge
+from glasslog.detection.overlap.challenge_file_formats import Challenge
 from glasslog.detection.overlap.confidence_interval import (
     COMMON,
     FEW,

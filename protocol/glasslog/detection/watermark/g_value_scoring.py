@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from hashlib import shake_256
 from operator import itemgetter, mul
 
-from glasslog.detection.watermark.score_table import Table, read_columns
+from glasslog.detection.watermark.token_pair_score_table import Table, read_columns
 
 KEY_DOMAIN = b"glasslog/coins/v1"
 ROW_DOMAIN = b"glasslog/coins/row/v1"

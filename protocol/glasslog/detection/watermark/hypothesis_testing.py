@@ -12,7 +12,6 @@ from typing import Any, Literal, cast
 
 from glasslog.codec import Value
 from glasslog.detection.grading import LEAD_BOUND, Grade, count_tries, format_count, format_odds, grade
-from glasslog.detection.watermark.case_file import CaseEntry, VerifiedCase
 from glasslog.detection.watermark.g_value_scoring import (
     Correlation,
     correlate,
@@ -21,8 +20,9 @@ from glasslog.detection.watermark.g_value_scoring import (
     max_z_score,
     required_z_score,
 )
+from glasslog.detection.watermark.key_commitment_proof import CaseEntry, VerifiedCase
 from glasslog.detection.watermark.multiple_testing import LogCounts, is_for_case, list_tries
-from glasslog.detection.watermark.score_table import Table
+from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog.errors import DecodeError
 from glasslog.predicates.examiner_results import GradedFinding, TestedRule, Tries
 from glasslog.predicates.field_types import TENSORS

@@ -18,7 +18,7 @@ from glasslog.merkle import hash_leaf, root
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import KEYLESS_TEST, GradedFinding, Method, TestedRule, Tries
 from glasslog.predicates.field_types import Commitment, Organisation, Resource
-from glasslog.predicates.rights import ApiUsage
+from glasslog.predicates.usage_terms_and_reports import ApiUsage
 from glasslog.sentences import say
 from glasslog.statement import Statement
 from glasslog.timestamps import format_timestamp

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from glasslog.detection.watermark.case_file import CaseEntry, VerifiedCase
+from glasslog.detection.watermark.key_commitment_proof import CaseEntry, VerifiedCase
 from glasslog.predicates.examiner_results import WATERMARK_TEST, GradedFinding, Tries
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.sentences import say

@@ -17,14 +17,14 @@ import pytest
 
 from glasslog.records import record_digest
 from glasslog_cli.__main__ import run as run_command
-from glasslog_lab import _cache as cache_module
+from glasslog_lab import _digest_cache as cache_module
 from glasslog_lab import _file_listing
-from glasslog_lab._cache import Cache
 from glasslog_lab._datasets import dataset_digests
 from glasslog_lab._datasets.dataset_digests import DatasetMeasurement, ExecutionOptions, measure_dataset
 from glasslog_lab._datasets.index import index_file as index_module
 from glasslog_lab._datasets.index.index_file import RecordsIndex
 from glasslog_lab._datasets.options import ReadOptions
+from glasslog_lab._digest_cache import Cache
 from support.chunked_datasets import blind
 
 

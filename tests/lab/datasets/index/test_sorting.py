@@ -15,9 +15,9 @@ import pytest
 from glasslog import merkle
 from glasslog.records import Inclusion, fold, hash_entry
 from glasslog_host.task_executors import InlineExecutor
-from glasslog_lab._datasets.index import record_keys as tree_hashing
+from glasslog_lab._datasets.index import record_key_storage as tree_hashing
 from glasslog_lab._datasets.index import sorting
-from glasslog_lab._datasets.index.record_keys import IndexSection, KeysReader, KeysWriter
+from glasslog_lab._datasets.index.record_key_storage import IndexSection, KeysReader, KeysWriter
 from glasslog_lab._datasets.index.sorting import ENTRY_BYTES, Runs, sort_keys
 from support.native_switch import needs_kernel, without_kernel
 

@@ -18,7 +18,7 @@ from glasslog_lab._datasets.dataset_digests import DatasetMeasurement, measure_d
 from glasslog_lab._datasets.options import ReaderNotes, ReadOptions
 from glasslog_lab._datasets.readers.dispatch import read_records
 from glasslog_lab._datasets.readers.source_files import SourceFile, read_source
-from glasslog_lab._datasets.record import Record, digest_normal
+from glasslog_lab._datasets.record_digests import Record, digest_normal
 
 # The library has no types.
 arrow: Any = import_module("pyarrow")

@@ -14,7 +14,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab._datasets.options import CsvOptions, ReaderNotes, ReadOptions
 from glasslog_lab._datasets.readers.csv_reader import read_table
 from glasslog_lab._datasets.readers.source_files import ByteStream
-from glasslog_lab._datasets.record import Record
+from glasslog_lab._datasets.record_digests import Record
 from support.example_counts import few
 
 MEANT = [{"id": "1", "text": "Grüße, alle"}, {"id": "2", "text": "ok"}]

@@ -18,7 +18,7 @@ from glasslog_lab._datasets.options import CsvOptions, ReaderNotes, ReadOptions
 from glasslog_lab._datasets.readers import csv_columns, csv_reader
 from glasslog_lab._datasets.readers.csv_chunks import RegularRowsChunk, RegularRowSyntax
 from glasslog_lab._datasets.readers.source_files import ByteStream
-from glasslog_lab._datasets.record import read_value
+from glasslog_lab._datasets.record_digests import read_value
 from support.chunk_digests import KEYINGS, PLAIN, TEXTS, key_all
 from support.example_counts import few
 from support.native_switch import needs_kernel, without_kernel

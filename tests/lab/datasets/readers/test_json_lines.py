@@ -12,7 +12,7 @@ from glasslog_lab._datasets import canonical_json
 from glasslog_lab._datasets.canonical_json import JsonError
 from glasslog_lab._datasets.readers.json_reader import _JsonReader
 from glasslog_lab._datasets.readers.lines import LineReader, _TextReader
-from glasslog_lab._datasets.record import TEXT_BYTES_MAX
+from glasslog_lab._datasets.record_digests import TEXT_BYTES_MAX
 from glasslog_lab._datasets.record_schema import ShapeCollector
 from support.unusual_json import draw_line
 

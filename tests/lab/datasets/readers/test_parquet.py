@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 
 from glasslog.records import record_digest
 from glasslog_host.errors import OperatingError
-from glasslog_lab._datasets import record
+from glasslog_lab._datasets import record_digests
 from glasslog_lab._datasets.dataset_digests import DatasetMeasurement, measure_dataset
 from glasslog_lab._datasets.options import ReaderNotes, ReadOptions
 from glasslog_lab._datasets.readers import arrow as arrow_files
@@ -242,7 +242,7 @@ def test_column_of_a_type_without_a_form_is_refused(tmp_path: Path) -> None:
 
 
 def test_large_row_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(record, "RECORD_BYTES_MAX", 1_000)
+    monkeypatch.setattr(record_digests, "RECORD_BYTES_MAX", 1_000)
     table = arrow.table({"a": ["x" * 1_001]})
     assert refuse(tmp_path / "a.parquet", written(table)).startswith("DATA-16 'a.parquet' has a row that has ")
 

@@ -22,7 +22,7 @@ from glasslog_lab._datasets.readers.content_kinds import classify_file
 from glasslog_lab._datasets.readers.magic_bytes import is_text
 from glasslog_lab._datasets.readers.source_files import ByteStream, list_sources
 from glasslog_lab._datasets.readers.whole_files import FilesChunk, SamplesChunk
-from glasslog_lab._datasets.record import read_bytes, read_sample
+from glasslog_lab._datasets.record_digests import read_bytes, read_sample
 from glasslog_lab._file_listing import SMALL_BYTES
 from support.chunk_digests import KEYINGS, PLAIN, TEXTS, key_all
 from support.native_switch import needs_kernel

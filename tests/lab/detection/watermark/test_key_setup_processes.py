@@ -30,7 +30,12 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import write_private
 from glasslog_lab._detection.watermark import key_setup
 from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._detection.watermark.randomness_beacon import PERIOD_MS, BeaconEntry, publish_hourly, submit_beacon
+from glasslog_lab._detection.watermark.randomness_beacon_publisher import (
+    PERIOD_MS,
+    BeaconEntry,
+    publish_hourly,
+    submit_beacon,
+)
 from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.client import Client
 from glasslog_reader._entry_listing import CheckedLog

@@ -17,7 +17,7 @@ import pytest
 import tenacity
 
 from glasslog.detection.watermark.g_value_scoring import correlate, derive_g_value
-from glasslog.detection.watermark.score_table import Table
+from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment

@@ -16,9 +16,9 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 import glasslog
-from glasslog_lab import _cache as cache_module
+from glasslog_lab import _digest_cache as cache_module
 from glasslog_lab import _file_listing
-from glasslog_lab._cache import MAGIC, Cache, find_cache_folder, is_reusable
+from glasslog_lab._digest_cache import MAGIC, Cache, find_cache_folder, is_reusable
 from glasslog_lab._weights.attestation import make_model
 from glasslog_lab._weights.hashing import digest_cache
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure

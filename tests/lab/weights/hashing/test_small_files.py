@@ -20,9 +20,9 @@ from blake3 import blake3
 
 from glasslog.predicates.field_types import File
 from glasslog_host.errors import OperatingError
-from glasslog_lab import _cache as cache_module
+from glasslog_lab import _digest_cache as cache_module
 from glasslog_lab import _file_listing
-from glasslog_lab._cache import Cache
+from glasslog_lab._digest_cache import Cache
 from glasslog_lab._file_listing import SMALL_BYTES, read_small_file
 from glasslog_lab._weights import model_digests as measuring
 from glasslog_lab._weights.attestation import check_room, make_model, make_model_attestation, write_manifest

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from glasslog.detection.watermark.case_file import CaseFile
 from glasslog.detection.watermark.g_value_scoring import correlate, max_z_score
-from glasslog.detection.watermark.score_table import Table, make_table
+from glasslog.detection.watermark.key_commitment_proof import CaseFile
+from glasslog.detection.watermark.token_pair_score_table import Table, make_table
 from system.fuzz.mutators import mutate_bytes, mutate_cbor
 from system.fuzz.target import Target, accepted
 

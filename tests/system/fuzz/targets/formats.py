@@ -19,8 +19,8 @@ from glasslog.statement import encode_statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.autodetect import ImportOptions, detect, import_data
 from glasslog_lab._formats.dsse import INTOTO_PAYLOAD, dump_json, make_envelope, pae
+from glasslog_lab._formats.dsse_keys import VerifyingKey
 from glasslog_lab._formats.import_result import Checked
-from glasslog_lab._formats.keys import VerifyingKey
 from glasslog_lab._formats.oms import Manifest, Serialization, import_bundle, make_bundle, read_bundle
 from glasslog_lab._formats.safe_yaml import load_yaml
 from glasslog_lab._formats.sigstore import TrustedSigners

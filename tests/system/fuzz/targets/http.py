@@ -25,9 +25,15 @@ from glasslog_node.api.public_routes import entry_value
 from glasslog_node.api.request_validation import BodyLimits, read_number
 from glasslog_node.operations.status import NodeStatus, PeerStatus, State
 from glasslog_node.operations.telemetry import Metrics
-from glasslog_node.submission.batches import Batch, read_cbor_batch, read_cose_batch, read_json_batch, read_ndjson_batch
+from glasslog_node.submission.request_body_parser import (
+    Batch,
+    read_cbor_batch,
+    read_cose_batch,
+    read_json_batch,
+    read_ndjson_batch,
+)
 from glasslog_node.submission.service import Acknowledgement, LogRange, SubmissionService, SubmissionState
-from glasslog_store.published_log import PublishedLog
+from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.spool import Stage
 from system.fuzz import specimens
 from system.fuzz.mutators import mutate_bytes, mutate_cbor, mutate_json

@@ -28,7 +28,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab._datasets.canonical_json import JsonError, canonicalize
 from glasslog_lab._datasets.croissant import read_croissant
 from glasslog_lab._datasets.index.index_file import DatasetFile, IndexMetadata, RecordsIndex, write_index
-from glasslog_lab._datasets.index.record_keys import KeysWriter
+from glasslog_lab._datasets.index.record_key_storage import KeysWriter
 from glasslog_lab._datasets.options import ReaderNotes, ReadOptions
 from glasslog_lab._datasets.readers.csv_reader import read_table
 from glasslog_lab._datasets.readers.source_files import ByteStream

@@ -13,8 +13,8 @@ from glasslog.sealing.commitments import decode_item, encode_item
 from glasslog.sealing.disclosure_encryption import Envelope, Reader, ReaderKey
 from glasslog.sealing.escrow import Share, commit_secret, digest_share
 from glasslog.sealing.field_commitments import FieldContent, seal_statement
-from glasslog.sealing.hidden_thresholds import LoggedAttestation, list_thresholds
 from glasslog.sealing.openings import decode_openings, encode_openings, read_openings
+from glasslog.sealing.sealed_evaluation_thresholds import LoggedAttestation, list_thresholds
 from glasslog.statement import decode_statement, encode_statement
 from system.fuzz.mutators import mutate_bytes, mutate_cbor
 from system.fuzz.target import Target, accepted

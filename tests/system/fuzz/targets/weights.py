@@ -10,6 +10,7 @@ from random import Random
 from glasslog.errors import ProtocolError
 from glasslog.tensors import TensorProof, content_root, decode_list, encode_list, prove_tensor
 from glasslog_host.errors import OperatingError
+from glasslog_lab._weights.model_file_grouping import read_index
 from glasslog_lab._weights.readers.dispatch import read_container
 from glasslog_lab._weights.readers.dtypes import SAFETENSORS_BITS
 from glasslog_lab._weights.readers.random_access import Cursor, MemoryWindow
@@ -17,7 +18,6 @@ from glasslog_lab._weights.readers.safe_pickle import read_pickle
 from glasslog_lab._weights.readers.safetensors import read_safetensors
 from glasslog_lab._weights.readers.tensor_bytes import read_source
 from glasslog_lab._weights.readers.tensor_layout import ChunkedBytes, Span, TensorBytes
-from glasslog_lab._weights.shards import read_index
 from support.weights_files import (
     Given,
     gguf_pair,

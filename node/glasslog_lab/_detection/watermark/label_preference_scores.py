@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from glasslog.detection.watermark.score_table import Table
+from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog.predicates.field_types import TENSORS
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote

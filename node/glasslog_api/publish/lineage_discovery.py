@@ -20,8 +20,8 @@ from glasslog_lab._derivation.tensor_names import is_adapter
 from glasslog_lab._derivation.tensor_reader import Weights
 from glasslog_lab._locations import Location, resolve
 from glasslog_lab._weights.model_digests import ModelMeasurement
+from glasslog_lab.recorder._artifact_locations import RunInputs, read_inputs
 from glasslog_lab.recorder._environment import DATASETS, SAME_RUN
-from glasslog_lab.recorder._inputs import RunInputs, read_inputs
 from glasslog_lab.recorder._journal import Journal, list_journals, read_journal, read_start
 
 RECORDS_FOLDER = "glasslog-records"

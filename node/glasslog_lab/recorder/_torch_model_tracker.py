@@ -9,7 +9,8 @@ from typing import Any
 
 from glasslog_lab.recorder._digests import Memory, State, new_hasher, read_state
 from glasslog_lab.recorder._environment import SAME_RUN, TIED, UNWATCHED, WEIGHTS
-from glasslog_lab.recorder._modules import (
+from glasslog_lab.recorder._recording import Recorder
+from glasslog_lab.recorder._torch_module_inspection import (
     NOT_GATHERED,
     describe_tied,
     find_sharding,
@@ -18,7 +19,6 @@ from glasslog_lab.recorder._modules import (
     list_tensors,
     rng_digest,
 )
-from glasslog_lab.recorder._recording import Recorder
 
 _TIED_MAX = 30_000  # the start record has a size limit
 _GROUPS_MAX = 16

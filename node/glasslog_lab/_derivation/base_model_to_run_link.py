@@ -18,7 +18,7 @@ from glasslog_lab._derivation.recipe import FLOATS, TensorSet
 from glasslog_lab._derivation.recipe_planner import Draft, Planner, decide
 from glasslog_lab._derivation.recipe_summary import describe, list_operations
 from glasslog_lab._derivation.run_states import Run
-from glasslog_lab._derivation.state_guessing import compute_root, guess_parents
+from glasslog_lab._derivation.tensor_list_guessing import compute_root, guess_parents
 from glasslog_lab._derivation.tensor_matching import list_namesakes
 from glasslog_lab._derivation.tensor_names import STATISTICS, find_layer, parse_lora
 from glasslog_lab._derivation.tensor_reader import Weights

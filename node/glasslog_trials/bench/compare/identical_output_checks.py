@@ -13,8 +13,8 @@ from tempfile import mkdtemp
 from typing import Any
 
 from glasslog_host.errors import OperatingError
+from glasslog_trials.bench.compare.dataset_benchmarks import RECORDS
 from glasslog_trials.bench.compare.dataset_timing import find_secret, make_attest_arguments, need
-from glasslog_trials.bench.compare.datasets import RECORDS
 from glasslog_trials.bench.compare.process_cost import run
 from glasslog_trials.bench.compare.result_types import BenchSettings, Outcome, Pairs, Row, Trial, Unmeasured
 from glasslog_trials.bench.compare.synthetic_data import LONG, SHORT, list_records, make_dataset, make_model

@@ -67,9 +67,9 @@ _READ_ENTRIES = 4_096
 def hash_tiles(keys: bytes) -> bytes:
     """Return the RFC 9162 root of each tile of keys; the last tile may be short (D7)."""
     if has_native_extension():
-        from glasslog_kernel import record_keys
+        from glasslog_kernel import key_sorting_and_merkle
 
-        return record_keys.hash_tiles(keys, TILE)
+        return key_sorting_and_merkle.hash_tiles(keys, TILE)
     size = TILE * KEY_BYTES
     tiles = (cut(keys[at : at + size], KEY_BYTES) for at in range(0, len(keys), size))
     return b"".join([merkle.root(merkle.hash_leaves(tile)) for tile in tiles])
@@ -78,18 +78,18 @@ def hash_tiles(keys: bytes) -> bytes:
 def hash_bucket_keys(blinding: Blinding | None) -> bytes | None:
     """Return the root over a secret's bucket keys (D4); None without a secret."""
     if blinding is not None and has_native_extension():
-        from glasslog_kernel import record_keys
+        from glasslog_kernel import key_sorting_and_merkle
 
-        return record_keys.hash_tiles(record_keys.list_bucket_keys(blinding.secret), BUCKETS)
+        return key_sorting_and_merkle.hash_tiles(key_sorting_and_merkle.list_bucket_keys(blinding.secret), BUCKETS)
     return None if blinding is None else blinding.keys_root()
 
 
 def fold_entries(entries: bytes, bits: int) -> bytes:
     """Return a packed ``SUBTREE`` for each ``bits``-bit prefix among sorted, distinct entries (D5)."""
     if has_native_extension():
-        from glasslog_kernel import record_keys
+        from glasslog_kernel import key_sorting_and_merkle
 
-        return record_keys.fold_entries(entries, bits)
+        return key_sorting_and_merkle.fold_entries(entries, bits)
     listed = cut(entries, ENTRY_BYTES)
     numbers = [*map(int.from_bytes, listed)]
     between = chain(map(int.bit_length, map(int.__xor__, numbers, islice(numbers, 1, None))), [_ENTRY_BITS + 1])

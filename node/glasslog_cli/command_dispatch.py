@@ -12,8 +12,8 @@ from typing import Any
 import typer
 from typer.core import TyperGroup
 
-from glasslog_cli.base_command import read_plainly
 from glasslog_cli.command_table import Entry, build_tree
+from glasslog_cli.option_parsing import read_plainly
 
 _SETTINGS = {"help_option_names": ["-h", "--help"]}
 
@@ -80,7 +80,7 @@ def _make_group(entry: Entry) -> typer.Typer:
 
 def load_command(entry: Entry) -> Any:  # noqa: ANN401 - a private type of Typer
     """Import a command's function and return it as a Typer command."""
-    from glasslog_cli.base_command import Command
+    from glasslog_cli.option_parsing import Command
 
     module, _, name = entry.target.partition(":")
     function = getattr(import_module(module, __package__), name or "command")

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from operator import mul
 
-from glasslog.detection.watermark.score_table import Table, read_columns
+from glasslog.detection.watermark.token_pair_score_table import Table, read_columns
 
 SAMPLES = 10_000
 SECONDS = 10.0
