@@ -73,7 +73,7 @@ EvidenceOut = Annotated[
 LOCATION_HELP = "A path, hf://ORG/NAME[@REVISION], or a URL such as s3://BUCKET/PREFIX."
 DATASET_LOCATION_HELP = "A path, hf://datasets/ORG/NAME[@REVISION], or a URL such as s3://BUCKET/PREFIX."
 JsonFlag = Annotated[bool, typer.Option("--json", help="Print the result as one JSON object.")]
-# A command with both of these gets one ``--node`` in their place (base_command.py).
+# A command with both of these gets one ``--node`` in their place (option_parsing.py).
 OptionalConfig = Annotated[Path | None, typer.Option("--config", help="The node's configuration file.")]
 UrlOption = Annotated[str | None, typer.Option("--url", help="The node's address.")]
 TokenOption = Annotated[Path | None, typer.Option(help="The file with the node's token, if --node is an address.")]

@@ -11,7 +11,7 @@ import pytest
 from glasslog_reader.light import LightClient
 from glasslog_trials import testnet as testnets
 from support.command_line import run_cli
-from support.running_testnet import run_testnet
+from support.running_testnet import published_size, run_testnet, wait_until
 from support.weights_files import make_given, make_safetensors
 
 
@@ -47,6 +47,7 @@ def list_dates(network: testnets.Testnet, weights: Path, index: int, folder: Pat
     folder.mkdir()
     policy, bundle, copy = network.policy_path, folder / "bundle", folder / "copy"
     ask("prove", index, "-o", bundle, "--json", "--config", network.labs[0].config_path)
+    wait_until(lambda: published_size(network.validators[0]) > index)
     ask("backup", copy, "--json", "--config", network.validators[0].config_path)
     log = ("--in", copy, "--policy", policy)
     found = ask("find", weights, *log, "--json")

@@ -57,6 +57,13 @@ def declared(node: testnets.TestnetNode) -> Counter[str]:
     return Counter(name for name in map(read_clock_declarer, leaves) if name is not None)
 
 
+def published_size(node: testnets.TestnetNode) -> int:
+    """Return the size of a node's published checkpoint. It may lag behind the node that accepted a submission."""
+    with Store.open(node.config.data, readonly=True) as store:
+        published = store.published()
+    return 0 if published is None else published.size
+
+
 def wait_until(condition: Callable[[], bool]) -> None:
     deadline = time.monotonic() + 60
     while not condition():

@@ -24,7 +24,7 @@ from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from support.audit_ledger import make_statement
 from support.command_line import run_cli
-from support.running_testnet import run_testnet, wait_until
+from support.running_testnet import published_size, run_testnet, wait_until
 
 SECRET_WORDS = ("batch-size-4711", "dataset-nobody-may-know")
 
@@ -104,12 +104,6 @@ def test_sealed_run_is_verified_opened_erased_and_still_verifies(network: testne
     salts = [part for _, item in kept for part in (item[3:35], item[37:])]
     assert not any(part in path.read_bytes() for path in (tmp_path / "copy").rglob("*.mdb") for part in salts)
     assert vault.read(kept[1][0]).statement == said[1]
-
-
-def published_size(node: testnets.TestnetNode) -> int:
-    with Store.open(node.config.data, readonly=True) as store:
-        published = store.published()
-    return 0 if published is None else published.size
 
 
 def test_report_on_a_running_node_is_entered_and_found_by_its_digest(network: testnets.Testnet, tmp_path: Path) -> None:

@@ -28,8 +28,8 @@ from glasslog_trials.bench.compare.result_types import (
 )
 
 TRIALS: tuple[Trial, ...] = (
-    *network.TRIALS, *dataset_benchmarks.TRIALS, *identical_output_checks.TRIALS, *file_hashing.TRIALS, *cli_startup_benchmarks.TRIALS,
-    *long_log.TRIALS,
+    *network.TRIALS, *dataset_benchmarks.TRIALS, *identical_output_checks.TRIALS, *file_hashing.TRIALS,
+    *cli_startup_benchmarks.TRIALS, *long_log.TRIALS,
 )  # fmt: skip
 
 

@@ -185,7 +185,7 @@ def test_second_run_loads_no_reader(data: Path) -> None:
     program = """
 import sys
 from glasslog_cli.__main__ import run
-from glasslog_lab import _cache as cache
+from glasslog_lab import _digest_cache as cache
 from glasslog_lab._datasets import dataset_digests as measure
 cache.SETTLED_NS = measure.KEPT_BYTES_MIN = 0
 assert run(["attest", "dataset", "data", "--source", "synthetic"]) == 0
