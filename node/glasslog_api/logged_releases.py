@@ -120,7 +120,7 @@ class LoggedRelease:
             list_claimants,
             list_conflicts,
         )
-        from glasslog_reader._custody_precheck import make_claims
+        from glasslog_reader._lineage_rules_precheck import make_claims
 
         found = list_claimants(make_claims(entries, {}), self.root)
         claims = tuple(
@@ -137,7 +137,7 @@ class LoggedRelease:
         if self.root is None or not any(select(entries, Withdrawal)):
             return
         from glasslog.claims.lineage import follow  # lazy: it loads the custody rules
-        from glasslog_reader._custody_precheck import make_claims
+        from glasslog_reader._lineage_rules_precheck import make_claims
 
         lineage = follow(make_claims(entries, {}).effective().by(self.entry.author), self.root)
         for node in lineage.withdrawn_sources:

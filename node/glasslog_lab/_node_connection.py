@@ -9,7 +9,7 @@ from typing import Any, cast
 import httpx
 import tenacity
 
-from glasslog.gate.check_findings import format_query
+from glasslog.gate.rejections_and_waivers import format_query
 from glasslog.rule_versions import FIRST
 from glasslog_host.errors import OperatingError
 from glasslog_host.http_client import NO_TLS

@@ -25,7 +25,7 @@ from typing import Any, Literal, Self, TypeAlias
 import httpx
 
 from glasslog.errors import ProtocolError
-from glasslog.gate.check_findings import LISTED_MAX, Fault, GateError, Waive, format_waivers, read_waivers
+from glasslog.gate.rejections_and_waivers import LISTED_MAX, Fault, GateError, Waive, format_waivers, read_waivers
 from glasslog.gate.submission_check import GATE
 from glasslog.rule_versions import FIRST, Rules
 from glasslog.statement import Statement, encode_statement

@@ -29,7 +29,7 @@ from pathlib import Path
 from glasslog.codec import read_item
 from glasslog.cose import parse_signed_statement
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.gate.check_findings import Fault, read_waivers
+from glasslog.gate.rejections_and_waivers import Fault, read_waivers
 from glasslog.gate.submission_check import GATE
 from glasslog.rule_versions import FIRST, NEWEST, Rules
 from glasslog.sealing.commitments import SEALED_ITEM

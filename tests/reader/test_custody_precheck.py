@@ -14,7 +14,7 @@ from glasslog.claims import Judgement, Outcome, Question, trace
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
 from glasslog.statement import Statement
 from glasslog_api.logged_releases import list_releases
-from glasslog_reader._custody_precheck import Problem, find_problems, make_claims, precheck
+from glasslog_reader._lineage_rules_precheck import Problem, find_problems, make_claims, precheck
 from glasslog_reader._lookup import Entry, open_lookup
 from support.audit_ledger import LAB, OTHER_LAB, World
 from support.claims_ledger import HONEST, Step, Story, cite_base, fixes, model, names, root, withdrawal, withdrawal_of

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from glasslog.detection.overlap.ngrams import ENOUGH, ONE_IN
-from glasslog.gate.check_findings import Waive
+from glasslog.gate.rejections_and_waivers import Waive
 from glasslog.predicates.dataset import Dataset
 from glasslog.records import Blinding
 from glasslog_api.arguments import (

@@ -9,7 +9,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, NamedTuple, cast
 
-from glasslog.gate.check_findings import Waive
+from glasslog.gate.rejections_and_waivers import Waive
 from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.statement import Statement

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from glasslog.errors import ProtocolError
-from glasslog.gate.check_findings import Waive, read_waivers
+from glasslog.gate.rejections_and_waivers import Waive, read_waivers
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, encode_statement, to_json
@@ -27,7 +27,7 @@ from glasslog_lab._node_address import find_node
 
 if TYPE_CHECKING:
     from glasslog_lab.client import Receipt
-    from glasslog_reader._custody_precheck import Problem
+    from glasslog_reader._lineage_rules_precheck import Problem
 
 
 _UNKNOWN_AUTHOR = "unknown.invalid"
@@ -54,7 +54,7 @@ def list_warnings(statements: Sequence[Statement], node: str | None) -> list[str
         return []
     lines: list[str] = []
     try:
-        from glasslog_reader._custody_precheck import precheck
+        from glasslog_reader._lineage_rules_precheck import precheck
 
         try:
             problems, size = _check_against_log(statements, node)
@@ -73,7 +73,7 @@ def list_warnings(statements: Sequence[Statement], node: str | None) -> list[str
 
 def _check_against_log(statements: Sequence[Statement], node: str | None) -> tuple[list[Problem] | None, int | None]:
     """Return the problems and the log's size, or None for both if no node identifies the author."""
-    from glasslog_reader._custody_precheck import precheck
+    from glasslog_reader._lineage_rules_precheck import precheck
 
     if (own := resolve_node(node)) is None:
         return None, None

@@ -12,7 +12,7 @@ from typing import Any
 
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.errors import ProtocolError
-from glasslog.gate.check_findings import Waive, read_waivers
+from glasslog.gate.rejections_and_waivers import Waive, read_waivers
 from glasslog.gate.submission_check import GATE
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.evaluation import Evaluation
@@ -52,7 +52,7 @@ from glasslog_lab._weights.attestation import check_facts
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_files import Progress, list_entries
 from glasslog_lab.client import Client
-from glasslog_reader._custody_precheck import precheck
+from glasslog_reader._lineage_rules_precheck import precheck
 
 TIMEOUT_SECONDS = 600.0
 _NEXT_STEPS = {

@@ -95,7 +95,7 @@ def _check_run(released: LoggedRelease, entries: Sequence[Entry]) -> str | None:
         return "the release comes from no recorded training run of its publisher"
     from glasslog.claims.rules.training import find_break
     from glasslog.claims.weight_derivations import derive_start, derives, find_runs, list_outputs, list_segments
-    from glasslog_reader._custody_precheck import make_claims
+    from glasslog_reader._lineage_rules_precheck import make_claims
 
     author = released.entry.author
     claims = make_claims(entries, {}).effective().by(author)

@@ -9,7 +9,7 @@ from typing import Annotated, Any
 
 import typer
 
-from glasslog.gate.check_findings import format_query, read_waivers
+from glasslog.gate.rejections_and_waivers import format_query, read_waivers
 from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog_cli.node.client import NodeClient, connect, locate
 from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, OptionalConfig, TokenOption, UrlOption, Waivers

@@ -27,7 +27,7 @@ from glasslog_lab._node_address import NodeAddress as Address
 from glasslog_lab._node_address import find_node, format_node_command
 
 if TYPE_CHECKING:
-    from glasslog.gate.check_findings import Waive
+    from glasslog.gate.rejections_and_waivers import Waive
     from glasslog.rule_versions import Rules
     from glasslog.statement import Statement
     from glasslog_api.attest.attestation_lookup import LookupSources
@@ -180,7 +180,7 @@ def check_items(items: Sequence[bytes], to: Destination) -> None:
 
 
 def _read_waivers(to: Destination) -> frozenset[str]:
-    from glasslog.gate.check_findings import read_waivers
+    from glasslog.gate.rejections_and_waivers import read_waivers
 
     with as_operating():
         return read_waivers(to.waive)

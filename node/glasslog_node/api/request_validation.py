@@ -11,7 +11,7 @@ import trio
 from starlette.requests import Request
 
 from glasslog.errors import ProtocolError
-from glasslog.gate.check_findings import Fault, GateError, read_waivers
+from glasslog.gate.rejections_and_waivers import Fault, GateError, read_waivers
 from glasslog_host.errors import RequestError
 from glasslog_node.submission.request_body_parser import CBOR, COSE, JSON, NDJSON, SEALED, PresubmissionError
 

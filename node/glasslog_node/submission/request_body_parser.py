@@ -14,7 +14,7 @@ from hashlib import sha256
 from glasslog.codec import encode_head, read_item
 from glasslog.cose import parse_signed_statement
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.gate.check_findings import GateError
+from glasslog.gate.rejections_and_waivers import GateError
 from glasslog.gate.submission_check import GATE
 from glasslog.rule_versions import FIRST, Rules
 from glasslog.sealing.commitments import decode_item

@@ -24,7 +24,7 @@ from glasslog.codec import encode_head
 from glasslog.consensus.effects import HeldBlock
 from glasslog.entry import SIGNED_START, LeafKind, SealedEntry, encode_leaf, entry_prefix
 from glasslog.errors import ProtocolError
-from glasslog.gate.check_findings import Fault, GateError
+from glasslog.gate.rejections_and_waivers import Fault, GateError
 from glasslog.gate.submission_check import GATE
 from glasslog.ledger import Tip
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, HEADER_LEAF_BYTES_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX

@@ -13,8 +13,8 @@ from contextlib import suppress
 from hashlib import sha256
 from typing import TypeAlias, cast
 
-from glasslog.gate.check_findings import Place
 from glasslog.gate.credential_patterns import Credential, Role, may_hold_secret, names_secret, redact
+from glasslog.gate.rejections_and_waivers import Place
 from glasslog.limits import CBOR_DEPTH_MAX
 
 _Found: TypeAlias = tuple[Place, Credential]

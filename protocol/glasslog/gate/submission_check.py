@@ -17,7 +17,7 @@ import cbor2
 from glasslog.codec import Map, Tagged, Value
 from glasslog.cose import SIGNED_START, parse_signed_statement
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.gate.check_findings import Fault, GateError, Place, make_waiver
+from glasslog.gate.rejections_and_waivers import Fault, GateError, Place, make_waiver
 from glasslog.gate.secret_scan import format_field_name, format_path, is_text, search, search_text
 from glasslog.gate.template_cache import CachedTemplate, build_template
 from glasslog.lenient_cbor import decode_wellformed

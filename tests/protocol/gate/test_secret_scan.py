@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from glasslog.errors import ProtocolError
-from glasslog.gate.check_findings import WAIVERS_MAX, GateError, read_waivers
+from glasslog.gate.rejections_and_waivers import WAIVERS_MAX, GateError, read_waivers
 from glasslog.gate.secret_scan import search
 from glasslog.gate.submission_check import Gate
 from glasslog.statement import encode_statement

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 
 from glasslog import codec
 from glasslog.codes import list_families
-from glasslog.gate.check_findings import LISTED_MAX, Fault, GateError
+from glasslog.gate.rejections_and_waivers import LISTED_MAX, Fault, GateError
 from glasslog.gate.secret_scan import search, search_text
 from glasslog.gate.submission_check import Gate, find_item_faults, find_statement_faults
 from glasslog.predicates.base import Predicate

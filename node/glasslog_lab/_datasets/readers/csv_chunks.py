@@ -24,8 +24,8 @@ from glasslog_lab._datasets.chunks import (
     make_native_request,
     merge_native_rows,
 )
-from glasslog_lab._datasets.readers.csv_columns import CsvRowConverter
 from glasslog_lab._datasets.readers.csv_dialect import Quoting, make_spaced_quote_pattern
+from glasslog_lab._datasets.readers.csv_header_and_numbers import CsvRowConverter
 from glasslog_lab._datasets.record_digests import RECORD_BYTES_MAX, Record
 from glasslog_lab._datasets.software import has_native_extension
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple, NoReturn
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.options import SEPARATORS, CsvOptions, ReaderNotes
-from glasslog_lab._datasets.readers.csv_columns import (
+from glasslog_lab._datasets.readers.csv_header_and_numbers import (
     Columns,
     HeaderVerdict,
     classify_header,

@@ -18,7 +18,6 @@ from glasslog_lab._datasets.readers.csv_chunks import (
     RegularRowSyntax,
     allow_long_fields,
 )
-from glasslog_lab._datasets.readers.csv_columns import Columns, CsvRowConverter, is_blank, is_total
 from glasslog_lab._datasets.readers.csv_dialect import (
     CsvDialect,
     Quoting,
@@ -27,6 +26,7 @@ from glasslog_lab._datasets.readers.csv_dialect import (
     has_spaced_quote,
     name_separator,
 )
+from glasslog_lab._datasets.readers.csv_header_and_numbers import Columns, CsvRowConverter, is_blank, is_total
 from glasslog_lab._datasets.readers.source_files import ByteStream
 from glasslog_lab._datasets.readers.text_encoding import TEXT_HEAD_BYTES, read_utf8, refuse_encoding
 from glasslog_lab._datasets.record_digests import RECORD_BYTES_MAX

@@ -19,7 +19,7 @@ from glasslog_trials.bench.compare.process_cost import run
 from glasslog_trials.bench.compare.result_types import BenchSettings, Outcome, Pairs, Row, Trial, Unmeasured
 from glasslog_trials.bench.compare.synthetic_data import LONG, SHORT, list_records, make_dataset, make_model
 from glasslog_trials.bench.resource_usage import cpu_seconds
-from glasslog_trials.local_cluster import open_local_cluster
+from glasslog_trials.local_dask_cluster import open_local_cluster
 from glasslog_trials.testnet_runner import Installation
 
 # Large enough for several chunks, and small enough for the earlier release.

@@ -15,7 +15,7 @@ import pytest
 from glasslog_host import task_executors
 from glasslog_lab._datasets.dataset_digests import ExecutionOptions
 from glasslog_lab._datasets.execution import cluster, scheduler
-from glasslog_trials.local_cluster import open_local_cluster
+from glasslog_trials.local_dask_cluster import open_local_cluster
 from support.chunked_datasets import blind, measure_all, shrink, write_folder
 from support.native_switch import without_kernel
 

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._datasets.chunks import Chunk, DigestOptions
 from glasslog_lab._datasets.options import CsvOptions, ReaderNotes, ReadOptions
-from glasslog_lab._datasets.readers import csv_columns, csv_reader
+from glasslog_lab._datasets.readers import csv_header_and_numbers, csv_reader
 from glasslog_lab._datasets.readers.csv_chunks import RegularRowsChunk, RegularRowSyntax
 from glasslog_lab._datasets.readers.source_files import ByteStream
 from glasslog_lab._datasets.record_digests import read_value
@@ -207,6 +207,6 @@ def test_usual_rows_are_the_kernel_s() -> None:
     rows = "".join(f'{at};"say ""{at}""";{numbers[at % 11]}\r\n' for at in range(110))
     data, options = f";text;price\r\n{rows}".encode(), ReadOptions(table=CsvOptions(decimal=","))
     expected = measure(data, options, PLAIN, 0)
-    with patch.object(csv_columns, "read_value", side_effect=read_value) as made:
+    with patch.object(csv_header_and_numbers, "read_value", side_effect=read_value) as made:
         assert measure(data, options, PLAIN, 1 << 20) == expected
     assert 20 < made.call_count < 30  # those with other digits or spaces than ASCII's, and the first
