@@ -123,7 +123,7 @@ class Log(Section):
 
 
 class Pacing(Section):
-    """Rates of proposals and blocks, which trade latency for CPU time. Any value is safe."""
+    """Settings for how often proposals and blocks are made, which trade latency for CPU time. Any value is safe."""
 
     height_interval_ms: Millis = Field(default=125, description="minimum time between this node's proposals under load")
     seal_interval_ms: Millis = Field(
@@ -141,7 +141,7 @@ class Timers(Section):
     delay_ms: Millis = Field(
         default=300, description="expected message delay between members; a view waits three times this"
     )
-    fetch_ms: Millis = Field(default=1_000, description="fetch budget added to every view's timer")
+    fetch_ms: Millis = Field(default=1_000, description="time allowed for fetching blocks, added to each view timeout")
     view_ms_max: Millis = Field(
         default=30_000, description="upper limit of the view timeout, however many views failed"
     )
@@ -212,7 +212,7 @@ def load_witnessing(path: Path) -> Witnessing:
 
 
 def parse_config(table: Mapping[str, Any], path: Path) -> NodeConfig:
-    """Check a parsed table; ``path`` anchors relative paths and is named in messages.
+    """Validate a parsed TOML configuration. ``path`` is its file, the base of relative paths and named in errors.
 
     Raises:
         InvalidConfigError: all problems, in the order of their paths.
@@ -279,7 +279,7 @@ def _contradictions(config: NodeConfig) -> Iterator[Problem]:
         if other != peer:
             yield Problem("CONFIG-06", f"network.peers.{peer}", f"the same address as {other}")
     if config.timers.view_ms_max < config.timers.fetch_ms + 3 * config.timers.delay_ms:
-        yield Problem("CONFIG-06", "timers.view_ms_max", "less than fetch_ms + 3 * delay_ms, the first view's timer")
+        yield Problem("CONFIG-06", "timers.view_ms_max", "less than the initial view timeout, fetch_ms + 3 * delay_ms")
 
 
 def _problem(detail: ErrorDetails) -> Problem:
@@ -319,5 +319,5 @@ def _format_value(value: object) -> str:
     try:
         text = repr(value)
     except ValueError:  # repr() rejects integers of over 4,300 digits, which TOML can give in hexadecimal
-        return "a number of thousands of digits"
+        return "a number with thousands of digits"
     return text if len(text) <= 60 else f"{text[:57]}..."

@@ -48,7 +48,7 @@ DEPTH_MAX = 4_096  # queued effects above which the node stops reading from peer
 
 
 class EffectHandler(Protocol):
-    """The callbacks that effects trigger, called in order once all earlier records are durable."""
+    """The callbacks that the consensus replica's effects trigger, called in order after earlier writes sync."""
 
     name: str
 
@@ -73,7 +73,7 @@ class EffectHandler(Protocol):
         ...
 
     def author_recovered(self) -> None:
-        """Resume authoring from the recovered tip, which is now durable."""
+        """Resume creating blocks after this author's latest block, now recovered from peers and durable."""
         ...
 
     def halted(self, halt: Halt) -> None:
@@ -81,7 +81,7 @@ class EffectHandler(Protocol):
         ...
 
     def closed(self, statement: ClosingStatement) -> None:
-        """Keep this validator's closing statement, which is now durable."""
+        """Keep this validator's closing statement (its signed notice that it ended the epoch), now durable."""
         ...
 
     def refused(self, refusal: RequestRefused) -> None:
@@ -93,12 +93,12 @@ class EffectHandler(Protocol):
         ...
 
     def forgot(self, vote: RollbackDetected) -> None:
-        """Stop this replica, because the store has now recorded that state was lost."""
+        """Stop this replica, because the store has durably recorded that the node lost its consensus state."""
         ...
 
 
 class Outbox:
-    """The ordered queue of a replica's effects."""
+    """The ordered queue of a consensus replica's effects: the writes, messages and callbacks that it asks for."""
 
     def __init__(
         self,
@@ -121,7 +121,7 @@ class Outbox:
         self._log: structlog.typing.FilteringBoundLogger = structlog.get_logger("outbox")
 
     def put(self, effects: Iterable[Effect]) -> None:
-        """Queue a step's effects."""
+        """Queue the effects that one step of the consensus replica returned."""
         self._waiting.extend(effects)
         if self._waiting:
             self._filled.set()
@@ -158,10 +158,10 @@ class Outbox:
             self._emptied = trio.Event()
 
     def _records(self, effect: Effect) -> Sequence[Record | SpoolRecord]:
-        """Return the records that an effect persists.
+        """Return the store records that an effect of the consensus replica needs written.
 
-        An author's tip is persisted before its state counts as recovered, or a crash in between could make it sign two
-        blocks with the same number.
+        An author's latest block is persisted before its state counts as recovered, or a crash in between could make it
+        sign two blocks with the same number.
         """
         if isinstance(effect, AuthorRecovered):
             return (AdoptTip(self._handler.name, effect.tip),)

@@ -95,7 +95,7 @@ class ValidatorKeys:
 
 @dataclass(frozen=True, slots=True)
 class DetectedRollback:
-    """A detected rollback: the view of this node's vote that the store lacked, and the trio time it was found (A20)."""
+    """A store rollback: the view of this node's vote that the store lacked, and the trio time of detection (A20)."""
 
     view: int
     at: float
@@ -107,7 +107,7 @@ def now() -> Now:
 
 
 def take_waiting(first: TransportEvent, events: trio.MemoryReceiveChannel[TransportEvent]) -> Iterator[TransportEvent]:
-    """Yield ``first`` and the events queued after it, up to the limits of one step, which blocks the event loop."""
+    """Yield ``first`` and the events queued after it, up to the limits of one replica step, which blocks the loop."""
     event, size = first, 0
     for count in range(1, STEP_EVENTS_MAX + 1):
         yield event
@@ -217,7 +217,7 @@ class Runtime:
             task_status.started()
 
     async def _run_author(self, author: Author) -> None:
-        """Start authoring only after rollback detection, or a stale store could reuse a block number (A21)."""
+        """Create blocks only after the rollback check, because a stale store could reuse a block number (A21)."""
         await self._has_listened.wait()
         await author.run()
 
@@ -315,7 +315,7 @@ class Runtime:
                 self.on_duplicate_reported(peer)
 
     def on_duplicate_reported(self, peer: str) -> None:
-        """Handle a peer's report of a duplicate node, logging it once: a duplicate can equivocate provably (A19)."""
+        """Log once that a peer sees another process with this node's keys, since the two could equivocate (A19)."""
         known = len(self.replica.duplicate_reporters)
         self.step(RefusedAsDuplicate(peer))
         if len(self.replica.duplicate_reporters) > known:  # the peer repeats its report every few seconds
@@ -329,7 +329,7 @@ class Runtime:
         try:
             message: Message = decode_message(data, link)
             if peer == self.name:
-                raise DecodeError("WIRE-07", "a message under this node's own name")
+                raise DecodeError("WIRE-07", "a peer sent a message under this node's own name")
         except ProtocolError as error:
             self.outbox.put([PeerMisbehaved(peer, error.code, error.fact)])
             return []
@@ -384,11 +384,11 @@ class Runtime:
     # --- effect callbacks, called by the outbox -----------------------------------------------------
 
     def serve(self, request: Serve) -> None:
-        """Answer a peer from the store."""
+        """Answer a peer's catch-up request from the store."""
         self._sync_server.put(request)
 
     def cosign(self, intent: Cosign) -> None:
-        """Sign with all three keys; the intent is durable by now (specs/log.md, L9)."""
+        """Sign a checkpoint with all three keys; the intent to sign it is already durable (specs/log.md, L9)."""
         self.step(self._sign(intent))
 
     def _sign(self, intent: Cosign) -> CosignatureMade:
@@ -442,37 +442,37 @@ class Runtime:
             self._log.info("evidence is in the log", accused=accusation.accused, fault=fault, index=index)
 
     def author_recovered(self) -> None:
-        """Resume authoring after recovery (A10)."""
+        """Resume creating blocks after this node has recovered its lost state (A10)."""
         if self.author is not None:
             self.author.resume_after_recovery()
 
     def halted(self, halt: Halt) -> None:
-        """Log the halt. The node keeps serving reads but no longer votes."""
+        """Log that the consensus replica has halted. The node keeps serving reads but no longer votes."""
         self.halt = halt
         self._log.critical(
             "halted", code=halt.code, fact=halt.fact, next=format_command("audit", self.store.environment.path)
         )
 
     def closed(self, statement: ClosingStatement) -> None:
-        """Keep the closing statement for the operator to fetch."""
+        """Keep this validator's signed statement that it closed the epoch, for the operator to fetch."""
         if self.closing is None:
             self._log.info("closed the epoch", epoch=statement.epoch)
         self.closing = statement
 
     def refused(self, refusal: RequestRefused) -> None:
-        """Keep a request's rejection for the operator's next query."""
+        """Remember why an operator's request was rejected, to report it on the operator's next query."""
         if refusal is not self._answered:
             self._log.warning("an operator request was rejected", code=refusal.code, fact=refusal.fact)
             self.refusal = refusal
 
     def forgot(self, vote: RollbackDetected) -> None:
-        """Log a detected rollback and finish, so that a new runtime starts in recovery (A20)."""
+        """Log a detected rollback of the store and end this runtime, so that a new one starts in recovery (A20)."""
         fact = "TWIN-02 this node's key signed a vote that its store does not have: an older disk, or a duplicate node"
         self._log.error(fact, epoch=vote.epoch, view=vote.view)
         self.forgotten = DetectedRollback(vote.view, trio.current_time())
         self.over.set()
 
     def epoch_ended(self) -> None:
-        """Finish, so that the next epoch's runtime starts from durable state."""
+        """End this runtime, so that the next epoch's runtime starts from durable state."""
         self._log.info("the epoch has ended", epoch=self.replica.membership.epoch)
         self.over.set()

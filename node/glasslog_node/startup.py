@@ -1,4 +1,4 @@
-"""Start a node from its configuration, doing the checks that are cheapest to fail first."""
+"""Start a node from its configuration, running the cheapest checks first."""
 
 from __future__ import annotations
 

@@ -90,7 +90,7 @@ class ListedEntry:
 
     @property
     def finding(self) -> Finding | GradedFinding | None:
-        """The entry's finding, if it is a well-formed finding attestation."""
+        """The finding (an examiner's test result) that the entry attests; None unless it is a well-formed one."""
         predicate = _FINDINGS.get(self.kind)
         with suppress(DecodeError):
             return None if predicate is None else predicate.read(self._statement)
@@ -165,7 +165,7 @@ class CheckedLog:
             yield from ((at, leaf) for at, leaf in enumerate(self.leaves(number), first) if at >= start)
 
     def find_ending(self, index: int) -> tuple[int, HeightEnd] | None:
-        """Return the index and content of the leaf that ends a leaf's height; None if that is not published."""
+        """Return the index and content of the end-of-height leaf that follows a leaf; None if it is unpublished."""
         return next(
             ((at, _read_ending(leaf)) for at, leaf in self.read_on(index) if leaf.startswith(ENDING_START)), None
         )
@@ -184,11 +184,11 @@ class CheckedLog:
 
     @cached_property
     def epoch_history(self) -> EpochHistory:
-        """The log's epochs; none while it is in its first one."""
+        """The log's epoch history, which is empty during the first epoch."""
         return read_epoch_history(self._reader, self.size)
 
     def followers(self) -> ClockRuleTracker | None:
-        """Return which validators had declared the clock rule (O5) at each log index; None if the source lacks that."""
+        """Return which validators had declared the clock rule (O5) at each log index; None without a date list."""
         if self._source.dates() is None:
             return None
         validators = list_validators(leaf for _, leaf in self.read_on(0))
@@ -220,7 +220,7 @@ class CheckedLog:
         return chain([range(covered, self.size)], (range(at, at + 1) for at in listed if at < covered))
 
     def _ask_tables(self, ask: Callable[[str], _T | None], names: Sequence[str]) -> list[_T] | None:
-        """Look each name up in the source's index; None if there is no index or no name."""
+        """Look up each author or type name in the source's index; None if there is no index or no name was given."""
         found = [rows for name in dict.fromkeys(names) if (rows := ask(name)) is not None]
         self.by_tables = bool(names) and len(found) == len({*names})
         return found if self.by_tables else None
@@ -289,7 +289,7 @@ def _read_ending(leaf: bytes) -> HeightEnd:
 
 
 def _follow(leaf: bytes, at: int, firsts: dict[str, int]) -> str:
-    """Return a block header's author, checking that its entry numbers join up with the author's next block."""
+    """Return a block header's author, checking that no entry numbers are missing before the author's next block."""
     header = decode_header_leaf(leaf)[0]
     following = firsts.get(header.author, header.first + header.count)
     if header.first + header.count != following:

@@ -1,4 +1,4 @@
-"""Run the custody rules on attestations before they are submitted, or on a part of a log (specs/search.md, J17)."""
+"""Run the custody (lineage consistency) rules on unsubmitted attestations or part of a log (specs/search.md, J17)."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ class Problem:
 
     @property
     def is_contradiction(self) -> bool:
-        """Whether an audit of the whole log would call the claims inconsistent."""
+        """Whether this problem would make an audit of the whole log report the attestations as inconsistent."""
         return self.is_failure and self.is_certain and self.severity.weighs
 
 
@@ -90,7 +90,7 @@ def make_claims(entries: Iterable[LoggedLeaf], times: Mapping[int, int]) -> Clai
 
 
 def find_problems(claims: Claims) -> list[Problem]:
-    """Run the custody rules on an arbitrary part of a log, such as a proof file."""
+    """Run the custody (lineage consistency) rules on an arbitrary part of a log, such as a proof file."""
     return [
         _describe(rule, instance, is_certain=_is_decided(rule, instance))
         for rule, instance in _run_rules(claims)
@@ -138,7 +138,10 @@ def _make_entry(index: int, author: str, statement: Statement | bytes) -> Entry:
 
 
 def _list_added(before: Claims, after: Claims, related: RelatedEntries, author: str) -> list[Problem]:
-    """Return the author's problems that only ``after`` has. The view is complete, except where ``related`` omits."""
+    """Return the author's rule problems that appear in ``after`` but not in ``before``.
+
+    Both have all relevant attestations, except those that ``related`` reports as omitted.
+    """
     known = {(rule.name, instance) for rule, instance in _run_rules(before.by(author))}
     others = {entry.index for entry in related.entries if entry.author != author}
     problems: list[Problem] = []
@@ -151,7 +154,7 @@ def _list_added(before: Claims, after: Claims, related: RelatedEntries, author: 
 
 
 def _run_rules(claims: Claims) -> Iterator[tuple[CustodyRule, RuleInstance]]:
-    """Yield each failed or undetermined instance once, the most severe rules first."""
+    """Run the custody rules, and yield each failed or undetermined check once, the most severe rules first."""
     case = Case(claims.effective(), cast("Report", None))  # only rules about the ledger and signers read the report
     for severity in Severity:
         for rule in CUSTODY_RULES.values():
@@ -162,7 +165,7 @@ def _run_rules(claims: Claims) -> Iterator[tuple[CustodyRule, RuleInstance]]:
 
 
 def _is_decided(rule: CustodyRule, instance: RuleInstance) -> bool:
-    """Return whether a failure is certain whatever other attestations the log has, withdrawals aside."""
+    """Return whether a rule's failure stands whatever other attestations the log has, unless one is withdrawn."""
     return instance.outcome is Outcome.FAIL and rule.name in _DECIDED_BY_ANY_VIEW
 
 

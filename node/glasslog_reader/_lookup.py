@@ -156,7 +156,7 @@ class Lookup:
         return self.read(query, named | unindexed)
 
     def plan(self, query: Query) -> tuple[set[int], set[int]]:
-        """Return the entry bundles that the index names for a query, and those that it does not cover."""
+        """Return the entry bundles that the search index lists for a query, and those that are not indexed."""
         named, unindexed = self._index.search(query)
         count = sum(tile_width(self.size, 0, number) for number in unindexed)
         if count > UNINDEXED_MAX and self._opened.connections is not None:
@@ -227,7 +227,7 @@ def open_lookup(
 
 
 def _resolve(log: str | Path) -> str:
-    """Return an address or a folder: for a node's configuration, the address that it listens on."""
+    """Resolve a log argument to an address or a folder; a node's configuration gives the address it listens on."""
     if _is_address(str(log)):
         return str(log)
     path = Path(log)
@@ -243,7 +243,7 @@ def _is_address(target: str) -> bool:
 
 
 class _OpenedLog:
-    """A log source opened at one checkpoint, with a search index head that is not newer than it."""
+    """A log source pinned to one checkpoint, with a search index head file that is not newer than that checkpoint."""
 
     source: Upstream
     head: IndexHead | None
@@ -266,7 +266,7 @@ class _OpenedLog:
         deadline = time.monotonic() + wait
         while (size := self._reopen(may_be_empty=at_least > 0)) < at_least:
             if time.monotonic() >= deadline:
-                fact = f"{self._target} has published {size:,} entries, and {at_least:,} are required"
+                fact = f"{self._target} has published only {size:,} entries, but {at_least:,} are required"
                 refuse("LOOKUP-04", fact)
             time.sleep(_POLL_SECONDS)
         try:
@@ -274,7 +274,7 @@ class _OpenedLog:
         except DecodeError:
             self.head = None
         if self.head is not None and self.head.read > size and self._reopen(may_be_empty=False) < size:
-            refuse("LOOKUP-04", f"{self._target} published {size:,} entries, and fewer a moment later")
+            refuse("LOOKUP-04", f"the log at {self._target} shrank after publishing {size:,} entries")
 
     def close(self) -> None:
         if self._threads is not None:

@@ -32,7 +32,7 @@ class NullDistribution:
 def sample_null_distribution(
     table: Table, z: float, *, count: int = SAMPLES, seconds: float = SECONDS
 ) -> NullDistribution:
-    """Score a table under ``count`` random keys, or as many as fit into ``seconds``, and compare with ``z``."""
+    """Score a watermark measurement under up to ``count`` random keys within ``seconds``, and compare with ``z``."""
     sample, ends = _make_sampler(table), time.monotonic() + seconds
     scores = list[float]()
     while len(scores) < count and (not scores or time.monotonic() < ends):

@@ -102,7 +102,7 @@ def _require_outside_store(data: Path, folder: Path) -> None:
 
 
 def _require_same_log(store: Ledger, files: LogFolder) -> None:
-    """Reject another log's mirror, whose next sync would replace our tiles as leftovers (P4)."""
+    """Reject an archive folder that mirrors another log, whose next sync would replace our tiles (P4)."""
     note = files.note("checkpoint")
     if note is None:
         return
@@ -156,7 +156,7 @@ def _flush(path: Path) -> None:
 
 
 def _require_room(store: Ledger, size: int) -> None:
-    """Check free space before writing anything, allowing for a partly empty page per block that stays."""
+    """Check that there is disk space to rewrite the store, allowing one partly empty page per block that it keeps."""
     source = store.environment
     needed, page = FULL_BYTES, source.env.stat()["psize"]
     with source.read() as txn, txn.cursor(source.db.blocks) as bodies:

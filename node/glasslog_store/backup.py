@@ -239,7 +239,10 @@ def _copy_body(
 
 @dataclass(frozen=True, slots=True)
 class StagedCopy:
-    """A complete copy awaiting installation. It has ``waiting`` unfinalized entries; ``left_out`` were dropped."""
+    """A backup ready to be installed as a node's store.
+
+    It has ``waiting`` unfinalized entries; ``left_out`` were dropped.
+    """
 
     folder: Path
     size: int

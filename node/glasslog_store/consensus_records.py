@@ -137,7 +137,9 @@ def _finalize(txn: WriteTxn, db: Databases, record: FinalHeight) -> None:
     index = _append_blocks(txn, db, record)
     txn.put(schema.u64(index), schema.leaf_span(1, schema.frame(record.ending)), append=True, db=db.spans)
     if index + 1 != record.edge.size or record.edge.size != proposal.size:
-        raise RuntimeError(f"height {proposal.height} ends at leaf {index + 1}, its edge at {record.edge.size}")
+        raise RuntimeError(
+            f"height {proposal.height} ends at log size {index + 1}, but its Merkle tree has size {record.edge.size}"
+        )
     height = schema.height_value(record.first_index, record.digest, proposal.encode())
     txn.put(schema.u64(proposal.height), height, append=True, db=db.heights)
     txn.put(schema.u64(record.first_index), schema.u64(proposal.height), append=True, db=db.indices)
@@ -152,7 +154,7 @@ def _finalize(txn: WriteTxn, db: Databases, record: FinalHeight) -> None:
 
 
 def _end_epoch(txn: WriteTxn, db: Databases, record: OwnClosing | EpochBegun | HandoverNote) -> None:
-    """Write an end-of-epoch record, raising the schema so that older versions cannot vote in a closed epoch (S2)."""
+    """Write an end-of-epoch record, raising the schema version so older releases cannot vote in that epoch (S2)."""
     if txn.get(schema.META_ARCHIVE, db=db.meta) is None:  # an archived store has a higher schema already
         txn.put(schema.META_SCHEMA, schema.u64(schema.SCHEMA_CHANGED), db=db.meta)
     match record:
@@ -231,7 +233,7 @@ def _tip(txn: WriteTxn, db: Databases, author: str) -> Tip:
 
 
 def log_size(txn: WriteTxn, db: Databases) -> int:
-    """Return the number of leaves in the log, computed from its spans."""
+    """Return the number of leaves in the log, computed from the last stored range of leaves."""
     with txn.cursor(db.spans) as cursor:
         return schema.read_u64(cursor.key()) + schema.read_span(cursor.value()).leaves if cursor.last() else 0
 
@@ -251,7 +253,7 @@ def _keep_note(txn: WriteTxn, db: Databases, size: int, note: bytes) -> None:
 
 
 def _delete_up_to(txn: WriteTxn, database: Database, view: bytes) -> None:
-    """Delete all rows up to and including this view, in which nothing is signed any more (A5)."""
+    """Delete all rows up to and including this consensus view, since the node no longer signs in those views (A5)."""
     with txn.cursor(database) as cursor:
         while cursor.first() and cursor.key()[: len(view)] <= view:
             cursor.delete()

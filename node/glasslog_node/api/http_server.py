@@ -45,7 +45,7 @@ _QUOTED_INPUT = re.compile(r": (?:bytearray\()?b['\"].*", re.DOTALL)
 
 
 class Server:
-    """An HTTP server for an ASGI application. At a limit it drops the connections that have waited longest."""
+    """An HTTP server for an ASGI application. When it is full, it drops the connections that have waited longest."""
 
     def __init__(self, app: ASGIApp) -> None:
         import resource  # Unix only, like nodes, but this module is imported on any system
@@ -132,10 +132,10 @@ class _Connection:
         self.is_idle = True
 
     async def run(self, *, is_admitted: bool) -> None:
-        """Answer requests until one is the last or is refused, then close without losing the last response."""
+        """Answer a connection's requests until the last one or a rejected one, then close without losing a response."""
         try:
             if not is_admitted:
-                fact = "the server has as many requests in progress as it takes"
+                fact = "the server has reached its limit of concurrent requests"
                 raise RequestError("HTTP-08", fact, "try again in a moment", status=503)  # noqa: TRY301 - one way out
             while await self._answer_next():
                 pass
@@ -181,10 +181,10 @@ class _Connection:
         return request
 
     async def _next_event(self) -> object:
-        """Return the next part of the request.
+        """Return the next part of the HTTP request.
 
         Raises:
-            RequestError: HTTP-13 (400), it is malformed; HTTP-04 (431), its head is too large.
+            RequestError: HTTP-13 (400), the request is malformed; HTTP-04 (431), its head is too large.
             ClientDisconnect: the client closed before the request was complete.
         """
         try:
@@ -199,7 +199,7 @@ class _Connection:
         return event
 
     async def _read(self) -> bytes:
-        """Wait, then read: ``receive_some`` would first try in vain, which costs a turn of the scheduler."""
+        """Read once the socket is readable. trio's ``receive_some`` would try to read first, wasting a task switch."""
         while True:
             await trio.lowlevel.wait_readable(self._stream.socket)
             with suppress(BlockingIOError):
@@ -262,7 +262,7 @@ def _make_scope(request: h11.Request) -> Scope:
     if not request.http_version.startswith(b"1."):
         raise _malformed(f"its version is HTTP/{request.http_version.decode()}")
     if b"transfer-encoding" in fields and (b"content-length" in fields or request.http_version == b"1.0"):
-        raise _malformed("Transfer-Encoding with Content-Length, or in HTTP/1.0")  # RFC 9112, 6.1
+        raise _malformed("it uses Transfer-Encoding with Content-Length or with HTTP/1.0")  # RFC 9112, 6.1
     if not _HTTP2_SETTINGS.fullmatch(fields.get(b"http2-settings", b"")):
         raise _malformed("illegal HTTP2-Settings")
     if absolute := _ABSOLUTE_FORM.match(target):  # no route depends on the host

@@ -86,7 +86,10 @@ def _as_conflict() -> Generator[None]:
 
 
 def _epoch_response(ending: EpochProgress) -> Response:
-    """Return the epoch's progress: ``closing`` is the statement in base64, ``change`` the pending file's digest."""
+    """Return the progress of closing an epoch as a JSON response.
+
+    ``closing`` is this validator's closing statement in base64, and ``change`` the pending reconfiguration's digest.
+    """
     pending = None if ending.change is None else ending.change.change  # validated when it was stored
     value = {
         "epoch": ending.epoch,
@@ -152,7 +155,7 @@ def node_routes(writes: NodeServices, reader: PublishedLog) -> list[Route]:
         state = _state(writes.submissions, request.path_params["submission"])
         position = read_number(request.path_params["position"], "the position")
         if position >= state.count:
-            fact = f"the submission has {state.count} entries, none at position {position}"
+            fact = f"position {position} is out of range: the submission has {state.count} entries"
             raise RequestError("HTTP-10", fact, "count from 0", status=404)
         return await bundle_response(request, reader, state.index(position))
 
@@ -192,7 +195,7 @@ def _state(submissions: SubmissionService, submission: str) -> SubmissionState:
 
 
 def _read_wait(request: Request, seconds_max: float) -> tuple[Stage, float]:
-    """Return the stage in ``?wait=`` and the capped seconds in ``?timeout=``."""
+    """Parse the submission stage to wait for (``?wait=``) and the time limit in seconds (``?timeout=``, capped)."""
     wait = request.query_params.get("wait")
     if wait is None:
         return Stage.SPOOLED, 0.0

@@ -74,7 +74,9 @@ def read_routes(reader: PublishedLog, witnessed: Path | None = None) -> list[Rou
     async def checkpoint(request: Request) -> Response:
         note = reader.checkpoint()
         if note is None:
-            raise RequestError("HTTP-14", "no checkpoint is published yet", "wait for the first height", status=404)
+            raise RequestError(
+                "HTTP-14", "no checkpoint is published yet", "wait until the first height is finalized", status=404
+            )
         return file_response(request, note, CHANGING, "text/plain; charset=utf-8")
 
     async def witnessed_checkpoint(request: Request) -> Response:
@@ -95,7 +97,7 @@ def read_routes(reader: PublishedLog, witnessed: Path | None = None) -> list[Rou
         is_archived = path.level is None and path.index * TILE_WIDTH < reader.archived_size()
         data = await read_without_blocking(partial(reader.tile, path), is_archived=is_archived)
         if data is None:
-            fact = "the published log has no tile of this width there"
+            fact = "the published log has no tile with this index and width"
             raise RequestError("HTTP-10", fact, "read /checkpoint for the size", status=404)
         if path.level is None:
             return await bundles.answer(request, path, data)
@@ -105,7 +107,7 @@ def read_routes(reader: PublishedLog, witnessed: Path | None = None) -> list[Rou
         index = read_number(request.path_params["index"], "the index")
         leaf = await read_without_blocking(partial(reader.entry, index), is_archived=index < reader.archived_size())
         if leaf is None:
-            fact = f"entry {index} is not below the published size {reader.published_size()}"
+            fact = f"entry {index} is not published; the log has published {reader.published_size()} entries"
             raise RequestError("HTTP-10", fact, "wait until it is published", status=404)
         headers = {**IMMUTABLE, "vary": "accept"}
         if "application/cbor" in request.headers.get("accept", ""):
@@ -204,7 +206,9 @@ async def bundle_response(request: Request, reader: PublishedLog, index: int | N
     """
     version = request.query_params.get("version", "1")
     if version not in ("1", "2"):
-        raise RequestError("HTTP-13", f"bundles have no version {version[:40]!r}", "use version=1 or 2", status=400)
+        raise RequestError(
+            "HTTP-13", f"there is no proof bundle version {version[:40]!r}", "use version=1 or 2", status=400
+        )
     if index is None or index >= reader.published_size():
         what = "the entry" if index is None else f"entry {index}"
         fact = f"{what} is not published yet; the published size is {reader.published_size()}"
@@ -249,7 +253,7 @@ class EntryBundleCache:
         self._bytes = 0
 
     async def answer(self, request: Request, path: TilePath, data: bytes) -> Response:
-        """Return the bundle at ``path``, or 304."""
+        """Respond with the entry bundle at ``path``, or with 304 if the client already has it."""
         headers = {**IMMUTABLE, "vary": "accept-encoding"}
         if len(data) >= _COMPRESSED_FROM and prefers_gzip(request.headers.get("accept-encoding", "")):
             compressed = await self._compress(path, data)
@@ -258,7 +262,7 @@ class EntryBundleCache:
         return file_response(request, data, headers, OCTETS)
 
     async def _compress(self, path: TilePath, data: bytes) -> bytes | None:
-        """Return the compressed bundle; None where it would not be smaller, or another is being compressed."""
+        """Return an entry bundle gzipped; None if that would not shrink it, or another bundle is being compressed."""
         if path in self._cache:
             self._cache.move_to_end(path)
             return self._cache[path]

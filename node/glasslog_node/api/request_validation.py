@@ -76,7 +76,7 @@ def read_idempotency_key(request: Request) -> str | None:
     if key is None:
         return None
     if not _KEY.fullmatch(key) or key.isdigit():  # a number would be mistaken for a log index
-        fact = f"Idempotency-Key is not 1 to {KEY_CHARS_MAX} of A-Z a-z 0-9 . _ ~ -, or is a number"
+        fact = f"Idempotency-Key must have 1 to {KEY_CHARS_MAX} characters of A-Z a-z 0-9 . _ ~ -, and not only digits"
         raise RequestError("HTTP-13", fact, "use a UUID", status=400)
     return key
 

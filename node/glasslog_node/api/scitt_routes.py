@@ -122,7 +122,7 @@ def scitt_write_routes(
         if not policy.is_open:
             check_token(request, writes.token)
         elif "origin" in request.headers:  # web pages must not use the unauthenticated route
-            raise RequestError("HTTP-02", "the request comes from a web page", "use a SCITT client", status=401)
+            raise RequestError("HTTP-02", "requests from web pages are refused", "use a SCITT client", status=401)
         if read_media_type(request) != COSE:
             raise RequestError("HTTP-05", "the body is not COSE", f"send {COSE}", status=415)
         as_is, waivers = read_as_is(request), read_waive(request)
@@ -204,10 +204,10 @@ def locate_final(index: int) -> str:
 
 
 async def _find(request: Request, log: Ledger, service: TransparencyService) -> tuple[int, int | None]:
-    """Return the log size for a receipt and the entry's index, which is None until it is published.
+    """Return the log size to issue a receipt for, and the entry's log index (None until the entry is published).
 
     Raises:
-        RequestError: SCITT-02 (400) an invalid ID, SCITT-03 (404) unknown here, or beyond the requested size.
+        RequestError: SCITT-02 (400), an invalid ID; SCITT-03 (404), the entry is unknown or beyond the requested size.
     """
     text = request.path_params["id"]
     entry_id, size, final = read_entry_id(text), _read_size(request), log.size

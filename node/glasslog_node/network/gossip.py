@@ -118,7 +118,7 @@ class SafeGossipSub(GossipSub):
         await super().handle_rpc(rpc, sender_peer_id)
 
     def _check_equivocation(self, msg: rpc_pb2.Message) -> bool:  # noqa: ARG002 - the library's signature
-        """Skip the library's check, which retains whole messages; consensus detects equivocation itself."""
+        """Skip libp2p's equivocation check, which retains whole messages; consensus detects equivocation itself."""
         return True
 
 
@@ -145,7 +145,9 @@ class SafePubsub(Pubsub):
         while self.manager.is_running:
             prefix = read_varint(buffer)
             if prefix is not None and prefix[0] > self.max_inbound_rpc_size:
-                raise DecodeError("GOSSIP-02", f"message of {prefix[0]} bytes, at most {self.max_inbound_rpc_size}")
+                raise DecodeError(
+                    "GOSSIP-02", f"gossip message of {prefix[0]} bytes exceeds the limit of {self.max_inbound_rpc_size}"
+                )
             if prefix is None or len(buffer) < sum(prefix):
                 buffer += await stream.read(64 << 10)
                 continue

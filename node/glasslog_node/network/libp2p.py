@@ -58,7 +58,7 @@ TWIN_PAUSE = 60.0  # a duplicate node retries every few seconds; log it again on
 
 @dataclass(eq=False)
 class _Session:
-    """A connection with a member whose hello was accepted."""
+    """A connection with a member whose hello (first handshake message) was accepted."""
 
     connection: MemberConnection
     stream: YamuxStream
@@ -75,7 +75,7 @@ class _Session:
 
 @dataclass(eq=False)
 class _Peer:
-    """The state of a member, connected or not."""
+    """The connection state of one other member, whether or not it is connected."""
 
     name: str
     address: PeerAddress
@@ -244,7 +244,7 @@ class Libp2pTransport(Transport):
             pause = min(2 * pause, self._waits.retry_most)
 
     async def _serve(self, connection: MemberConnection) -> None:
-        """Exchange hellos on an authenticated connection, inbound or outbound, then run its link."""
+        """Exchange hello messages on an authenticated connection, inbound or outbound, then run its message link."""
         from glasslog_node.network.noise import RefusedError
 
         peer = self._by_id.get(connection.peer_id)
@@ -277,7 +277,7 @@ class Libp2pTransport(Transport):
             await trio.to_thread.run_sync(self._keep_retired, key, abandon_on_cancel=True)
 
     async def _run_session(self, peer: _Peer, session: _Session) -> None:
-        """Make a session the member's only one, unless the existing session wins, and run it until it ends."""
+        """Run a new session with a member until it ends, replacing an existing session unless that has priority."""
         while (other := peer.session) is not None:
             if session.hello.run != other.hello.run:
                 is_renewed = session.connection.peer_id == peer.peer_ids[0] != other.connection.peer_id
@@ -305,7 +305,7 @@ class Libp2pTransport(Transport):
             peer.wake()
 
     async def _is_link_accepted(self, peer: _Peer, session: _Session) -> bool:
-        """Exchange link verdicts; return whether the peer accepts the link."""
+        """Tell a peer whether we accept the link, and return whether the peer accepts it."""
         try:
             with trio.fail_after(self._waits.hello):
                 await exchange_verdicts(session.stream, peer=peer.name)

@@ -177,7 +177,7 @@ class LibraryStream:
 
 
 class MemberHost:
-    """Connections with members, and the handlers of their streams."""
+    """A libp2p host: the connections with members, and the handlers of their streams."""
 
     def __init__(self, seed: bytes, admits: Callable[[ID], bool], waits: Timeouts) -> None:
         self.key_pair = identity(seed)

@@ -49,7 +49,7 @@ _PRINTABLE = range(0x20, 0x7F)
 
 assert WRITE_BYTES <= FRAME_BYTES_MAX, "a piece must fit a frame"
 assert 2 * MESSAGE_BYTES_MAX <= QUEUE_BYTES_MAX, "the queue must hold messages of the largest size"
-assert LINK_WINDOW <= 2 * MESSAGE_BYTES_MAX, "a peer's unread bytes stay in the order of one message"
+assert LINK_WINDOW <= 2 * MESSAGE_BYTES_MAX, "the receive window must not exceed two of the largest messages"
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,11 +161,11 @@ class LinkEnded(Exception):  # noqa: N818 - a fact, not always an error
 
 
 async def exchange_hello(stream: YamuxStream, own: Hello, *, peer: str) -> Hello:
-    """Send our hello, read theirs, check it. The caller sets a deadline.
+    """Exchange hello messages with a peer, and validate the peer's. The caller sets a deadline.
 
     Raises:
-        AdmissionError: another network or name.
-        DecodeError: not a hello, or one of another version.
+        AdmissionError: the peer belongs to another network, or gives another member's name.
+        DecodeError: the peer sent no hello, or one of another link version.
         StreamEnded: the stream ended first.
     """
     await stream.send_all(own.encode())
@@ -248,7 +248,7 @@ class SendQueue:
         return b"".join(parts)
 
     def _take(self, lane: Lane, most: int, parts: list[bytes | memoryview]) -> int:
-        """Move a frame with up to ``most`` bytes of the lane's first message into ``parts``."""
+        """Move a frame with up to ``most`` bytes of a priority lane's first queued message into ``parts``."""
         waiting = self._lanes[lane]
         offset = self._offsets[lane]
         data = waiting[0]
@@ -291,7 +291,10 @@ class Link:
         self.round_trip_ms: float | None = None
 
     def send(self, data: bytes, lane: Lane) -> None:
-        """Queue a message for the next ``flush``. A full queue closes the link, since a gap would go unnoticed."""
+        """Queue a message for the next ``flush``.
+
+        A full queue closes the link, since a drop would go unnoticed.
+        """
         if self._reason is None and not self._queue.push(data, lane):
             self.end(f"reads too slowly, {self._queue.queued_bytes} bytes were waiting")
 
@@ -386,7 +389,10 @@ class Link:
                 await trio.sleep_forever()
 
     async def _answered(self) -> bool:
-        """Ping and return whether the reply came in time. The wait is split, so a local pause uses up only a part."""
+        """Ping the peer; return whether it replied in time.
+
+        The wait is sliced, so a local pause costs little.
+        """
         answered = trio.Event()
 
         async def ping() -> None:

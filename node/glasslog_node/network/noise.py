@@ -76,7 +76,7 @@ class MembersOnlyNoise(NoiseTransport):
 
 
 class Handshaker:
-    """The upgrader of a TCP stream to an encrypted connection with a member, ready for Yamux."""
+    """Upgrades a TCP stream to an encrypted connection with a member, ready for Yamux multiplexing."""
 
     def __init__(self, key_pair: KeyPair, admits: Callable[[ID], bool]) -> None:
         noise = MembersOnlyNoise(key_pair, admits)
@@ -123,7 +123,7 @@ class _RawConnection:
 
     async def read(self, n: int | None = None) -> bytes:
         if n is not None and n > MESSAGE_BYTES_MAX:  # the library would read any length that a peer announces
-            raise RefusedError(f"announced a handshake message of {n} bytes")
+            raise RefusedError(f"announced an oversized handshake message of {n} bytes")
         data = bytes(await self._stream.receive_some(n))
         if not data:
             raise IncompleteReadError("closed by the peer")

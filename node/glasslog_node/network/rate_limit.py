@@ -46,7 +46,7 @@ _ARRAY = 4  # CBOR's major type
 
 
 def cost_of(data: bytes) -> int:
-    """Return a message's cost in units, from its type and length alone."""
+    """Return a message's cost in rate-limit units, from its type and length alone."""
     base, step = _COSTS.get(_type_of(data), _UNKNOWN)
     return base + len(data) // step
 
@@ -85,7 +85,7 @@ class PeerRateLimiter:
         return True
 
     def record_request(self, effect: Effect) -> None:
-        """Count an outgoing request, so that its response is never dropped."""
+        """Record a request sent to a peer, so that the rate limit never drops the peer's response."""
         if not isinstance(effect, Send):
             return
         request = effect.message
@@ -97,7 +97,7 @@ class PeerRateLimiter:
         bucket.asked = min(bucket.asked, ASKED_MAX)  # or a silent peer could save up credit for a flood
 
     def forget_requests(self, peer: str) -> None:
-        """Forget a disconnected peer's outstanding responses, without refilling its bucket."""
+        """Stop expecting responses from a disconnected peer, without refilling its token bucket."""
         self._buckets[peer].asked = 0
 
     def take_dropped(self) -> dict[str, int]:

@@ -36,7 +36,7 @@ ARCHIVE_SECONDS = 60.0  # between two log lines about an archive that cannot be 
 
 
 class SyncServer:
-    """The server of peers' requests for blocks, runs and chains."""
+    """Serves the requests of peers that are catching up, for blocks and finalized heights."""
 
     def __init__(self, store: Store, transport: Transport) -> None:
         self._store = store
@@ -78,7 +78,10 @@ class SyncServer:
     async def _read_next(
         self, answer: Iterator[Message], request: Serve, thread: trio.CapacityLimiter
     ) -> Message | None:
-        """Return a response's next message. An unreadable archive ends it, and the peer asks elsewhere (S16)."""
+        """Return the next message for a peer's request.
+
+        If the archive is unreadable, the peer must ask elsewhere (S16).
+        """
         if self._store.archived is None or not isinstance(request.request, BlockRequest):
             return next(answer, None)
         try:
@@ -120,6 +123,6 @@ def send_message(transport: Transport, peers: Collection[str], message: Message)
 
 
 def lane_of(message: Message) -> Lane:
-    """Return a message's lane. Bodies, runs and chains are bulk, so that they never delay a vote."""
+    """Return a message's priority lane. Block bodies and catch-up data are bulk, so that they never delay a vote."""
     bulk = BlockBody | FinalizedRun | EndingRun | NextMembers | Chain
     return Lane.BULK if isinstance(message, bulk) else Lane.CONTROL

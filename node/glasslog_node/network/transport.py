@@ -49,7 +49,7 @@ class PeerAddress:
     def __post_init__(self) -> None:
         for key in (self.public_key, *self.other_keys):
             if len(key) != PUBLIC_KEY_BYTES:
-                raise ValueError(f"network key of {len(key)} bytes, must be {PUBLIC_KEY_BYTES}")
+                raise ValueError(f"the network key has {len(key)} bytes, but must have {PUBLIC_KEY_BYTES}")
 
 
 class Lane(IntEnum):

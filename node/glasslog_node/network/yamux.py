@@ -105,9 +105,9 @@ class YamuxStream:
         return chunk
 
     async def pour(self, take: Callable[[bytes], bool]) -> bool:
-        """Pass incoming bytes to ``take`` from the connection's task, returning at the latest when it returns False.
+        """Feed incoming bytes to ``take`` in the connection's task; stop at the latest when ``take`` returns False.
 
-        Returns False once the peer has closed its side. Raises as ``receive_some``.
+        This method returns False once the peer has closed its side. Raises as ``receive_some``.
         """
         if not self._chunks and self._ended is None and not self._finished_by_peer:
             self._take, self._wake_reader = take, trio.Event()
@@ -152,7 +152,10 @@ class YamuxStream:
         return is_open and size <= min(self._send_window, FRAME_DATA_MAX) and self.connection.is_free
 
     def send_nowait(self, data: bytes) -> bool:
-        """Send data that ``may_send_nowait`` allowed. If this returns False, call ``connection.flush`` afterwards."""
+        """Send data without blocking, after ``may_send_nowait`` allowed it.
+
+        On False, call ``connection.flush`` next.
+        """
         self._send_window -= len(data)
         return self.connection.send_frame_nowait(HEADER.pack(0, DATA, 0, self.stream_id, len(data)) + data)
 
@@ -281,10 +284,10 @@ class YamuxConnection:
         return stream
 
     async def ping(self) -> None:
-        """Return when the peer has answered. The caller puts a deadline on it.
+        """Ping the peer and wait for its reply. The caller sets a deadline.
 
         Raises:
-            ConnectionEnded: the connection is over.
+            ConnectionEnded: the connection is closed.
         """
         number = self._next_ping = (self._next_ping + 1) & 0xFFFFFFFF
         answered = self._pings[number] = trio.Event()

@@ -1,4 +1,4 @@
-"""Bootstrap a network: create members' keys and cards, the genesis, and each node's folder.
+"""Bootstrap a network: create members' keys and cards (public details), the genesis, and each node's folder.
 
 Institutes call these functions separately and exchange files; a testnet calls them all on one machine. The procedure is
 in specs/founding.md.
@@ -51,7 +51,7 @@ _FOLDER_HINT = "pass the folder {} that `glasslog network member new` created"
 
 @dataclass(frozen=True, slots=True)
 class MemberDetails:
-    """The details for a member's card. Peers reach its node at ``address``, and readers at ``public``."""
+    """The public details for a member's card. Peers reach its node at ``address``, and readers at ``public``."""
 
     name: str
     role: Role
@@ -171,7 +171,7 @@ def check_time(cards: Iterable[Card], now: int) -> None:
 
 
 def check_cards(genesis: NetworkGenesis, cards: Mapping[str, Card]) -> None:
-    """Check that the genesis has each card's member, unchanged.
+    """Check that the genesis lists every member exactly as that member's card (its public details) describes it.
 
     Raises:
         OperatingError: FOUND-04.
@@ -213,7 +213,7 @@ def sign_genesis(genesis: NetworkGenesis, cards: Mapping[str, Card], governance:
 
 
 def _find_founder_key(genesis: NetworkGenesis, cards: Mapping[str, Card], place: Governance) -> SecretKey | TokenKey:
-    """Return the governance key in a folder or token. A token's keys are identified by the cards and the genesis."""
+    """Return the governance key in a folder or PKCS#11 token; in a token, the one that the cards or genesis name."""
     if isinstance(place, Path):
         name = read_owner(place, Purpose.GOVERNANCE, _FOLDER_HINT.format("NAME.governance"))
         return read_key(place, Purpose.GOVERNANCE, name)

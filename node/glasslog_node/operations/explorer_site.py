@@ -84,7 +84,7 @@ def open_site(config: NodeConfig, log: Ledger, genesis: Genesis) -> Site:
 
 @dataclass(frozen=True, slots=True)
 class IndexIntervals:
-    """Seconds between polls of the log (``look``), between attestations (``state``), and before a retry."""
+    """Seconds between polls of the log (``look``), between index attestations (``state``), and before a retry."""
 
     look: float = 3.0
     state: float = 60.0
@@ -152,7 +152,10 @@ class ExplorerIndexUpdater:
                 await process.wait()
 
     async def _attest(self, indexed: IndexState) -> None:
-        """Attest a new index and page once. All validators' attestations together are too few to trigger another."""
+        """Attest the search index and explorer page, once per version.
+
+        These attestations add too few log entries, even from all validators together, to trigger another one.
+        """
         if self._author is None or trio.current_time() < self._silent_until:
             return
         statement = encode_statement(attest_site(indexed, self._site.front().page))

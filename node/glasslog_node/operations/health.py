@@ -251,11 +251,11 @@ class HealthMonitor:
         if free is None or free >= LOW_BYTES:
             return
         is_full = free < FULL_BYTES
-        fact = f"{free >> 20} MiB are free for {folder}"
+        fact = f"only {free >> 20} MiB are free for {folder}"
         yield Cause("DISK-01", fact, "free disk space", State.FAILED if is_full else None, blocks=is_full)
 
     def _twin(self) -> list[Cause]:
-        """Report a duplicate of this node. It blocks only if f + 1 validators say so, since f may be Byzantine."""
+        """Report another process with this node's keys. The node is unready only if f + 1 validators report it."""
         witnesses = [member for member in self._validators if member.name in self._replica.duplicate_reporters]
         if not witnesses:
             return []
@@ -265,7 +265,7 @@ class HealthMonitor:
         return [Cause("TWIN-01", fact, step, State.REFUSED if is_believed else None, blocks=is_believed)]
 
     def _forgotten(self) -> Iterator[Cause]:
-        """Report a detected rollback for a day, so that an operator sees it even after recovery."""
+        """Report a detected store rollback for a day, so that an operator sees it even after recovery."""
         found = self._runtime.forgotten
         if found is not None and trio.current_time() - found.at < FORGOTTEN_SECONDS:
             fact = f"this node's key voted in view {found.view}, but its store did not have that vote"
@@ -283,7 +283,7 @@ class HealthMonitor:
             return
         if recovery.goal is None:
             missing = recovery.needed - len(recovery.replies)
-            fact = f"state was lost: {missing} more validators must answer"
+            fact = f"state was lost: recovery needs replies from {missing} more validators"
             yield Cause("VOTE-11", fact, "wait, or start them", State.RECOVERING)
             return
         until = f"not voting before view {recovery.goal} has passed"
@@ -315,7 +315,7 @@ class HealthMonitor:
         ]
 
     def _lost(self) -> list[Member]:
-        """Return the validators that lost their state, including this one."""
+        """Return the validators that lost their consensus state, including this node if it is one of them."""
         replica, others = self._replica, self._validators_with(Participation.LOST)
         return (
             others if replica.recovery is None or replica.index is None else [*others, self._validators[replica.index]]
@@ -372,7 +372,7 @@ class HealthMonitor:
         ]
 
     def _lag(self) -> int | None:
-        """Return how many heights this node is behind, according to f + 1 validators, of which one is honest."""
+        """Return by how many heights this node lags behind at least f + 1 validators, and so behind an honest one."""
         replica = self._replica
         statuses = replica.peers.statuses
         heights = sorted(statuses[member.name].height for member in self._validators if member.name in statuses)
@@ -381,7 +381,7 @@ class HealthMonitor:
         return max(0, heights[-1 - replica.membership.faults] - replica.branches.state.height)
 
     def _count_unreadable(self) -> int:
-        """Return how many local heights the local checkpoint does not cover, if f + 1 validators have a larger one."""
+        """Count the stored heights beyond this node's checkpoint, provided f + 1 validators published a larger one."""
         replica, own = self._replica, self._replica.publication.published_size
         statuses = replica.peers.statuses
         larger = sum(member.name in statuses and statuses[member.name].published > own for member in self._validators)
@@ -393,7 +393,7 @@ class HealthMonitor:
     def _lagging(self) -> Iterator[Cause]:
         lag = self._lag() or 0
         if lag > LAGGING_HEIGHTS:
-            yield Cause("LAG-01", f"{lag} heights are still to be fetched", "wait", State.CATCHING_UP)
+            yield Cause("LAG-01", f"this node is {lag} heights behind", "wait", State.CATCHING_UP)
         elif (unread := self._count_unreadable()) > LAGGING_HEIGHTS:
             fact = f"{unread} heights are stored, but no checkpoint covers them yet"
             yield Cause("LAG-01", fact, "wait", State.CATCHING_UP)

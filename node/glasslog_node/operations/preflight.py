@@ -157,7 +157,7 @@ def _check_disk(data: Path) -> str:
     if free is None:
         refuse("DISK-01", f"cannot determine the free space for {data}", "check the path of `data`")
     if free < LOW_BYTES:
-        refuse("DISK-01", f"{free >> 20} MiB are free for {data}")
+        refuse("DISK-01", f"only {free >> 20} MiB are free for {data}")
     return f"{free / (1 << 30):,.0f} GiB are free for {data}"
 
 

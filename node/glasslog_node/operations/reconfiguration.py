@@ -55,7 +55,7 @@ def begin_change(config: NodeConfig) -> ChangeFile:
 
 
 def decide_change(store: Store, file: ChangeFile) -> ChangeFile:
-    """Complete a reconfiguration file from its closing statements and the heights in this store.
+    """Complete a reconfiguration file: decide the epoch's last height from the closing statements and this store.
 
     Raises:
         ProtocolError: as ``ChangeFile.decide``; CLOSING-02, a later height is final here, so a statement is missing.
@@ -70,7 +70,7 @@ def decide_change(store: Store, file: ChangeFile) -> ChangeFile:
 
 
 def _find_run(store: Store, tip: Certificate) -> tuple[Proposal, ...]:
-    """Return the proposals from the last finalized height up to the one that ``tip`` certifies."""
+    """Return the consensus proposals after the last finalized height, up to the one that ``tip`` certifies."""
     durable, run, digest = store.load(), list[Proposal](), tip.digest
     while digest != durable.last_final.digest:
         if digest not in durable.proposals:
@@ -143,7 +143,7 @@ class ReconfigurationService:
             raise
 
     def reopen(self) -> None:
-        """Cancel a ``close`` request.
+        """Cancel the operator's request to close the epoch.
 
         Raises:
             OperatingError: CLOSING-03, this validator has already closed the epoch.

@@ -46,7 +46,7 @@ class TransparencyService:
         raise self._refusal()
 
     async def sign(self, size: int) -> CoseReceipt:  # noqa: ARG002 - always rejected
-        """Return a signed root for the first ``size`` leaves, to which ``with_proof`` adds a proof."""
+        """Return the signed Merkle root of the first ``size`` leaves; ``with_proof`` turns it into a receipt."""
         raise self._refusal()
 
     async def keys(self) -> Sequence[ReceiptKey]:

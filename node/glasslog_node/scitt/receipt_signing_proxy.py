@@ -32,7 +32,7 @@ V = TypeVar("V")
 
 
 class _RequestQueue(Generic[K, V]):
-    """A throttled queue and cache for one kind of request, independent of the other kinds."""
+    """A throttled queue and cache for one kind of request to the signing node, independent of the other kinds."""
 
     def __init__(self) -> None:
         self.kept: dict[K, V] = {}
@@ -101,7 +101,7 @@ class RelayedService(TransparencyService):
         return self._newest.kept.get(size) or self._older.kept.get(size)
 
     async def keys(self) -> Sequence[ReceiptKey]:
-        """Return the node's keys, at most a minute old."""
+        """Return the node's public receipt keys, cached for at most a minute."""
         if (keys := self._fresh_keys()) is not None:
             return keys
         async with self._keys.turn():

@@ -1,1 +1,1 @@
-"""The path of a submission: parsing, validation, spooling and batching into signed blocks."""
+"""Process submissions: parse and validate them, queue them on disk (the spool) and batch them into signed blocks."""

@@ -30,7 +30,7 @@ _PAGE = 100
 
 
 async def declare_rules(name: str, vote_key: bytes, author: Author, store: Store, index: SearchIndex) -> None:
-    """Submit this validator's rules declaration, unless the log has one that is not withdrawn."""
+    """Submit the declaration of which voting rules this validator follows, unless the log already has one in force."""
     statement = encode_statement(state_rules(name, vote_key))
     await _wait_for_own_entries(name, store, index)
     about = (sha256(vote_key).digest(), sha256(statement).digest())
@@ -56,7 +56,7 @@ async def declare_rules(name: str, vote_key: bytes, author: Author, store: Store
 
 
 def withdrawal_of_rules(name: str, vote_key: bytes, day: str) -> Statement:
-    """Return an attestation that withdraws the rules declaration from ``day`` on, before a downgrade."""
+    """Return an attestation that withdraws a validator's voting-rules declaration from ``day`` on, for a downgrade."""
     digests = {STATEMENT: sha256(encode_statement(state_rules(name, vote_key))).digest()}
     withdrawal = Withdrawal(target=Resource(digest=digests), reason="other", since=day)
     return withdrawal.statement(Subject(name, digests))
@@ -82,7 +82,7 @@ def _last_final_block(name: str, store: Store) -> int:
 
 
 def _find_declarations(name: str, about: Iterable[bytes], store: Store, index: SearchIndex) -> tuple[int, bool]:
-    """Return how many declarations this validator has made, and whether the latest is still in force.
+    """Return how many voting-rules declarations this validator has logged, and whether the latest is still in force.
 
     ``about`` has the subject digests of such declarations and their withdrawals.
     """

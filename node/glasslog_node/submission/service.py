@@ -47,7 +47,7 @@ _SEALED = SEALED_ITEM[:1]
 
 @dataclass(frozen=True, slots=True)
 class Acknowledgement:
-    """The confirmation that a batch is durably spooled; ``repeated`` if its key and body were seen before."""
+    """A confirmation that a batch is on disk; ``repeated`` if its idempotency key and body were seen before."""
 
     submission: str
     count: int
@@ -58,7 +58,7 @@ class Acknowledgement:
 class LogRange:
     """A range of ``count`` consecutive log entries of a submission, starting at log index ``index``.
 
-    ``number`` is the first one's entry number in the author's chain. A submission has one run per block that it spans.
+    ``number`` is the first entry's number in the author's chain. A submission has one range per block that it spans.
     """
 
     number: int
@@ -115,7 +115,7 @@ class SubmissionService:
         return None
 
     async def wait(self, submission: str, stage: Stage) -> SubmissionState | None:  # noqa: ARG002 - there are none
-        """Return once the submission has reached the stage; the caller sets the deadline."""
+        """Wait until a submission has reached the given stage; the caller sets the deadline."""
         return None
 
 
@@ -200,7 +200,7 @@ class Author(SubmissionService):
 
     @property
     def rules(self) -> Rules:
-        """The rules of the epoch that blocks are signed for."""
+        """The protocol rules of the epoch for which this author signs blocks."""
         return self._signer.term.rules
 
     async def submit(self, batch: Batch, *, key: str | None) -> Acknowledgement:
@@ -264,7 +264,7 @@ class Author(SubmissionService):
             await progressed.wait()
 
     def leave(self) -> None:
-        """Stop closing blocks and release waiting clients; the next epoch's author takes over the spool."""
+        """Stop creating blocks and release waiting clients; the next epoch's author takes over the queue."""
         self._left = True
         for stage in Stage:
             self._notify(stage)
@@ -294,14 +294,14 @@ class Author(SubmissionService):
                 self._wake()
 
     def resume_after_recovery(self) -> None:
-        """Resume after lost state, from the tip that n-f validators reported (A10)."""
+        """Resume creating blocks after state loss, from the latest own block that n-f validators reported (A10)."""
         self._lost = self._surveyed = False
         self._wake()
 
     # --- block production ---------------------------------------------------------------------------
 
     async def run(self) -> None:
-        """Close blocks and publish them until cancelled.
+        """Batch queued submissions into signed blocks and broadcast them, until cancelled.
 
         Raises:
             StoreError: a block could not be made durable.
@@ -323,7 +323,7 @@ class Author(SubmissionService):
                 await changed.wait()
 
     def _publish(self) -> None:
-        """Forget finalized blocks and offer the others to the replica: new ones now, old ones when they are due."""
+        """Forget finalized blocks and have the replica broadcast the rest: new ones now, old ones when due again."""
         tip = self._store.tip(self._signer.name)
         final = 0 if tip is None else tip.seq
         self._open = {seq: offered for seq, offered in self._open.items() if seq > final}
@@ -365,7 +365,7 @@ class Author(SubmissionService):
         block = self._build(items, last) if items else None
         if block is None or block.body_bytes > self._limits.quota_bytes:
             self._is_over_quota = True
-            fact = "a spooled entry exceeds this author's new quota, and waits for another reconfiguration"
+            fact = "a queued entry exceeds this author's new quota; it waits until a reconfiguration raises the quota"
             structlog.get_logger("author").error(fact, author=self._signer.name, entries=self._entries_max)
             return
         record = CloseBlock(block.ref, last.hash, last.next_entry, len(items), block.leaf, block.entries)
@@ -395,7 +395,7 @@ class Author(SubmissionService):
     # --- entries ------------------------------------------------------------------------------------
 
     def _number(self, items: Sequence[bytes], first: int) -> list[bytes]:
-        """Turn items into entries numbered from ``first``. This is the author's hot loop."""
+        """Turn submitted items into log entries numbered from ``first``. This is the hot loop of block production."""
         head = self._head
         if first < 1 << 16 or (first + len(items)) >> 32:
             entries = [head + encode_head(0, number) + item for number, item in enumerate(items, first)]
@@ -473,7 +473,7 @@ class Author(SubmissionService):
             number, count = number + width, count - width
 
     def _notify(self, stage: Stage) -> None:
-        """Wake the clients that wait for this stage."""
+        """Wake the clients that wait for their submissions to reach the given stage."""
         self._progressed[stage].set()
         self._progressed[stage] = trio.Event()
 

@@ -36,7 +36,9 @@ _LEAF_BYTES = 128  # a low estimate of a leaf's size
 
 
 def select_publisher(claims: Claims, report: Report, root: bytes, publisher: str | None) -> str | None:
-    """Validate the user's choice of publisher (Q6); return None if a broken or partial log merely lacks its claim.
+    """Check that the publisher chosen by the user attested the weights (Q6), and return that publisher.
+
+    Returns None if the attestation may be missing only because the log is broken or partial.
 
     Raises:
         OperatingError: ASSESS-03, other authors attested the weights and ``publisher`` did not.
@@ -102,7 +104,10 @@ class Auditor:
     collected: Claims | None = None
 
     def claims(self, up_to: int | None = None) -> Claims:
-        """Return the claims that the next audit will fill. Call this at most once per auditor."""
+        """Return an empty collection for the attestations that the next audit reads.
+
+        Call this at most once per auditor.
+        """
         self.collected = Claims(self.store, up_to, PackingReader)
         return self.collected
 
@@ -151,13 +156,13 @@ class Auditor:
         return None if processes is None else ParallelRanges(target, source.size, processes, os.getpid())
 
     def _state_key(self) -> str:
-        """Return the key of a resumable state file: the software digest, and whether attestations are collected."""
+        """Return what a saved audit must match to resume: the software digest, and whether it collects attestations."""
         return f"{measure_software().digest} {'ledger' if self.collected is None else 'claims'}"
 
 
 @contextmanager
 def open_auditor(options: AuditOptions | None = None, *, log: str = "") -> Generator[Auditor]:
-    """Open an auditor and its database. If ``log`` is a large store, start the workers before that is opened.
+    """Open an auditor and its database. If ``log`` is a large store, start the workers before the store is opened.
 
     Raises:
         StoreError: STATE-01 to STATE-03.

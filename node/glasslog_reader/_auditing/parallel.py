@@ -43,7 +43,7 @@ def unpack(packed: bytes) -> object:
 
 
 class PackingReader(ClaimsReader):
-    """A claims reader that compresses its batches to save memory."""
+    """A collector of attestations during an audit, which compresses its batches to save memory."""
 
     def __init__(self, up_to: int | None = None) -> None:
         super().__init__(up_to)
@@ -91,14 +91,14 @@ class ParallelRanges:
     _in_flight: deque[tuple[int, Task[bytes] | None]] = field(default_factory=deque[Any])
 
     def audit_ranges(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
-        """Yield the end and result of every range after the genesis."""
+        """Yield the end index and audit result of every range of leaves after the genesis."""
         return self.from_leaf(len(task.founding), task)
 
     def keep(self, result: RangeResult) -> None:
         """Do nothing: progress is not saved without a state file."""
 
     def from_leaf(self, first: int, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
-        """Yield the end and result of each range from leaf ``first`` on, in order; None if its worker failed."""
+        """Yield each range's end index and audit result (None if its worker failed), in order from leaf ``first``."""
         self._taken = self._first = first
         self._send(task)  # submit now, so that the workers run while the caller does other work
         return self._take(task)

@@ -49,7 +49,7 @@ class AuditState:
             self.store.clear()  # before the audit adds any attestation
 
     def audit_ranges(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
-        """Yield the end of each next range, with its result if that is saved or a worker computed it."""
+        """Yield the end index of each range to audit, with its result if that was saved or a worker computed it."""
         known = self._known
         first = len(task.founding) if known is None else known.end.edge.size
         here = [] if known is None else [(first, known)]

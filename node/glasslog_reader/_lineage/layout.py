@@ -37,7 +37,7 @@ Spot: TypeAlias = "tuple[float, float]"
 Position: TypeAlias = "tuple[float, float, float]"
 """The position of an item in a layer: its horizontal centre, top and bottom."""
 Key: TypeAlias = "tuple[str, str, int]"
-"""An item in a layer: a node as (digest, "", 0), or a passing edge as (source, target, row)."""
+"""An item in a layer of the drawing: a node as (digest, "", 0), or an edge that crosses it as (source, target, row)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +59,7 @@ class Box:
 
     @property
     def lines(self) -> list[tuple[str, bool]]:
-        """All text lines from top to bottom, each with whether it is part of the name."""
+        """The box's text lines from top to bottom, each with a flag that says whether it is part of the node's name."""
         return [
             *((line, False) for line in self.above),
             *((line, True) for line in self.name),
@@ -134,7 +134,7 @@ def lay_out(
 
 
 def _strongest(tested: Sequence[TestedLink]) -> list[TestedLink]:
-    """Keep only the best-graded tests of each linked pair, because an edge label has no room for more."""
+    """Drop the weaker tests of each pair of models that has a test graded ``evidence``, to keep edge labels short."""
     graded = {(link.part, link.other.digest) for link in tested if link.grade == "evidence"}
     known = [link for link in tested if link.other.digest not in ("", link.part)]
     return [link for link in known if link.grade == "evidence" or (link.part, link.other.digest) not in graded]
@@ -151,7 +151,7 @@ def describe_lineage(lineage: ShownLineage, parts_max: int) -> str:
         if link.source in names and link.target in names
     ]
     sentences += [
-        f"{show(named.name, 60)}, by name only, went into {names[named.target]} ({named.relation}, log index"
+        f"{show(named.name, 60)}, known only by name, is an input of {names[named.target]} ({named.relation}, log index"
         f" {named.index})."
         for named in lineage.named_only
         if named.target in names
@@ -236,7 +236,10 @@ def _order(layers: list[list[Key]], lines: Iterable[Sequence[Key]]) -> None:
 
 
 def _place(layers: list[list[Key]], tall: Mapping[str, int]) -> tuple[dict[Key, Position], float, float]:
-    """Return the position of every item, and the drawing's width and height. A passing edge spans its layer."""
+    """Return the position of every item, and the drawing's width and height.
+
+    An edge spans each layer that it crosses.
+    """
     breadths = [[_BEND if target else BOX_WIDTH for _, target, _ in layer] for layer in layers]
     totals = [sum(breadth) + _GAP_X * (len(breadth) - 1) for breadth in breadths]
     places: dict[Key, Position] = {}

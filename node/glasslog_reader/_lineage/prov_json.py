@@ -83,7 +83,7 @@ def _describe(node: Node, terms: Terms | None, date: DateOf) -> dict[str, Any]:
 
 
 def _add_entry(document: ProvDocument, node: Node, author: str, name: str, index: int | None, licence: str) -> None:
-    """Record that an author attested a node, with a type that makes no claim about who created it."""
+    """Record that an author attested a model, dataset or run, without implying that the author created it."""
     facts: dict[Any, Any] = {
         "prov:type": document.valid_qualified_name("glasslog:EnteredBy"), "prov:label": "attested by",
         "glasslog:name": name, "glasslog:leaf": index, "glasslog:license": licence or None,
@@ -92,7 +92,7 @@ def _add_entry(document: ProvDocument, node: Node, author: str, name: str, index
 
 
 def _add_named(document: ProvDocument, lineage: Lineage, source: NamedSource, name: str) -> None:
-    """Add a source for which its author gives only a name or URL."""
+    """Add a model's input that the attestation identifies only by name or URL."""
     document.entity(name, {"prov:label": source.name, "glasslog:kind": source.kind.value})
     target = lineage.nodes[source.target]
     facts: dict[Any, Any] = {"prov:label": describe_named(source), "glasslog:leaf": source.index}
@@ -114,7 +114,7 @@ def _add_edge(document: ProvDocument, lineage: Lineage, edge: Derivation) -> Non
 
 
 def _add_test(document: ProvDocument, lineage: Lineage, test: Examination) -> None:
-    """Add an examination as an activity that used both artifacts, without implying a direction."""
+    """Add a test that compared two artifacts as a PROV activity that used both, without implying derivation."""
     name, examiner = f"glasslog:examination:{test.index}", f"glasslog:author:{test.author}"
     document.agent(examiner, {"prov:label": test.author})
     facts: dict[Any, Any] = {

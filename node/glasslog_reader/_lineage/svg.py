@@ -86,7 +86,7 @@ def draw_svg(
 
 
 def _draw_claims(claims: ShownClaims) -> tuple[ET.Element, int, int]:
-    """Return a group with one column for each claim, and its width and height."""
+    """Draw competing claims to a model as an SVG group, one column each; return it with its width and height."""
     group, (heads, *rows) = ET.Element("g"), tabulate_claims(claims)
     y = 2 * LINE_HEIGHT
 

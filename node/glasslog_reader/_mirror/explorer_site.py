@@ -45,7 +45,7 @@ class Site:
     false_statements: tuple[IndexAttestation, ...] = ()
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object."""
+        """Return the site's state as a JSON object."""
         return {
             "page_sha256": self.page.hex(),
             "copies": [copy._asdict() for copy in self.copies],

@@ -50,7 +50,7 @@ class Epochs:
         return make_policy(self.genesis.origin, self.genesis.network, epoch_info.members)
 
     def choose_policy(self, size: int, present: Policy) -> Policy:
-        """Return the trust policy for a checkpoint of this size: ``present``, or that of an earlier epoch."""
+        """Return the trust policy for a log size: ``present`` in the current epoch, else the earlier epoch's."""
         signing = list_signing(self.epoch_history, size) if self.epoch_history else ()
         return present if not signing or signing[-1] is self.epoch_history[-1] else self.policy_of(signing[-1])
 
@@ -104,7 +104,7 @@ def _copy_hand_over(
     epochs: Epochs,
     around: tuple[EpochMembership, EpochMembership],
 ) -> None:
-    """Copy an epoch transition proof. A proof without its closing checkpoint is fetched again, as that may follow."""
+    """Copy an epoch transition proof. One that still lacks its closing checkpoint is fetched again on the next sync."""
     before, after = around
     name = hand_over_path(before.epoch)
     known = folder.read(name, HANDOVER_BYTES_MAX)
@@ -119,7 +119,7 @@ def _copy_hand_over(
 def check_hand_over(
     trusted: TrustedTiles, epochs: Epochs, before: EpochMembership, after: EpochMembership, data: bytes
 ) -> None:
-    """Require the proof of the transition between two epochs. Raises ``ProofError`` MIRROR-01."""
+    """Verify the proof of the transition between two epochs. Raises ``ProofError`` MIRROR-01."""
     name = hand_over_path(before.epoch)
     try:
         given = EpochTransitionProof.decode(data)
@@ -179,7 +179,7 @@ def check_note(
     *,
     strict: bool = False,
 ) -> None:
-    """Require a signed checkpoint of the mirrored log at ``size``; if ``strict``, with no keys but the policy's."""
+    """Verify a signed checkpoint of the mirrored log at ``size``; ``strict`` rejects signers outside the policy."""
     note, stated = read_checkpoint(data, path)
     if stated != Checkpoint(origin, size, trusted.prefix(size).root()):
         raise ProofError("MIRROR-01", f"{path} does not match the log that is served with it")

@@ -66,7 +66,7 @@ class VoteFinder:
         return leaves
 
     def finish(self) -> dict[int, str]:
-        """Read the remaining bundles, and return each such entry's author by log index."""
+        """Read the remaining entry bundles, and return the author of each voting-rule entry, by log index."""
         for bundle in range(-(-self._copy.size // TILE_WIDTH)):
             if bundle not in self._seen:
                 self.leaves(bundle)
@@ -80,7 +80,7 @@ def check_dates(copy: VerifiedCopy, epochs: Epochs, data: bytes | None, votes: d
         yield Fault("SITE-04", f"{DATES} is {'missing' if data is None else 'damaged'}")
         return
     if listed.size > copy.size or (listed.size < copy.size and "://" not in copy.label):  # a node publishes meanwhile
-        yield Fault("SITE-04", f"{DATES} is for size {listed.size}, and the checkpoint has size {copy.size}")
+        yield Fault("SITE-04", f"{DATES} is for log size {listed.size}, not the checkpoint's {copy.size}")
         return
     validators = {member.name for epoch_info in epochs.epoch_history for member in epoch_info.members.validators}
     possible = {index for index in votes if index < listed.size}
@@ -94,7 +94,7 @@ def check_dates(copy: VerifiedCopy, epochs: Epochs, data: bytes | None, votes: d
             check = partial(check_note, path, size, copy.stated.origin, copy.trusted, policy, strict=True)
             yield from _check_file(copy, path, NOTE_BYTES_MAX, check, is_required=True)
         else:
-            yield Fault("SITE-04", f"{DATES} has size {size} for {day}, and the checkpoint has size {copy.size}")
+            yield Fault("SITE-04", f"{DATES} has size {size} for {day}, beyond the checkpoint's {copy.size}")
 
 
 def check_epochs(copy: VerifiedCopy, epochs: Epochs) -> Iterator[Fault]:
@@ -107,7 +107,7 @@ def check_epochs(copy: VerifiedCopy, epochs: Epochs) -> Iterator[Fault]:
 
 
 def check_witnessed(copy: VerifiedCopy) -> Iterator[Fault]:
-    """Check that the witnessed checkpoint, if any, is of this log. Its witnesses are for an audit's trust policy."""
+    """Check that the witnessed checkpoint, if any, is of this log. Checking its witnesses is left to an audit."""
 
     def check(data: bytes) -> None:
         size = read_checkpoint(data, WITNESSED)[1].size
@@ -147,11 +147,11 @@ class CheckedSite:
 
     @property
     def verdict(self) -> Verdict:
-        """The verdict that follows from the worst fault."""
+        """The site check's verdict, which its worst fault determines."""
         return _VERDICTS[self.faults[0].code] if self.faults else "sound"
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object."""
+        """Return the site check's result as a JSON object."""
         return {
             "verdict": self.verdict, "origin": self.origin, "size": self.size, "origin_confirmed": self.is_confirmed,
             "page_sha256": None if self.page is None else self.page.hex(), "page_stated_by": self.page_stated_by,
@@ -240,7 +240,7 @@ def _check(
 def _list_vouching(
     copy: VerifiedCopy, statements: Sequence[IndexAttestation], page: bytes, epoch_info: EpochMembership
 ) -> tuple[str, ...]:
-    """Return the validators whose latest search index attestation names this page."""
+    """Return the validators whose latest search index attestation also attests this explorer page."""
     last = {attested.author: attested.index for attested in statements}
     names: list[str] = []
     for name in (member.name for member in epoch_info.members.validators if member.name in last):
@@ -274,7 +274,7 @@ def _check_index(index: IndexCheck, head: bytes | None, size: int) -> Iterator[F
 def _check_policy(
     what: str, text: bytes | None, genesis: Genesis, epoch_history: EpochHistory, now: EpochMembership
 ) -> Iterator[Fault]:
-    """Check only the validators in a served trust policy, since its host may add addresses and witnesses."""
+    """Check a served trust policy's validators against the log. The host is free to add addresses and witnesses."""
     if text is None:
         yield Fault("SITE-04", f"{what} is missing")
         return
@@ -289,6 +289,6 @@ def _check_policy(
         if make_policy(genesis.origin, genesis.network, epoch_info.members).bft() == named
     ]
     if not epochs:
-        yield Fault("SITE-03", f"{what} names validators or keys that the log never had together")
+        yield Fault("SITE-03", f"{what} does not match the validators and keys of any epoch of the log")
     elif now.epoch not in epochs:
         yield Fault("SITE-04", f"{what} is for epoch {epochs[-1]}, but the log is in epoch {now.epoch}")

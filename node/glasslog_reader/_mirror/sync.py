@@ -50,7 +50,7 @@ class SyncResult:
     site: Site | None = None
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object."""
+        """Return the sync's result as a JSON object."""
         return {
             "origin": self.origin, "before": self.before, "size": self.size, "root": self.root.hex(),
             "files": self.files, "bytes": self.bytes, "origin_confirmed": self.confirmed,

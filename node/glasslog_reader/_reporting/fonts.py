@@ -86,8 +86,8 @@ def _find_embedding_problem(font: Any) -> str | None:  # noqa: ANN401 - fontTool
     if allowed & 0x100:
         return "its maker allows embedding as a whole only (OS/2 fsType)"
     if allowed & 0x200 or not {"glyf", "CFF ", "CFF2"} & set(font.keys()):
-        return "it has no outlines that can be embedded, only pictures"
-    return None if font.getBestCmap() else "it has no Unicode letters"
+        return "it has only bitmaps, and no outlines that can be embedded"
+    return None if font.getBestCmap() else "it has no Unicode character map"
 
 
 def _cut(font: Any, letters: Iterable[int]) -> None:  # noqa: ANN401 - fontTools publishes no types
@@ -122,7 +122,7 @@ def describe_missing(missing: Iterable[str]) -> OperatingError:
 
 
 def _find_step(letters: Mapping[str, str]) -> str:
-    """Return the next step for missing characters, given as a map from character to script."""
+    """Return advice on printing characters that no font has; they are given as a map from character to script."""
     found, left = find_fonts(letters, {_name_font(script) for script in letters.values()})
     steps = list[str]()
     if found:

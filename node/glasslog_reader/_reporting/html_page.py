@@ -27,7 +27,7 @@ _TEMPLATE, _STYLE = "report.html.j2", "report.css"
 
 
 def render_page(document: ReportDocument, signature: bytes | None = None) -> bytes:
-    """Return the page, UTF-8; ``signature`` is the examiner's signature file over the document's JSON."""
+    """Return the report as UTF-8 HTML; ``signature`` is the examiner's signature file over the report's JSON."""
     environment = Environment(
         loader=FunctionLoader(_load), autoescape=True, undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True
     )

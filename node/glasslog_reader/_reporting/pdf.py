@@ -279,7 +279,7 @@ def _stated(out: _ReportPdf, document: ReportDocument) -> None:
 
 
 def _tested(out: _ReportPdf, document: ReportDocument) -> None:
-    """Write the graded findings by suspect and examiner, with the recomputed facts before the examiner's text."""
+    """Write the test results by suspect model and examiner: the recomputed facts, then the examiner's text."""
     out.head(wording.title_section("tested"))
     if not document.examined:
         out.paragraph(say("tested.none"), 9)

@@ -151,7 +151,7 @@ class PublishedLog:
         return None if found is None else found[: width * HASH_BYTES]
 
     def approved(self, epoch: int) -> bytes | None:  # noqa: ARG002 - part of the Source interface
-        """Return None: approvals are not part of the published log."""
+        """Return None, because a published log does not include the approvals of reconfigurations."""
         return None
 
     def archive(self) -> Archive | None:
@@ -160,7 +160,10 @@ class PublishedLog:
 
 
 class OtherCopy(PublishedLog):
-    """A compared copy of a log that can be read from any index, since a bundle has only the parts that were read."""
+    """Another copy of the log, for comparison.
+
+    Reads may start at any index, since a report bundle has only parts of it.
+    """
 
     def runs(self, start: int = 0) -> Iterator[LeafRun]:
         """Yield the entry bundles from the one that contains leaf ``start``."""
@@ -220,7 +223,7 @@ def _write_others(out: zipfile.ZipFile, order: ReportInputs, log: Source, others
 
 
 class _RecordingLog(OtherCopy):
-    """A log copy that writes every file that is read from it into a bundle, once."""
+    """A wrapper of a log copy that also writes each file read from it into the report bundle, once."""
 
     def __init__(self, log: Source, out: zipfile.ZipFile, folder: str) -> None:
         super().__init__(log)

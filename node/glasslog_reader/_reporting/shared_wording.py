@@ -60,7 +60,7 @@ def grade(answer: VerdictAnswer) -> str:
 
 
 def title_tests(examined: TestGroup) -> str:
-    """Return the heading of one examiner's tests of one suspect."""
+    """Return the heading for one examiner's tests of one suspect model."""
     suspect = show(examined.suspect, 80) or f"{(examined.digest or '')[:16]}…"
     return say("finding.group", suspect=suspect, examiner=show(examined.examiner, 80), author=show(examined.author, 80))
 
@@ -78,7 +78,7 @@ def name_verdict(answer: VerdictAnswer) -> str:
 
 
 def title_points(answer: VerdictAnswer) -> str:
-    """Return the heading of a verdict's points: missing information is not called a contradiction."""
+    """Return the heading above a verdict's reasons, which never calls missing information a contradiction."""
     return say(f"claims.points.{answer.result}")
 
 
@@ -93,7 +93,10 @@ def tabulate_claims(claims: ShownClaims) -> list[tuple[str, ...]]:
 
 
 def describe_date(stated: ShownAttestation) -> str:
-    """Format an attestation's date and its basis, adding the proven upper bound if only the leader claims the date."""
+    """Format an attestation's date and its basis.
+
+    If only the proposer vouches for it, add a proven latest date.
+    """
     by = stated.no_later_than if stated.date_basis == CLAIMED else None
     return f"{show_date(stated.date)}, {stated.date_basis}{'' if by is None else f'; logged by {show_date(by)}'}"
 

@@ -61,7 +61,7 @@ def find_direction(text: str) -> int:
 
 
 def find_levels(text: str) -> tuple[str, list[int]]:
-    """Return a paragraph without its isolates, and each character's embedding level (odd: right-to-left)."""
+    """Return a paragraph without Unicode directional isolates, and each character's bidi level (odd: right-to-left)."""
     base = TextDirection.RTL if find_direction(text) else TextDirection.LTR
     read = [letter for part in _split(text) for letter in BidiParagraph(part, base, preserve_bn_chars=True)
             .get_characters_with_embedding_level() if letter.character not in ISOLATES]  # fmt: skip
@@ -176,7 +176,7 @@ class Typesetter(FPDF):
         self._widths: dict[tuple[str, _Setting, str, float], float] = {}
 
     def fit(self, text: str) -> str:
-        """Return text with code points for letters that no font has."""
+        """Return text in which each character that no font has is replaced by its code point."""
         fitted = list[str]()
         stays = False  # a zero-width character is kept if the letter before it is
         for character in text:
@@ -245,7 +245,10 @@ class Typesetter(FPDF):
         return lines
 
     def _read(self, text: str) -> _Paragraph:
-        """Choose a font for each character: ours, or the first that has it; a mark goes with its letter."""
+        """Choose each character's font: the built-in one, else the first that has it.
+
+        Combining marks follow their letter.
+        """
         bold = "B" in self.font_style
         names = sorted(self._faces, key=lambda name: self._faces[name].bold is not bold)
         having = [(self._family, self._own), *((name, self._faces[name].letters) for name in names)]

@@ -56,7 +56,7 @@ class IndexFiles:
 
 @dataclass(frozen=True, slots=True)
 class _Term:
-    """A search term that matches any of several keys in any of several roles."""
+    """A search term that matches any of several index keys in any of several roles (such as subject or id)."""
 
     keys: frozenset[bytes]
     roles: frozenset[Role]
@@ -84,7 +84,7 @@ class AttestedIndex:
 
     @cached_property
     def ranges(self) -> dict[Range, RangeSummary]:
-        """The usable ranges, which do not overlap."""
+        """The ranges of the log whose search index is usable. They do not overlap."""
         size = self._log.checkpoint.size
         if size < SMALL:
             return {}
@@ -130,7 +130,7 @@ class AttestedIndex:
     # --- shards -----------------------------------------------------------------------------------
 
     def _is_worth_asking(self, span: Range, term: _Term, bundles: set[int]) -> bool:
-        """Return whether a term's shards cost less than the bundles that they could rule out."""
+        """Return whether a search term's index shards cost less to fetch than the entry bundles they could rule out."""
         shards = {_shard_path(span, key) for key in term.keys} - self._shards.keys()
         unread = sum(not self._log.is_cached(number) for number in bundles)
         return len(shards) <= unread * _SHARDS_PER_BUNDLE
@@ -149,7 +149,7 @@ class AttestedIndex:
                 refuse("LOOKUP-02", f"{path} of {self._files.label} does not match the index's list: {error.fact}")
 
     def _list_bundles(self, span: Range, term: _Term, tags: Collection[bytes]) -> set[int] | None:
-        """Return the bundles that the rows of a term name; None if one of its shards is missing."""
+        """Return the entry bundles that the index lists for a search term; None if an index shard is missing."""
         found = set[int]()
         for key in term.keys:
             shard = self._shards[_shard_path(span, key)]
@@ -182,20 +182,25 @@ class AttestedIndex:
             if hint.author in lists:
                 continue
             if read_index_attestation(hint.index, self._log.entry(hint.index) or b"") != hint:
-                self.problems.append(f"{HEAD_PATH} names entry {hint.index}, which is not that attestation")
+                self.problems.append(
+                    f"{HEAD_PATH} cites entry {hint.index} as an index attestation, but that entry does not match"
+                )
             elif (ranges := self._read_list(hint.size, hint)) is not None:
                 lists[hint.author] = ranges
                 agreed = agree_on_ranges(lists.values(), least)
         self.attesters = sorted(name for name, ranges in lists.items() if ranges.items() & agreed.items())
         newest = max((span.end for span in agreed), default=0)
         if newest == 0:
-            self.problems.append(f"no list was found that {least} validators attested")
+            self.problems.append(f"no search index attested by {least} validators was found")
         elif self._log.checkpoint.size - newest > LARGE:
-            self.problems.append(f"the newest list found that {least} validators attested covers {newest:,} entries")
+            self.problems.append(f"the newest index attested by {least} validators covers only {newest:,} entries")
         return agreed
 
     def _list_hints(self, validators: Collection[str]) -> list[IndexAttestation]:
-        """Return the attestations that the head names and those in the last, unindexed entries, largest list first."""
+        """Return validators' attestations of the search index, those that cover the most entries first.
+
+        They are taken from the index's head file and from the log's last, unindexed entries.
+        """
         size, head = self._log.checkpoint.size, self._files.head
         hints = {*(head.last.values() if head else ()), *self._read_tail(size - size % SMALL)}
         usable = [hint for hint in hints if hint.author in validators and hint.is_possible and hint.index < size]
@@ -229,7 +234,7 @@ def _shard_path(span: Range, key: bytes) -> str:
 
 
 def _list_terms(query: Query) -> Sequence[_Term]:
-    """Return the terms that all have to match, starting with the one whose shards later queries can reuse."""
+    """Return a query's search terms, which must all match; first the one whose shards later queries can reuse."""
     terms: list[_Term] = []
     if query.author is not None:
         terms.append(_Term.of([query.author.encode()], Role.AUTHOR))

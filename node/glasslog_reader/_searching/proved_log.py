@@ -89,12 +89,12 @@ class ProvedLog(SourceReader):
         return self._tile(level, index, whole)[: width * merkle.HASH_BYTES] if whole else None
 
     def ending_of(self, index: int) -> bytes:
-        """Return the leaf that ends an entry's height; nothing if the checkpoint covers none."""
+        """Return the leaf that ends an entry's height; empty bytes if the checkpoint does not cover that leaf."""
         ending = self._find(range(index, self.checkpoint.size), (ENDING_START,))
         return b"" if ending is None else self.entry(ending) or b""
 
     def kept_note(self, size: int) -> bytes | None:  # noqa: ARG002 - overrides a method that uses it
-        """Return None, so that every proof is made under the one checkpoint."""
+        """Return None instead of a stored daily checkpoint, so that every proof uses this reader's own checkpoint."""
         return None
 
     def _leaves_of(self, number: int) -> list[bytes]:
@@ -132,7 +132,7 @@ class ProvedLog(SourceReader):
         return number in self._proved and self._proved[number] == sha256(data).digest()
 
     def _prove(self, number: int, leaves: list[bytes]) -> None:
-        """Prove a bundle as one leaf of the tree of bundle roots, which has the same root as the log."""
+        """Verify an entry bundle's inclusion by treating its Merkle root as one leaf of a tree with the log's root."""
         size, count = self.checkpoint.size, self.bundle_count
         path = merkle.inclusion_proof(
             number, count, lambda start, end: self._subtree_hash(start * TILE_WIDTH, min(end * TILE_WIDTH, size))

@@ -95,7 +95,7 @@ class Query:
         return [digest.hex().encode() for digest in self.digests]
 
     def _may_have_digest(self, leaf: bytes) -> bool:
-        """Rule out most leaves without decoding them."""
+        """Filter a leaf cheaply by its raw bytes, so that most non-matching leaves are never decoded."""
         if not self.digests or self._contains_digest(leaf):
             return True
         _, length, at = codec.read_head(leaf, 2)

@@ -43,15 +43,15 @@ class Searcher(Protocol):
     """The part of ``Lookup`` that is used here."""
 
     def search(self, query: Query) -> list[Entry]:
-        """Return every match."""
+        """Return every log entry that matches a query."""
         ...
 
     def plan(self, query: Query) -> tuple[set[int], set[int]]:
-        """Return the entry bundles that the index names, and those that it does not cover."""
+        """Return the entry bundles that the search index lists for a query, and the bundles that are not indexed."""
         ...
 
     def read(self, query: Query, bundles: Iterable[int]) -> list[Entry]:
-        """Return the matches in these entry bundles."""
+        """Return the entries in the given entry bundles that match a query."""
         ...
 
 
@@ -80,7 +80,7 @@ def find_lineage(log: Searcher, root: bytes, author: str | None, *, segments: bo
 
 
 def find_related(log: Searcher, pending: Sequence[Entry], author: str) -> RelatedEntries:
-    """Return the logged attestations that the custody rules need to check pending ones, and their logged copies."""
+    """Return the logged attestations needed to check unsubmitted ones for consistency, and their logged copies."""
     walk = _Walk(log, author, segments=True)
     ids, types = frozenset(entry.id for entry in pending), frozenset(entry.type for entry in pending)
     walk.add(log.search(Query(ids, _ID, types=types, author=author)))
@@ -133,13 +133,13 @@ class _Walk:
         self._others_entries = self._others_digests = 0
 
     def start(self, subjects: Sequence[bytes]) -> None:
-        """Begin with these models or datasets, whose evaluations and fingerprints belong to the result too."""
+        """Start the traversal at these models or datasets, and also collect their evaluations and fingerprints."""
         self.add(self._by_author(self._author, subjects, _SUBJECT, _RESULTS))
         self._waiting[self._author].subjects.update(subjects)
         self._waiting[self._author].shared.update(subjects)
 
     def add(self, entries: Iterable[Entry]) -> None:
-        """Keep entries, and queue their references."""
+        """Add entries to the result, and queue the digests that they refer to for searching."""
         for entry in entries:
             if entry.index not in self._entries:
                 self._entries[entry.index] = entry
@@ -212,7 +212,7 @@ class _Walk:
     def _new_query(
         self, digests: Iterable[bytes], roles: frozenset[Role], types: frozenset[str], author: str | None
     ) -> Query | None:
-        """Return the query for those digests that were not searched in this way before."""
+        """Return a query for the digests not yet searched with these roles, types and author, if there are any."""
         kind = Query(roles=roles, types=types, author=author)
         new = frozenset(digest for digest in digests if (kind, digest) not in self._asked)
         self._asked.update((kind, digest) for digest in new)
@@ -225,7 +225,10 @@ class _Walk:
         return [] if query is None else self._search_within_limits(query) or []
 
     def _search_within_limits(self, query: Query) -> list[Entry] | None:
-        """Return all matches by one author, or None: part of a run's segments would look like a gap in it."""
+        """Return all of one author's matches, or None if they exceed the limits.
+
+        A partial result is never returned, because omitted segments of a training run would look like a gap in the run.
+        """
         if query.author == self._author:
             return self._log.search(query)
         is_withdrawal = query.types == _WITHDRAWAL  # no member can use up what another's withdrawals need

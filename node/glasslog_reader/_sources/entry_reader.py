@@ -137,7 +137,7 @@ class SourceReader:
         return list_validators(leaf for index in range(self._source.size) if (leaf := self.entry(index)) is not None)
 
     def votes_said(self, end: int) -> Iterable[tuple[int, bytes]]:
-        """Return the voting-rule entries below ``end``: those in the date list, and any found after it."""
+        """Return the voting-rule declarations and withdrawals below index ``end``, in the date list or after it."""
         return [(index, leaf) for index, leaf in self._rule_declarations if index < end]
 
     @cached_property

@@ -179,7 +179,7 @@ class ReplicaFolder:
     # --- the archive ------------------------------------------------------------------------------
 
     def archive(self) -> Archive | None:
-        """Return this store, which has the consensus archive too."""
+        """Return this store itself as the consensus archive (proposals, certificates and evidence)."""
         return self
 
     def proposal(self, height: int) -> tuple[bytes, bytes] | None:
@@ -211,11 +211,11 @@ class ReplicaFolder:
         return found
 
     def tips(self) -> Mapping[str, Tip]:
-        """Return the stored tip of each author's chain."""
+        """Return the stored tip (latest finalized block) of each author's chain."""
         return self._tips
 
     def evidence(self) -> Sequence[bytes]:
-        """Return the archived evidence."""
+        """Return the archived evidence of members' misbehaviour."""
         return self._ledger.evidence()
 
 

@@ -175,7 +175,10 @@ class Feeder:
             await trio.sleep_until(started + interval)
 
     async def _poll(self) -> None:
-        """Poll the published checkpoint. All witnesses get the same ones, so that their cosignatures form a quorum."""
+        """Poll the log's checkpoint.
+
+        Every witness is sent the same checkpoints, so that their cosignatures form a quorum.
+        """
         data = await trio.to_thread.run_sync(read_note, self._log, abandon_on_cancel=self._log.slow)
         if data is None:
             return
@@ -213,7 +216,10 @@ class Feeder:
         return state.last != offered.checkpoint or time.monotonic() - state.at > RENEWED_SECONDS
 
     async def _try(self, state: WitnessState, offered: OfferedCheckpoint) -> float | None:
-        """Submit once. Return None on success, else the number of seconds that the witness asks to wait."""
+        """Submit a checkpoint to one witness.
+
+        Return None on success, else the seconds that the witness asks us to wait.
+        """
         try:
             lines = await self._ask(state, offered)
             await self._keep(state, offered, lines)
@@ -258,7 +264,7 @@ class Feeder:
                 fact = f"the witness cosigned size {state.last.size}, but now reports size {stated}"
                 self._logger.warning("witness has forgotten", witness=state.name, fact=fact)
             size = stated
-        raise RefusedError("WITNESS-08", "other feeders keep advancing the witness first", pause=0.1)
+        raise RefusedError("WITNESS-08", "other clients keep submitting checkpoints to the witness first", pause=0.1)
 
     async def _prove(self, size: int, checkpoint: Checkpoint) -> ConsistencyProof:
         work = partial(prove_consistency, self._log, size, checkpoint)
@@ -279,7 +285,9 @@ class Feeder:
             case 403:
                 fact = "the witness trusts none of the log keys that signed this checkpoint"
                 silent = await self._explain_silence(offered)
-                return RefusedError("WITNESS-09", fact + (silent or ": give its operator those of the policy"), pause)
+                return RefusedError(
+                    "WITNESS-09", fact + (silent or ": give its operator the trust policy's log keys"), pause
+                )
             case 429 | 503:
                 return RefusedError("WITNESS-04", "the witness is rate-limiting requests", pause or 10.0)
             case 409 | 422:
@@ -289,7 +297,7 @@ class Feeder:
                 return RefusedError("WITNESS-04", fact + await self._explain_silence(offered), pause)
 
     async def _explain_silence(self, offered: OfferedCheckpoint) -> str:
-        """Explain which validators' signatures are missing, which a witness with only one log key cannot know (N2)."""
+        """Explain a witness's refusal by naming validators that did not sign: it may know only their log key (N2)."""
         work = partial(list_missing_signers, self._log, offered.note)
         try:
             silent = await trio.to_thread.run_sync(work, abandon_on_cancel=self._log.slow)
@@ -312,7 +320,7 @@ class Feeder:
         raise ForkedError("WITNESS-05", _describe_fork(state, offered), sides, proven=True)
 
     async def _examine(self, state: WitnessState, offered: OfferedCheckpoint, growth: ConsistencyProof) -> RefusedError:
-        """Investigate a refused valid proof: fetch the witness's checkpoint, and save the evidence (N6)."""
+        """Investigate a witness's refusal of a valid proof: fetch its checkpoint, and save the evidence (N6)."""
         shown = await state.client.read_checkpoint(offered.checkpoint.origin)
         try:
             seen = None if shown is None else Checkpoint.parse(Note.parse(shown).text)
@@ -323,7 +331,7 @@ class Feeder:
             if ours.root != seen.root:
                 theirs, _ = self._keep_both(state.name, shown, offered)
                 fact = _describe_fork(state, offered)
-                step = f"ask each member for its log at size {seen.size}, and compare: {theirs} was signed too"
+                step = f"ask each member for its log at size {seen.size}, and compare it with the conflicting {theirs}"
                 self._logger.error("two histories", code="WITNESS-05", fact=fact, next=step)
                 return RefusedError("WITNESS-05", fact, _CONTRADICTED_SECONDS)
         body = format_request(growth.size, growth.proof, offered.note)

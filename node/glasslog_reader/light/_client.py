@@ -335,7 +335,10 @@ def _compare_command(files: Mapping[str, bytes], folder: Path, *sides: Path | st
 
 
 def _begin(policy: str | Path | None, genesis: str | Path | None, checkpoint: str | Path | None) -> TrustedLog:
-    """Build the initial trusted state. Given both, keys come from the policy and the network from the genesis."""
+    """Build the initial trusted state.
+
+    With both a policy and a genesis, the policy gives keys, the genesis the network.
+    """
     trusted = TrustedLog()
     if genesis is not None:
         with _translate_errors(genesis, "GENESIS-06"):
