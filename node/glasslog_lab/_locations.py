@@ -223,7 +223,7 @@ def mask_credentials(url: str) -> str:
 
 
 def is_download_metadata(name: str) -> bool:
-    """Return whether a relative path is ``hf download`` metadata or the top-level proof, never part of a model."""
+    """Return whether a path is ``hf download`` metadata or the top-level proof file; neither is part of a model."""
     return name == PROOF_NAME or (name.startswith(".") and _DOWNLOAD_METADATA.fullmatch(name) is not None)
 
 
@@ -251,7 +251,7 @@ def list_link_targets(folder: Path) -> list[Path]:
 
 
 def _find_snapshot(folder: Path) -> Path | None:
-    """Return the Hugging Face cache snapshot that a real folder is, or is inside of."""
+    """Return the Hugging Face cache snapshot that contains a folder, or that is the folder itself."""
     for candidate in (folder, *folder.parents) if "snapshots" in folder.parts else ():
         repository = candidate.parent.parent
         if candidate.parent.name == "snapshots" and (

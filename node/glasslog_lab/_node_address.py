@@ -35,7 +35,7 @@ def find_node(node: str, token_file: Path | None = None) -> NodeAddress:
 
 
 def format_node_command(*words: object, **options: object) -> str:
-    """Format a command for an unknown node, with a CONFIG placeholder and its explanation."""
+    """Format a suggested command with a CONFIG placeholder for the node, and explain the placeholder."""
     return f"{format_command(*words, **options, node='CONFIG')}, where CONFIG is your node's configuration file"
 
 

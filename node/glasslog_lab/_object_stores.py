@@ -86,7 +86,7 @@ class Store:
 
 
 class StoredObject(NamedTuple):
-    """A listed object: ``etag`` is set on S3 only, ``content`` by ``preload``; links are not ``is_regular``."""
+    """An object in a store listing. Only S3 sets ``etag``, ``preload`` sets ``content``, and links are not regular."""
 
     store: Store
     path: str
@@ -123,7 +123,7 @@ class StoredObject(NamedTuple):
         return data
 
     def require_file(self) -> StoredObject:
-        """Return this object if it could be a file in a folder.
+        """Return this object after checking that it is a regular file whose key is a relative path.
 
         Raises:
             OperatingError: FILE-03 it is a link or device, FILE-04 its key is not a relative path.
@@ -197,7 +197,7 @@ class ObjectReader(io.RawIOBase):
             raise _changed(stored.name)
 
     def expect_sequential(self) -> None:
-        """Fetch the following blocks in parallel from now on."""
+        """Start prefetching the object's next blocks in parallel."""
         if self._pool is None and self.stored.size > FIRST_BYTES:
             self._step = BLOCK_BYTES
             if self.stored.store.connections > 1:
@@ -260,7 +260,7 @@ class ObjectReader(io.RawIOBase):
         return count
 
     def close(self) -> None:
-        """Stop fetching ahead."""
+        """Stop prefetching blocks."""
         self._drop_ahead()
         if self._pool is not None:
             self._pool.shutdown(wait=False)
@@ -282,7 +282,7 @@ class ObjectTree:
 
     @property
     def is_folder(self) -> bool:
-        """Whether the URL names a prefix."""
+        """Whether the URL names a key prefix (a folder) rather than a single object."""
         return self.single is None
 
     @property
@@ -308,7 +308,7 @@ class ObjectTree:
         return self._listed
 
     def list_siblings(self) -> list[str]:
-        """Return the names beside a single object."""
+        """Return the names of the other objects in the folder of a single object."""
         with self.store.explaining("list"):
             paths: list[str] = [] if self.is_web else self.store.system.ls(self._prefix, detail=False)
         return [path.removeprefix(self._prefix) for path in paths]
@@ -327,7 +327,7 @@ class ObjectTree:
         return _describe(self.store, self._prefix + name, name, info)
 
     def select(self, name: str) -> ObjectTree:
-        """Return a tree of one of the objects; raises OperatingError FILE-01 if it does not exist."""
+        """Return an object tree that contains only the named object; raises OperatingError FILE-01 if it is missing."""
         stored = self.find(name) or refuse("FILE-01", f"there is no {quote(name)} in {self.store.text}")
         last = name.rpartition("/")[2]
         return ObjectTree(self.store, stored.path, last, stored._replace(name=last))

@@ -130,14 +130,14 @@ class Receipt:
 
 @dataclass(frozen=True, slots=True)
 class Drained:
-    """The result of sending a spool: the ``receipts``, and the ``problems`` with files that were not accepted."""
+    """The result of sending the offline queue (spool): ``receipts``, and ``problems`` for files not accepted."""
 
     receipts: tuple[Receipt, ...]
     problems: tuple[OperatingError, ...]
 
 
 class Client:
-    """A client that submits to a node, to a spool, or to a node through a spool. Not thread-safe."""
+    """A client that submits to a node, to an offline queue (spool), or to a node via the spool. Not thread-safe."""
 
     def __init__(
         self,
@@ -207,7 +207,7 @@ class Client:
         return self.submit_encoded(items, wait=wait, as_is=as_is, waive=waive)
 
     def encode(self, statements: Sequence[Statement]) -> list[bytes]:
-        """Return ``statements`` as canonical CBOR under the log's rules, or the first rules without a node.
+        """Return ``statements`` as canonical CBOR under the log's protocol rules, or the first version without a node.
 
         Raises:
             ProtocolError: STMT-nn if those rules cannot encode a statement.
@@ -391,7 +391,7 @@ class Client:
         return Drained(tuple(receipts), tuple(problems))
 
     def _check_spooled(self, item: Waiting) -> None:
-        """Check a spooled submission, whose writer may not have; on GATE-nn move it to ``refused`` and raise."""
+        """Run the pre-submission check on a queued submission; on GATE-nn, move it to ``refused`` and raise."""
         assert self._node is not None, "the caller checks for a node"
         assert self.spool is not None, "the caller checks for a spool"
         faults = item.judge()
@@ -486,7 +486,7 @@ def _read_waivers(waive: Waive) -> frozenset[str]:
 
 
 def _refuse(faults: Sequence[Fault], count: int, next_step: str | None = None) -> None:
-    """Raise OperatingError GATE-nn if there are any findings; ``count`` is the number of items checked."""
+    """Raise OperatingError GATE-nn if the pre-submission check found anything in the ``count`` items checked."""
     if faults:
         error = GateError(faults, count)
         raise OperatingError(error.code, error.fact, next_step or error.next_step)

@@ -164,14 +164,14 @@ class Spool:
         return Waiting(key, body, MEDIA_TYPES[path.suffix], ids, _is_as_is(path), self.read_waivers(key))
 
     def read_waivers(self, key: str) -> frozenset[str]:
-        """Return the waivers stored for the submission ``key``. A damaged file waives nothing."""
+        """Return the IDs of the check findings waived for the submission ``key``. A damaged file waives nothing."""
         try:
             return read_waivers(_read(self.folder / "waivers" / key).decode().split())
         except (OSError, ValueError, ProtocolError, OperatingError):
             return frozenset()
 
     def restore_waived(self, waivers: frozenset[str]) -> None:
-        """Requeue each rejected submission whose rejection names one of ``waivers``. It is checked again."""
+        """Requeue each submission that was rejected for a finding in ``waivers``. It is checked again."""
         refused = self.folder / "refused"
         for path in sorted(filter(is_ours, refused.glob("*"))) if waivers else ():
             reason = refused / f"{path.name.partition('.')[0]}.json"
@@ -346,9 +346,9 @@ def _cut_array(text: str) -> Iterator[str]:
         if text.startswith(",", at):
             at = _skip(text, at + 1)
         elif not text.startswith("]", at):
-            raise ValueError(f"neither a comma nor the end of the array at character {at}")
+            raise ValueError(f"expected a comma or the end of the array at character {at}")
     if at + 1 != len(text):
-        raise ValueError(f"text after the array at character {at + 1}")
+        raise ValueError(f"unexpected text after the array at character {at + 1}")
 
 
 def _skip(text: str, at: int) -> int:

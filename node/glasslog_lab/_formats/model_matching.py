@@ -62,11 +62,11 @@ def _find_difference(measured: Model, facts: ModelFacts) -> str | None:
     if stated := _list_pairs(facts.digests):
         algorithm, value = min(stated)
         if any(name in algorithms for name, _ in stated):
-            return f"its {algorithm}, {value}, matches no local file"
+            return f"the document's {algorithm}, {value}, matches no local file"
         return f"it gives a {algorithm}, but {' and '.join(algorithms) or 'no file'} was hashed locally"
     listed = {pair for file in facts.files for pair in _list_pairs(file.digests)}
     if listed and not listed & own:
-        return "none of its file hashes matches a local file"
+        return "none of the document's file hashes matches a local file"
     if _plain(facts.name) != _plain(measured.name):
         return f"it gives no hash to compare, and calls its model {facts.name!r}"
     return None
@@ -86,17 +86,17 @@ def find_contradiction(measured: Model, facts: ModelFacts) -> str | None:
     """Describe a digest in the document that conflicts with the local model, or return None."""
     root = hex_digests(measured.content_root.digest) if measured.content_root is not None else {}
     if facts.digests.get(TENSORS) not in (None, root.get(TENSORS)):
-        return f"its content root differs from the model's: {root.get(TENSORS, 'none could be read')}"
+        return f"the document's content root differs from the model's: {root.get(TENSORS, 'none could be read')}"
     files = {file.name: hex_digests(file.digest) for file in measured.files}
     wrong = sorted(file.name for file in facts.files if file.name in files and _differ(file.digests, files[file.name]))
     if wrong:
-        return f"{wrong[0]} differs from the digest in the document, {len(wrong)} in all"
+        return f"{wrong[0]} differs from the digest in the document (files that differ: {len(wrong)})"
     if len(files) != 1:
         return None
     # For a single-file model, the document's model hash must be that file's hash.
     [(name, own)] = files.items()
     if algorithm := _differ(facts.digests, own):
-        return f"its {algorithm} of the model is {facts.digests[algorithm]}, and that of {name} is {own[algorithm]}"
+        return f"the document's {algorithm} of the model is {facts.digests[algorithm]}, but {name} has {own[algorithm]}"
     return None
 
 

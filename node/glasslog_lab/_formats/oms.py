@@ -124,7 +124,7 @@ def _read_serialization(cursor: Cursor) -> Serialization:
             raise size.refuse("is not allowed in a manifest of whole files")
         return Serialization(hash_type=hash_type, allow_symlinks=links, ignore_paths=ignored)
     if method != "shards" or size is None or size.integer() == 0:
-        raise cursor.refuse("has neither the method files nor the method shards with a shard size")
+        raise cursor.refuse("has a serialization method that is neither files nor shards with a shard size")
     return Serialization(
         method="shards", hash_type=hash_type, shard_size=size.integer(), allow_symlinks=links, ignore_paths=ignored
     )
@@ -148,7 +148,7 @@ def _read_resources(cursor: Cursor, serialization: Serialization) -> dict[str, b
     if not resources:
         raise cursor.refuse("lists no file", "IMPORT-12")
     if len(resources) > 1 and ITSELF in resources:
-        raise cursor.refuse("lists the model itself as one file, and others beside it", "IMPORT-12")
+        raise cursor.refuse("describes a single-file model, but also lists other files", "IMPORT-12")
     return resources
 
 
@@ -222,7 +222,7 @@ class Manifest:
     resources: Mapping[str, bytes] = field(default_factory=dict[str, bytes])
 
     def root(self) -> bytes:
-        """Return the SHA-256 of the concatenated digests. It covers no file names, so it cannot identify a model."""
+        """Return the SHA-256 of the concatenated file digests. It omits file names, so it cannot identify a model."""
         return sha256(b"".join(self.resources.values())).digest()
 
     def files(self) -> dict[str, tuple[int | None, dict[str, str]]]:

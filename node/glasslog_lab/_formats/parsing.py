@@ -103,7 +103,7 @@ def load_json(data: bytes, where: str) -> Json:
         )  # fmt: skip
     except json.JSONDecodeError as error:
         if not error.doc[error.pos :].strip() or error.msg.startswith("Unterminated string"):
-            fact = f"ends at line {error.lineno} before its JSON does"
+            fact = f"is truncated: it ends at line {error.lineno}, in the middle of its JSON"
             raise refusal("IMPORT-02", where, fact, "fetch it again: the end is missing") from error
         raise refusal("IMPORT-02", where, f"is not JSON: {error.msg.lower()} at line {error.lineno}") from error
     except RecursionError as error:

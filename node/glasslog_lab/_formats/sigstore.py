@@ -40,10 +40,10 @@ _HASHES: dict[str, hashes.HashAlgorithm] = {
 }  # fmt: skip
 _CHAIN_MAX = 10
 _NO_REVOCATION = "whether a certificate was revoked"
-_NO_TIME = "when it was signed: the chain was judged at the moment the leaf became valid"
+_NO_TIME = "the signing time: the certificate chain was validated as of the leaf certificate's start date"
 _KEYLESS = (
     "that Fulcio issued the certificate",
-    "that Rekor's log holds the signature, and that its time lies within the certificate's few minutes",
+    "that Rekor's log holds the signature, and that it was logged while the certificate was valid",
     "that the identity in the certificate is the one you expect",
 )
 
@@ -208,7 +208,9 @@ def _verify_key(
         raise refusal("IMPORT-09", where, "is signed by key and no key is given", "give --key FILE")
     fits = [key for key in trust.keys if material.hint in (None, *_list_hints(key))]
     if not fits:
-        raise refusal("IMPORT-09", where, "names another key than those given", "give the signer's public key")
+        raise refusal(
+            "IMPORT-09", where, "is signed by a key that is not among the given keys", "give the signer's public key"
+        )
     for key in fits:
         if verifies(key):
             return Signing(Checked.SIGNED, (key.fingerprint,))

@@ -103,7 +103,7 @@ def apply_allowlist(imported: Imported, publish: Collection[str] = ()) -> Publis
 
 
 def _is_published(name: str, group: str, publish: Collection[str]) -> bool:
-    """Return whether a value is listed, is a non-sensitive value of a listed group, or is a common metric."""
+    """Return whether a value may be published: allowlisted by name, by group if not sensitive, or a common metric."""
     if _is_listed(name, publish) or (group in publish and not _is_private(name)):
         return True
     if group == "hyperparameters":
@@ -112,7 +112,7 @@ def _is_published(name: str, group: str, publish: Collection[str]) -> bool:
 
 
 def _is_listed(name: str, publish: Collection[str]) -> bool:
-    """Return whether a name or one of its dotted parents is listed: ``net`` covers ``net.depth``."""
+    """Return whether a name or one of its dotted parents is allowlisted: ``net`` covers ``net.depth``."""
     return any(name == listed or name.startswith(f"{listed}.") for listed in publish)
 
 
@@ -127,7 +127,7 @@ def _check_names(publish: Iterable[str], names: Collection[str], imported: Impor
     if absent:
         what = "has nothing" if imported.runs else "has no run, and nothing"
         fact = f"{what} called {absent[0]!r} to publish"
-        step = f"choose among its own names, or {', '.join(GROUPS)}"
+        step = f"choose a name that occurs in the document, or one of {', '.join(GROUPS)}"
         raise refusal("IMPORT-17", imported.evidence[0].name, fact, step)
 
 
@@ -187,7 +187,7 @@ def make_attestations(
 
 
 def _keep_signed(imported: Imported, selected: PublishedMetadata) -> tuple[tuple[Statement, ...], tuple[str, ...]]:
-    """Return the signed statements to log unchanged; return none if any of a run's values is withheld."""
+    """Return the imported signed statements to log unchanged; none if they contain run values that stay private."""
     if not imported.statements or not any(count for _, count in selected.runs):
         return imported.statements, ()
     return (), ("the signed statement is not logged: it contains withheld values and cannot be redacted",)

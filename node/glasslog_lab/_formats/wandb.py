@@ -265,7 +265,7 @@ def _imported(log: RunLog, evidence: tuple[Original, ...]) -> Imported:
     )  # fmt: skip
     return Imported(
         format="wandb", evidence=evidence, runs=(run,), notes=tuple(notes),
-        unchecked=("everything: it is what the training program wrote",),
+        unchecked=("everything: the data is self-reported by the training program",),
     )  # fmt: skip
 
 

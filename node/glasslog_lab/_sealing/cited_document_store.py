@@ -30,7 +30,7 @@ _CHUNK_BYTES = 1 << 20
 
 @dataclass(frozen=True, slots=True)
 class Originals:
-    """The result of checking a store: digests of intact and damaged originals, and names of unrelated files."""
+    """The result of checking the document store: digests of intact and damaged documents, and unrelated files."""
 
     whole: tuple[str, ...]
     damaged: tuple[str, ...]
@@ -52,7 +52,7 @@ def keep_original(folder: Path, path: Path, media_type: str | None = None) -> Re
 
 
 def verify_originals(folder: Path) -> Originals:
-    """Rehash every stored original and compare it with its name; raise FILE-01 if a file is unreadable."""
+    """Rehash every stored document and compare the digest with its file name; raise FILE-01 if one is unreadable."""
     whole, damaged, foreign = list[str](), list[str](), list[str]()
     for path in _list_files(folder):
         if path.name.startswith("."):

@@ -57,7 +57,10 @@ def seal_to(reader: Reader, purpose: str, content: bytes) -> bytes:
 
 
 def disclose(bundle: bytes, openings: Sequence[Opening], reader: Reader) -> bytes:
-    """Check openings against the bundle's entry, then encrypt both to a recipient; raises BUNDLE-nn or SEAL-nn."""
+    """Check revealed values against the commitment in a proof bundle, then encrypt both to a recipient.
+
+    Raises BUNDLE-nn or SEAL-nn.
+    """
     check_openings(bundle, openings)
     return seal_to(reader, DISCLOSURE_PURPOSE, Disclosure(bundle, tuple(openings)).encode())
 

@@ -26,7 +26,7 @@ Send = Callable[[bytes, str], None]
 
 
 class Move(Enum):
-    """The action that a tick takes."""
+    """The action that one heartbeat tick takes: nothing, resend, or send the period's commitment."""
 
     REST = "this period has its entry"
     RESEND = "send again what was not acknowledged"
@@ -35,14 +35,14 @@ class Move(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ClockState:
-    """The last ``period`` (counted from 1970) with an accepted entry, and the ID ``waiting`` to be acknowledged."""
+    """Heartbeat state: the last ``period`` (since 1970) with an accepted entry, and any unacknowledged vault ID."""
 
     period: int
     waiting: str | None
 
 
 def next_move(now: int, period_seconds: int, state: ClockState) -> tuple[Move, int]:
-    """Return the action due at Unix time ``now``, and the period. A clock that was set back causes no action."""
+    """Return the heartbeat action due at Unix time ``now``, and the period. A clock set back causes no action."""
     period = now // period_seconds
     if period <= state.period:
         return Move.REST, period

@@ -58,7 +58,7 @@ def name_item(item: bytes) -> str:
 
 @dataclass(frozen=True, slots=True)
 class VaultEntry:
-    """A decrypted vault entry. For a period's entry, ``members`` are the commitments that it combines."""
+    """A decrypted vault entry. For a heartbeat entry, ``members`` are the commitments that it combines."""
 
     id: str
     form: str
@@ -125,7 +125,10 @@ class Vault:
         return self._store(_WHOLE if whole else _FIELDS, content, statement)
 
     def keep_period(self, items: list[bytes]) -> tuple[str, bytes]:
-        """Commit to a period's queued items, possibly none (X10); raises SEAL-03 if too many, or FILE-08."""
+        """Create one commitment to a heartbeat period's queued items, if any (X10); raises SEAL-03 or FILE-08.
+
+        SEAL-03 means that there are too many items.
+        """
         content = seal_period(items, secrets.token_bytes(32))
         return self._store(_PERIOD, content, [*items])
 

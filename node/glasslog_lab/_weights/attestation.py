@@ -65,7 +65,7 @@ def make_model(measured: ModelMeasurement, **facts: Any) -> Model:  # noqa: ANN4
         [File(name=file.name, bytes=file.size, digest=digest) for file in measured.files if (digest := file.digest)]
     )
     if not files and measured.content_root is None:
-        fact = f"{quote(measured.name)} was read for its tensors alone, and none were found: {measured.no_root}"
+        fact = f"only tensor digests were requested for {quote(measured.name)}, but it has none: {measured.no_root}"
         refuse("MODEL-04", fact)
     stated: dict[str, Any] = {
         "name": measured.name,

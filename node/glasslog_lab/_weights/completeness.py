@@ -54,7 +54,7 @@ class Gap(NamedTuple):
 
 
 def find_parts(location: Location, models: Sequence[FoundModel], files: Collection[HashedFile]) -> dict[str, str]:
-    """Return the models that are only one part of a model, by first file, each with the reason."""
+    """Find weights that are only part of a larger model; return the reason for each, keyed by its first file."""
     by_name = {file.name: file for file in files}
     ranks = dict[str, dict[str, frozenset[Tensor] | None]]()  # by file name without its rank numbers
     for model in models:
@@ -111,7 +111,7 @@ def _describe_tensors(model: FoundModel) -> str | None:
 
 
 def list_gaps(location: Location, files: Collection[HashedFile]) -> Iterator[tuple[str, Gap]]:
-    """Yield the name of each file that holds or indicates unread weights, with its gap."""
+    """Yield the name of each file that holds or indicates unread weights, with their size and the reason."""
     listed = {name for file in files for name, _ in file.beside}
     unread = [file for file in files if file.format is None and not split_suffix(file.name)[0].startswith("._")]
     folder_sizes = Counter[str]()
@@ -140,7 +140,7 @@ def list_gaps(location: Location, files: Collection[HashedFile]) -> Iterator[tup
 
 
 def _may_be_weights(name: str) -> bool:
-    """Return whether a name suggests weights. Archives, pickles and ``.bin`` files need a telling word in theirs."""
+    """Return whether a file name suggests weights. Archives, pickles and ``.bin`` files also need a keyword in it."""
     name = UNFINISHED.sub("", name)
     last, suffix = split_suffix(name)
     if suffix in {".bin", ".dat", ".pkl", ".pickle", ".zip", ".tar", ".gz", ".tgz", ".xz", ".bz2", ".zst", ".7z", ""}:

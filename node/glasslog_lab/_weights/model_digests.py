@@ -87,19 +87,22 @@ class ModelMeasurement:
 
     @cached_property
     def earlier_root(self) -> bytes | None:
-        """The root that releases 0.1.0 and 0.2.0 gave, if it differs. It may cover only an auxiliary file."""
+        """The content root that releases 0.1.0 and 0.2.0 computed, if it differs.
+
+        It may cover only an auxiliary file.
+        """
         return None if self.earlier is None else content_root(sort_tensors(self.earlier.tensors))
 
     @property
     def earlier_covers_weights(self) -> bool:
-        """Whether ``earlier_root`` covers the same checkpoint plus its bookkeeping, and so identifies the model."""
+        """Whether ``earlier_root`` covers the same weights plus losses and counters, and so identifies the model."""
         if self.earlier is None or self.earlier.files[0] != self.main:
             return False
         return {tensor.content for tensor in self.tensors} <= {tensor.content for tensor in self.earlier.tensors}
 
     @cached_property
     def packing(self) -> str | None:
-        """A description of any packed quantized tensors, with which ``parameters`` undercounts the model."""
+        """A description of any packed quantized tensors, which make ``parameters`` an undercount."""
         return describe_packing(self.tensors)
 
     @property
@@ -108,7 +111,7 @@ class ModelMeasurement:
         return bool(self.tensors)
 
     def list_notes(self, *, is_chosen: bool = False) -> list[str]:
-        """Return notes for the user on what was chosen, left out or reused; ``is_chosen`` if they named the weights."""
+        """Return notes on what was chosen, omitted or cached. ``is_chosen`` means that the user named the weights."""
         notes = [self.note, None if is_chosen else describe_weights(self.metadata)]
         if self.no_root:
             notes.append(f"{self.no_root}. The attestation has the files' digests, and no content root")
@@ -194,7 +197,7 @@ def measure(  # noqa: PLR0913  independent keyword options
 def _choose_by_name(
     location: Location, files: Sequence[HashedFile], main: str | None, weights: str | None
 ) -> tuple[tuple[HashedFile, ...], FoundModel]:
-    """Return the files and their model under reading version 1, which ignores all hints."""
+    """Return the files and the model as version 1 of the tensor selection rules sees them, without reader hints."""
     named = set_aside(
         [replace(file, format=None, tensors=()) if file.hints.by_content else file for file in files], main
     )
@@ -203,12 +206,12 @@ def _choose_by_name(
 
 
 class _StoppedError(Exception):
-    """Another file failed, or the user interrupted."""
+    """Hashing was cancelled because another file failed or the user interrupted."""
 
 
 @dataclass(frozen=True)
 class _Job:
-    """The digesting of all files of one model; ``stop`` cancels it when one file fails."""
+    """A job that hashes all files of one model; ``stop`` cancels it when one file fails."""
 
     places: Mapping[str, Place]
     digests: frozenset[Digest]
@@ -306,7 +309,7 @@ class _Job:
         return hashed
 
     def _look_into(self, name: str, file: OpenFile) -> Container | None:
-        """Locate a file's tensors; if it has none, check whether it is an archive of placeholders."""
+        """Locate a file's tensors; if it has none, check whether it is an archive of placeholders (LFS pointers)."""
         try:
             container = read_container(name, file, self._find_size)
         except OperatingError:
@@ -369,7 +372,7 @@ class _Job:
         runs: Mapping[ByteRun, bytes],
         beside: set[tuple[str, FileKey]],
     ) -> dict[TensorBytes, bytes | None]:
-        """Return the digest of each source, and add the sibling files that were read to ``beside``."""
+        """Return the digest of each tensor's bytes, and add the sibling files that were read to ``beside``."""
 
         @contextmanager
         def open_other(name: str) -> Generator[OpenFile]:
@@ -407,7 +410,10 @@ class _Job:
         most = CONTENT_FREE_BYTES + CONTENT_RATIO_MAX * sum(room.values())
         total = sum(source.length for source in sources)
         if total > most:
-            refuse("WEIGHTS-17", f"{file.name}: its tensors come to {total} bytes, of files of {sum(room.values())}")
+            refuse(
+                "WEIGHTS-17",
+                f"{file.name}: tensors total {total} bytes, too many for {sum(room.values())} file bytes",
+            )
 
     def _check(self, files: Sequence[HashedFile]) -> tuple[HashedFile, ...]:
         """Raise FILE-05 if a sibling file changed between its own digest and the reading of its tensors."""

@@ -68,9 +68,9 @@ class FoundModel:
 def list_model(
     where: Where, *, follow: bool = False, as_files: bool = False, skip: Skip | None = None, reading: int = READING
 ) -> dict[str, Place]:
-    """Return a model's files by name. An index brings its shards, and an ONNX file its external data.
+    """Return a model's files by name, including the shards of an index and the external data of an ONNX file.
 
-    A numbered shard brings the other shards, unless ``as_files`` is true.
+    For a numbered shard, the other shards are included unless ``as_files`` is true.
 
     Raises:
         OperatingError: FILE-nn, INDEX-nn, WEIGHTS-nn.
@@ -128,7 +128,7 @@ def read_index(name: str, window: Window) -> dict[str, str]:
         refuse("INDEX-01", f"{name} has {window.size} bytes, at most {INDEX_BYTES_MAX} are read")
     data = window.read_at(0, window.size)
     if data.count(b"[") + data.count(b"{") > TENSORS_MAX:
-        refuse("INDEX-01", f"{name} has more brackets than an index needs")
+        refuse("INDEX-01", f"{name} has too many JSON arrays and objects for a shard index")
     try:
         index: object = json.loads(data.decode("utf-8-sig"), object_pairs_hook=_build_map)
     except (ValueError, RecursionError) as error:
@@ -245,7 +245,7 @@ def describe_weights(metadata: Mapping[str, str]) -> str | None:
     averages, taken = metadata.get(AVERAGES, "").split("\n"), metadata.get(WEIGHTS, "")
     if averages == [""]:
         others = metadata.get(BOOKKEEPING)
-        return others and f"taken for training state, and not in the content root: {on_one_line(others)}"
+        return others and f"treated as training state, and not in the content root: {on_one_line(others)}"
     if taken.partition(".")[0] in averages:
         return f"the model is the moving average that the checkpoint keeps under {quote(taken)}"
     where = f"what the checkpoint keeps under {quote(taken)}" if taken else "the rest of the checkpoint"
@@ -297,10 +297,12 @@ def _join_shards(name: str, index: Mapping[str, str], files: Mapping[str, Hashed
             refuse("INDEX-03", f"{name} names {quote(shard)}, which {why}")
         for entry in file.tensors:
             if index.get(entry.tensor.name) != shard:
-                refuse("INDEX-04", f"{name} does not place {quote(entry.tensor.name)} in {shard}, which holds it")
+                refuse(
+                    "INDEX-04", f"{name} does not map {quote(entry.tensor.name)} to {shard}, the shard that holds it"
+                )
     joined = _join([files[shard] for shard in shards], name)
     if absent := min(index.keys() - {tensor.name for tensor in joined.tensors}, default=None):
-        refuse("INDEX-04", f"{name} places {quote(absent)} in {index[absent]}, which does not hold it")
+        refuse("INDEX-04", f"{name} maps {quote(absent)} to {index[absent]}, which does not hold it")
     return joined
 
 
@@ -328,7 +330,9 @@ def _group_shards(files: Iterable[HashedFile], reading: int) -> list[list[Hashed
         part, parts = _match_part(file.name, reading), file.metadata.get("split.count", "1")
         is_part = file.format == "gguf" and parts not in {"0", "1"}
         if is_part and (part is None or parts != str(int(part["count"]))):
-            refuse("WEIGHTS-43", f"{file.name} is one of {parts} parts, its name says otherwise")
+            refuse(
+                "WEIGHTS-43", f"{file.name} is one of {parts} parts by its GGUF metadata, but its name says otherwise"
+            )
         holds_model = any(entry.owner is Owner.MODEL for entry in file.tensors) and file.format not in {"numpy", "onnx"}
         if part and (is_part or holds_model):  # the first part of a GGUF may have no tensor
             groups.setdefault(_whole(part), {})[int(part["number"])] = file
@@ -339,5 +343,8 @@ def _group_shards(files: Iterable[HashedFile], reading: int) -> list[list[Hashed
             there = next(iter(shards.values())).name
             part = cast("re.Match[str]", _match_part(there, reading))
             name = f"{there[: part.start('number')]}{absent:0{len(part['number'])}}{there[part.end('number') :]}"
-            refuse("INDEX-05", f"{quote(name)} is not there: {len(shards)} of the {count} shards of one model are")
+            refuse(
+                "INDEX-05",
+                f"{quote(name)} is missing: only {len(shards)} of the {count} shards of the model were found",
+            )
     return [[shards[number] for number in sorted(shards)] for shards in groups.values()]

@@ -127,7 +127,7 @@ class OpenFile:
 
 
 class _OpenObject(OpenFile):
-    """An object in a store, open for reading. Its key has only the size, and must never reach the digest cache."""
+    """A remote object, open for reading. Its cache key has only the size, so it must never reach the digest cache."""
 
     def __init__(self, name: str, stored: StoredObject) -> None:
         from glasslog_lab._object_stores import ObjectReader

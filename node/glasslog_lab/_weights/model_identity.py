@@ -59,7 +59,7 @@ def is_document(path: Where) -> bool:
 def require_tensors(path: Path | Location, measured: ModelMeasurement) -> bytes:
     """Return a measurement's content root; raises OperatingError WEIGHTS-07 if no tensors were read."""
     if measured.content_root is None:
-        refuse("WEIGHTS-07", f"no tensors are known of {quote(str(path))}: {measured.no_root}")
+        refuse("WEIGHTS-07", f"no tensors were read from {quote(str(path))}: {measured.no_root}")
     return measured.content_root
 
 
@@ -95,7 +95,7 @@ def name_digests(path: Location, measured: ModelMeasurement) -> dict[str, bytes]
     if not found:
         step = "name one of its files, which has a digest of its own"
         raise OperatingError(
-            "WEIGHTS-07", f"nothing identifies {quote(str(path))} as a whole: {measured.no_root}", step
+            "WEIGHTS-07", f"no digest identifies {quote(str(path))} as a whole: {measured.no_root}", step
         )
     return found
 

@@ -45,7 +45,7 @@ _RATIO_MAX = 16  # float32 weights with Adam's state are 6 times their bfloat16 
 
 
 def drop_bookkeeping(file: HashedFile) -> HashedFile:
-    """Move a checkpoint's bookkeeping out of its model. If the model is one network, drop its key from the names."""
+    """Remove losses, counters and training state from a checkpoint's model, and a lone network's name prefix."""
     key, bookkeeping = file.hints.model_key, file.hints.bookkeeping
     networks = tuple(f"{name}." for name in file.hints.networks)
     if not key and not bookkeeping and not networks and not file.hints.state_arrays:
@@ -73,7 +73,7 @@ def drop_bookkeeping(file: HashedFile) -> HashedFile:
 
 @dataclass(frozen=True)
 class Selection:
-    """The selection of a model among a location's files. Without ``has_digests``, candidates are assumed equal."""
+    """Chooses the model among a location's files. Without ``has_digests``, candidate models are assumed equal."""
 
     location: Location
     places: Mapping[str, Place]
@@ -153,7 +153,7 @@ class Selection:
         return describe_unread(self._by_name)
 
     def _prefer(self, models: list[FoundModel], folder: str) -> list[FoundModel]:
-        """Return the candidates, without variants and exports of a model that a library loads by its name."""
+        """Return the candidate models, dropping variants and exports of one with a library's standard file name."""
         if not folder and (pinned := find_main(self.location, {model.files[0] for model in models})):
             return [model for model in models if model.files[0] == pinned]
         standard = [model for model in models if self._is_standard(model, folder)]
@@ -176,7 +176,7 @@ class Selection:
         return best if is_one or not self.has_digests else None
 
     def _outweighs(self, model: FoundModel, folder: str, name: str, gap: Gap) -> bool:
-        """Return whether a completely read model is still the location's model, despite unread weights next to it."""
+        """Return whether a fully read model can be taken as the location's model, although other weights are unread."""
         if self._is_standard(model, folder):
             return self._leads(model, folder, gap.size)
         is_export = name.partition(".")[0] == model.files[0].partition(".")[0] != ""
@@ -187,7 +187,7 @@ class Selection:
         return "/" not in name and _STANDARD.fullmatch(name) is not None
 
     def _leads(self, standard: FoundModel, folder: str, size: int) -> bool:
-        """Return whether other weights of this size may be a checkpoint or export of a model with a standard name."""
+        """Return whether other weights of ``size`` bytes could be a checkpoint or export of the ``standard`` model."""
         slack = _CONFIGURED_BYTES if f"{folder}config.json" in self._by_name else 0
         return f"{folder}adapter_config.json" in self._by_name or size <= slack + _RATIO_MAX * self._measure(standard)
 
@@ -220,7 +220,7 @@ class Selection:
         )
 
     def _list_modules(self) -> list[str]:
-        """Return the modules of a sentence transformer that has weights in subfolders; its top folder has no name."""
+        """Return the module folders of a sentence transformer with weights in subfolders; "" is the top folder."""
         listed = self._read_json(_MODULES)
         entries = [entry for entry in listed if is_dict(entry)] if is_list(listed) else []
         kinds = {str(entry.get("path")): str(entry.get("type")) for entry in entries}

@@ -38,7 +38,7 @@ class BaseInput:
 
 @dataclass(frozen=True, slots=True)
 class DatasetInput:
-    """A dataset and its blinded records root, with the ``index`` and ``secret`` that attest it without reading it."""
+    """A training dataset and its blinded Merkle root; ``index`` and ``secret`` allow attesting it without rereading."""
 
     location: str
     root: bytes
@@ -75,7 +75,7 @@ class RunInputs:
 
     @classmethod
     def from_value(cls, value: Mapping[str, Any], folder: Path) -> RunInputs:
-        """Return the inputs of a JSON value; raises KeyError, TypeError or ValueError for another value."""
+        """Parse a run's stored input locations from JSON; raises KeyError, TypeError or ValueError if malformed."""
         base = None
         if (given := value["base"]) is not None:
             base = BaseInput(_text(given["location"]), None if given["root"] is None else _root(given["root"]))
@@ -93,7 +93,7 @@ class RunInputs:
 
 
 def inputs_path(journal_path: Path) -> Path:
-    """Return the file that holds a journal's inputs."""
+    """Return the path of the file that stores the input and output locations of a journal's run."""
     return journal_path.with_suffix(".inputs")
 
 

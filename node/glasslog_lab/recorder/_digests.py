@@ -57,7 +57,7 @@ class State:
     casts: dict[bytes, bytes] | None = None
 
     def list_tensors(self) -> tuple[tuple[Tensor, ...], tuple[Tensor, ...] | None]:
-        """Return the tensor list (K11), and that of the bfloat16 copy if it is known and differs."""
+        """Return the list of tensor digests (K11), and the list for a bfloat16 cast if it is known and differs."""
         tensors = list[Tensor]()
         for key in sorted(self.form):
             described = self.form[key][_TREE_PREFIX_BYTES:]
@@ -102,7 +102,7 @@ def read_state(tensors: Iterable[Memory], hash_cast: Callable[[Memory, bytes], b
         plain = _in_bytes(data)
         key, prefix, size = _prefix(name, dtype, tuple(shape))
         if size not in (None, len(plain)):
-            raise ValueError(f"the tensor {name!r} has {len(plain)} bytes, and {size} by its type and shape")
+            raise ValueError(f"the tensor {name!r} has {len(plain)} bytes, but its type and shape need {size}")
         if key in leaves:
             raise ValueError(f"two tensors named {name!r}")
         hasher.reset()
@@ -123,7 +123,7 @@ def batch_digest(tensors: Iterable[Memory]) -> bytes:
         plain = _in_bytes(data)
         _, prefix, size = _prefix(name, dtype, tuple(shape))
         if size not in (None, len(plain)):
-            raise ValueError(f"the tensor {name!r} has {len(plain)} bytes, and {size} by its type and shape")
+            raise ValueError(f"the tensor {name!r} has {len(plain)} bytes, but its type and shape need {size}")
         hasher.update(prefix[_TREE_PREFIX_BYTES:])
         hasher.update(plain)
     return bytes(hasher.digest())

@@ -96,7 +96,7 @@ def describe_claim(start: RunStart, end: RunEnd) -> str:
 
 
 def describe_runs(starts: Collection[RunStart]) -> str:
-    """Summarise the number of runs and of unwatched models. All ranks of a distributed job count as one run."""
+    """Summarise how many runs were recorded and how many models were not. A distributed job counts as one run."""
     runs = [start for start in starts if SAME_RUN not in start.environment]
     watched = [start for start in runs if UNWATCHED not in start.environment]
     sizes = sorted({start.world_size for start in watched} - {1})

@@ -29,7 +29,7 @@ Note = Literal["command", "python", "torch", "framework", "exception", "fault", 
 
 
 def note(kind: Note, text: str = "", *, replace: bool = True) -> None:
-    """Leave a note for the final report; one of each kind is kept. Does nothing outside ``record``."""
+    """Leave a note for the final report of ``glasslog record``, one per kind. Does nothing outside that command."""
     if folder := os.environ.get(NOTES):
         with suppress(OSError):
             Path(folder).mkdir(parents=True, exist_ok=True)  # the script may have emptied its output folder
@@ -38,7 +38,7 @@ def note(kind: Note, text: str = "", *, replace: bool = True) -> None:
 
 
 def open_notes(folder: Path) -> Path:
-    """Create the folder for notes: in the records folder, which processes on other machines can reach too."""
+    """Create the folder for exit-report notes inside the records folder, which other machines can reach too."""
     try:
         folder.mkdir(parents=True, exist_ok=True)
         return Path(tempfile.mkdtemp(prefix=".notes-", dir=folder))
@@ -47,7 +47,7 @@ def open_notes(folder: Path) -> Path:
 
 
 def take_notes(notes: Path) -> dict[str, str] | None:
-    """Return the notes and remove them; None if they are already taken."""
+    """Return the exit-report notes and remove them; None if another process already took them."""
     try:
         found = {path.name: os.fsdecode(path.read_bytes()) for path in notes.iterdir()}
     except OSError:
@@ -57,7 +57,7 @@ def take_notes(notes: Path) -> dict[str, str] | None:
 
 
 def report(notes: Path, command: Sequence[str], started_in: Path, *, orderly: bool) -> None:
-    """Print the outcome, once. ``orderly`` says that the command is a Python process that ran its exit handlers."""
+    """Print the recording's outcome, once. ``orderly`` means that the command was Python and ran its exit handlers."""
     found = take_notes(notes)
     if found is None:
         return
@@ -120,7 +120,7 @@ def _describe_next_step(found: Mapping[str, str], started_in: Path) -> str:
 
 
 def _find_cause(found: Mapping[str, str], command: Sequence[str], *, orderly: bool) -> tuple[str, str]:
-    """Return the most specific cause that the notes support, and the next step."""
+    """Return the most specific known reason why nothing was recorded, and the next step."""
     if "fault" in found:
         return f"the recorder failed ({found['fault']})", "correct that, and record the training again"
     if "python" not in found:

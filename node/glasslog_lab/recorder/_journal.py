@@ -51,7 +51,7 @@ def read_journal(path: Path) -> Journal:
 
 
 def read_start(path: Path) -> RunStart:
-    """Return a journal's start without reading its records; raises as ``read_journal``."""
+    """Return a journal's start record without reading the later records; raises as ``read_journal``."""
     head = _read(path, 0, len(MAGIC) + _HEAD_BYTES + FRAME_BYTES_MAX)
     length = int.from_bytes(head[len(MAGIC) : len(MAGIC) + 4], "big")
     return parse_journal(head[: len(MAGIC) + _HEAD_BYTES + length], path.name).chain.start
@@ -71,7 +71,7 @@ def parse_journal(data: bytes, name: str) -> Journal:
     """Read and verify a journal's bytes; raises as ``read_journal``."""
     journal = _parse_frames(None, data, name)
     if journal is None:
-        raise OperatingError("RECORD-02", f"{name} ends before the start of a run")
+        raise OperatingError("RECORD-02", f"{name} ends before the run's start record")
     return journal
 
 
@@ -120,7 +120,7 @@ def _parse_frames(journal: Journal | None, data: bytes, name: str) -> Journal | 
         for tag, content, end in _frames(data, at, base, name):
             if journal is None:
                 if tag != START:
-                    refuse("RECORD-03", f"{name} does not begin with the start of a run")
+                    refuse("RECORD-03", f"{name} does not begin with a run's start record")
                 journal = Journal(Chain(RunStart.decode(content)))
             else:
                 _apply_frame(journal, tag, content, name)
@@ -159,7 +159,7 @@ def _frames(data: bytes, at: int, base: int, name: str) -> Iterator[tuple[bytes,
         if not 1 <= length <= FRAME_BYTES_MAX:
             if not any(data[at:]):  # a power failure left the file extended but not yet written
                 return
-            refuse("RECORD-03", f"{name} has a frame of {length} bytes at byte {base + at}")
+            refuse("RECORD-03", f"{name} has an invalid frame of {length} bytes at byte {base + at}")
         if end > len(data):
             return
         if crc32(data[start:end]) != int.from_bytes(data[at + 4 : at + 8], "big"):

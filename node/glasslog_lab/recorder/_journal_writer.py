@@ -55,7 +55,7 @@ class Writer:
             self._note("the queue of events is full")
 
     def submit(self, task: Callable[[], None]) -> None:
-        """Run ``task`` after the events so far. It is dropped if the queue is full; the chain does not depend on it."""
+        """Run ``task`` after the queued events. A full queue drops it, which does not affect the hash chain."""
         if self._finished:
             self._finished, self._thread = False, self._start()
         with suppress(queue.Full):

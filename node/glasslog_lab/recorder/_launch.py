@@ -127,7 +127,7 @@ def _at_exit(options: Mapping[str, Any], owner: int) -> None:
 
 
 def _declare_others(options: Mapping[str, Any]) -> None:
-    """Write a journal that declares unwatched training if JAX or TensorFlow was imported but not recorded."""
+    """Write a journal that declares possible unrecorded training if JAX or TensorFlow was imported but not recorded."""
     loaded = [name for module, name in _OTHERS.items() if module in sys.modules]
     if not loaded:
         return
@@ -186,7 +186,7 @@ class _AfterImport(MetaPathFinder):
         except Exception as error:  # noqa: BLE001  a training goes on without its recorder
             fact = f"{type(error).__name__}: {error}"
             note("fault", fact)
-            lost = "not recording" if name == "torch" else f"not noting what {name} loads and saves"
+            lost = "not recording" if name == "torch" else f"not recording what {name} loads and saves"
             sys.stderr.write(f"RECORD-05 {lost}: {fact}\n")
 
 

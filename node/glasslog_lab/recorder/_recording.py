@@ -213,7 +213,7 @@ class Recorder:
             self._state = state
 
     def save_state(self) -> None:
-        """Store the tensor list of the last step beside the journal (C11), as the start, checkpoints and close do."""
+        """Store the last step's tensor digests beside the journal (C11), as is done at start, checkpoints and close."""
         current, step = self.state, self._step
         if current is not None and (step, current) != self._saved:
             self._saved = step, current
@@ -505,7 +505,7 @@ class Recorder:
             self._warn(writer.faults[-1])
 
     def _put_gap(self, writer: Writer, step: int, reason: str) -> None:
-        """Declare a gap that the step numbers would not reveal."""
+        """Record a gap (an unrecorded change) explicitly, because no step number is missing to reveal it."""
         writer.put(Event(kind=EventKind.GAP, step=step, count=0, reason=reason[:200]))
         self._warn(reason)
 
@@ -543,7 +543,7 @@ def describe_counts(counts: Counts) -> str:
 def _commits(level: Level, more: Collection[str]) -> tuple[str, ...]:
     states = {*more, *(STATES[:1] if level is Level.L2 else ())}
     if (level is not Level.L2 and STATES[0] in states) or not states <= set(STATES):
-        raise ValueError(f"commits may contain {', '.join(STATES[1:])}; the level decides on the parameters")
+        raise ValueError(f"commits may contain {', '.join(STATES[1:])}; parameters are committed only at level L2")
     return tuple(state for state in STATES if state in states)
 
 

@@ -91,7 +91,9 @@ def replay_run(
 def _replay_segment(
     segment: Segment, records: list[bytes], function: ReplayFunction, tolerance: float, before: bytes | None
 ) -> SegmentOutcome:
-    """Replay one segment, restarting at each gap, resume or rollback. An error in ``function`` gives ``unable``.
+    """Replay one segment, restarting at each gap, resume or rollback.
+
+    If ``function`` fails, the state is ``unable``.
 
     ``before`` is the recorded root at the segment's start. The restored state must match it, or a segment could be
     replayed exactly from substituted parameters.
@@ -132,7 +134,7 @@ def _replay_segment(
 
 
 class _StepRange(NamedTuple):
-    """Consecutive steps: the root before the first, and each step's recorded root and batch digest."""
+    """A range of consecutive steps to replay: the weights' root before it, and each step's root and batch digest."""
 
     before: bytes | None
     steps: dict[int, bytes]

@@ -67,7 +67,7 @@ def read_states(journal_path: Path) -> Sequence[SavedState]:
 
 
 def write_state(journal_path: Path, state: SavedState) -> None:
-    """Store a state atomically, and keep the folder within its limits.
+    """Store the tensor list of one training state atomically, and keep the folder within its limits.
 
     Raises:
         OSError: it could not be written.

@@ -90,7 +90,7 @@ class Training:
 
     @property
     def sharding(self) -> str:
-        """A description of the weights' sharding, or "" if this process records what it has."""
+        """A description of how the weights are sharded; "" if they are not, or if only local shards are recorded."""
         model = self.model
         return "" if model is None or self._local else find_sharding(model)
 
@@ -138,7 +138,7 @@ class Training:
         return {name: text for name, text in facts.items() if text}
 
     def begin(self, recorder: Recorder, first_step: int | None = None, apart_from: Collection[str] = ()) -> None:
-        """Commit to the start of the run."""
+        """Begin the run by committing to its initial state."""
         first, self._first = self._first, None
         if self.unwatched:
             self._commits = ()
@@ -184,7 +184,7 @@ class Training:
         return not known and bool(self._updated & find_ids(optimizer))
 
     def renew(self) -> Training:
-        """Return a new training of the same model that has not begun."""
+        """Return a new tracker for the same model, whose run has not begun."""
         loose = list[Any]() if self._model else list(self.state().values())
         following = Training(self.model, loose, commits=self._commits, gather=self._gather)
         following.inputs = self.inputs
@@ -241,7 +241,7 @@ class Training:
             recorder.checkpoint(state, self._list_states())
 
     def add_casts(self) -> None:
-        """Compute the bfloat16 digests of the last step's weights, if missing and the weights are unchanged."""
+        """Hash the last step's weights cast to bfloat16, unless that is done or the weights have changed since."""
         recorder = self._get_recorder()
         if (last := recorder.state) is not None and last.casts is None and not self.sharding:
             with recorder.measure():

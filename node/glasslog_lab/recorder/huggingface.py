@@ -63,7 +63,7 @@ def callback(folder: Path | str, **options: Any) -> Any:
 
 
 def _find_checkpoint(args: Any, state: Any) -> Path | None:
-    """Return the folder that the Trainer has just saved to; None in a hyperparameter search, which names its own."""
+    """Return the folder that the Trainer just saved to; None in a hyperparameter search, which uses other folders."""
     folder = Path(args.output_dir, f"checkpoint-{state.global_step}")
     return folder if folder.is_dir() else None
 
@@ -82,7 +82,10 @@ def _call_before(owner: Any, name: str, hook: Callable[..., None]) -> None:
 
 
 def watch_module(module: ModuleType, attached: Sequence[Attached]) -> None:
-    """Patch a newly imported transformers or PEFT ``module`` to report to ``attached``, which may fill later."""
+    """Patch a newly imported transformers or PEFT ``module`` to report loads and saves to the hooks in ``attached``.
+
+    ``attached`` may still be empty.
+    """
 
     def saved(model: Any, folder: Path | str | None = None, *, checkpoint: bool = False) -> None:
         for hooks in attached:

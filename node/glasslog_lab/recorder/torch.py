@@ -139,7 +139,7 @@ class Attached:
         return bool(self._trainings or self._ended)
 
     def begin(self) -> None:
-        """Commit to the start of the model's run now, rather than in the first step."""
+        """Commit to the model's initial state now, rather than at the first optimizer step."""
         if self._only is not None and self._only.recorder is None:
             self._begin(self._only)
 
@@ -256,7 +256,7 @@ class Attached:
             recorder.flush()
 
     def _watch_method(self, torch: Any, method: str) -> None:
-        """Patch a ``torch.nn.Module`` method to notify the trainings before each call."""
+        """Patch a ``torch.nn.Module`` method to notify the model trackers before each call."""
         original = getattr(torch.nn.Module, method)
 
         @wraps(original)
@@ -332,7 +332,7 @@ class Attached:
         return values
 
     def _find_trainings(self, optimizer: Any) -> list[Training]:
-        """Return the trainings that an optimizer updates, creating new ones for parameters not yet seen."""
+        """Return the trackers of the models that an optimizer updates, creating new ones for unseen parameters."""
         ids = find_ids(optimizer)
         trainings: list[Training]
         known, trainings = self._owned.get(optimizer, (None, []))
@@ -494,7 +494,7 @@ def find_ranks() -> dict[str, Any]:
 
 
 def _find_step() -> FrameType | None:
-    """Return the frame that calls both hooks of one optimizer's step: the caller's caller."""
+    """Return the stack frame that calls both the pre-step and the post-step hook: the caller's caller."""
     here = currentframe()
     hook = None if here is None else here.f_back
     return None if hook is None else hook.f_back

@@ -45,7 +45,7 @@ def _list_interfaces() -> Iterator[type]:
 
 @dataclass(slots=True)
 class _Request:
-    """The state of a watermarked request. Under the first interface, vLLM appends to ``answer`` as it generates."""
+    """The state of a watermarked request. vLLM's first model runner appends output tokens to ``answer``."""
 
     watermarker: Watermarker
     text: SequenceState
@@ -224,7 +224,7 @@ class WatermarkProcessor(*_list_interfaces()):  # type: ignore[misc]  # pyright:
             yield row, request
 
     def _read_committed(self, lengths: Mapping[int, int]) -> None:
-        """Bring each slot's text to its length, with one transfer of the missing tokens from the device."""
+        """Extend each batch slot's token history to its given length, in one transfer from the device."""
         missing = list[tuple[SequenceState, Array]]()
         for slot, length in lengths.items():
             request = self._requests[slot]

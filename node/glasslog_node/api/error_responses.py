@@ -30,7 +30,7 @@ def speaks_cbor(path: str) -> bool:
 
 
 def concise_problem(error: RequestError, headers: Mapping[str, str]) -> Response:
-    """Return an error as concise problem details (RFC 9290): code and fact as title, next step as detail."""
+    """Return an error as concise problem details (RFC 9290): code and message as title, suggested fix as detail."""
     body = codec.encode({_TITLE: _plain(f"{error.code} {error.fact}"), _DETAIL: _plain(f"Next: {error.next_step}")})
     return Response(body, error.status, _headers(error, headers), media_type=CONCISE)
 

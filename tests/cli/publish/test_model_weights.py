@@ -227,7 +227,8 @@ def test_what_is_not_read_has_no_tensors_to_compare_list_or_count(tmp_path: Path
     done = run("attest", "model", path, "--no-cache")
     assert Model.read(from_json(done.stdout)).tensors is None
     assert done.stderr.startswith(
-        "'model.joblib' is a pickle, which only running it would read; its tensors are not read. The attestation has"
+        "'model.joblib' is a pickle, which cannot be read without running it; its tensors are not read."
+        " The attestation has"
     )
     for words in (("diff", path, path), ("attest", "model", path, "--tensors", tmp_path / "t.cbor")):
         assert "its tensors are not read" in refuse("WEIGHTS-07", *words, "--no-cache")

@@ -428,7 +428,7 @@ def test_certificate_leads_to_a_given_root(folder: Path) -> None:
     # A certificate may name a person, and the log forgets nothing: the name is for whoever imports, and not entered.
     assert not any("lab@example.org" in to_json(one) for one in make_statements(imported))
     assert "whether a certificate was revoked" in imported.unchecked
-    assert any("judged at the moment" in one for one in imported.unchecked)
+    assert any("validated as of the leaf" in one for one in imported.unchecked)
     assert import_bundle(data, "x", trust=TrustedSigners()).checked is Checked.DECLARED
     refused(data, "IMPORT-10", trust=TrustedSigners(keys=[PUBLIC]))
 

@@ -55,7 +55,7 @@ def test_text_saved_on_windows_is_read() -> None:
 
 def test_cut_text_is_said_to_be_cut() -> None:
     for data in (b'{"a": [1,', b'{"a": "b', b'{"a"'):
-        with pytest.raises(OperatingError, match=r"ends at line 1 before its JSON does\. Next: fetch it again"):
+        with pytest.raises(OperatingError, match=r"ends at line 1, in the middle of its JSON\. Next: fetch it again"):
             load_json(data, "x")
     with pytest.raises(OperatingError, match=r"is not JSON: .* Next: correct the document"):
         load_json(b'{"a": b}', "x")

@@ -168,7 +168,7 @@ def test_record_lists_what_was_entered_from_the_original() -> None:
 
 def test_document_that_contradicts_what_was_measured_is_refused() -> None:
     other = replace(bom().models[0], digests={TENSORS: "0" * 64})
-    with pytest.raises(OperatingError, match=r"IMPORT-13 .*its content root differs"):
+    with pytest.raises(OperatingError, match=r"IMPORT-13 .*document's content root differs"):
         make_statements(replace(bom(), models=(other,)), MEASURED)
     wrong = change(
         write_bom(collect_bom(all_statements())), "metadata.component.components.0.hashes.0.content", "0" * 64
@@ -234,7 +234,7 @@ def test_result_is_ours_where_a_hash_or_the_name_ties_it() -> None:
         ({"hashes": hashed("ab" * 64, "SHA-512")}, "it gives a sha512, but sha256 was hashed locally"),
         (
             {"components": [{"type": "file", "name": "y", "hashes": hashed("ab" * 32)}]},
-            "none of its file hashes matches",
+            "none of the document's file hashes matches",
         ),
     ],
 )

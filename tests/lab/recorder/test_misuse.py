@@ -53,7 +53,7 @@ def test_a_tensor_with_other_bytes_than_its_shape_costs_the_step(tmp_path: Path)
     recorder.step([Memory("w", "F32", (3, 5), b"1234")])
     recorder.step(params(2))
     assert "1 gaps of 1 steps" in recorder.close()
-    with pytest.raises(OperatingError, match=r"'w' has 4 bytes, and 60 by its type and shape"):
+    with pytest.raises(OperatingError, match=r"'w' has 4 bytes, but its type and shape need 60"):
         Recorder(tmp_path, "other", strict=True).begin([Memory("w", "F32", (3, 5), b"1234")])
 
 

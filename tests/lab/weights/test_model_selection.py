@@ -207,7 +207,7 @@ def test_shards_are_recognised_in_other_spellings(tmp_path: Path, name: str) -> 
     first, second = (f"{name.format(number)}.safetensors" for number in (1, 2))
     write(tmp_path, {first: make_safetensors(MODEL)})
     for path in (tmp_path, tmp_path / first):
-        with pytest.raises(OperatingError, match=f"INDEX-05 '{second}' is not there"):
+        with pytest.raises(OperatingError, match=f"INDEX-05 '{second}' is missing"):
             measure(path)
     write(tmp_path, {second: make_safetensors(SIDE)})
     assert measure(tmp_path).content_root == measure(tmp_path / first).content_root == root_of(MODEL | SIDE)

@@ -85,7 +85,7 @@ JOURNALS = (
                edit_frames(lambda made: made.insert(1, made[1]))),
     JournalRow("the end of a segment is taken out", "RECORD-03", "after record 5",
                edit_frames(lambda made: made.pop(4))),
-    JournalRow("the start of the run is taken out", "RECORD-03", "the start of a run",
+    JournalRow("the start of the run is taken out", "RECORD-03", "a run's start record",
                edit_frames(lambda made: made.pop(0))),
 )  # fmt: skip
 

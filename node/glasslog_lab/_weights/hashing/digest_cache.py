@@ -20,21 +20,21 @@ _NOT_OURS = (ValueError, KeyError, TypeError)  # a record with a valid checksum 
 
 
 class DigestCache:
-    """The digest cache during one measurement. A file is recorded only if it was prepared before it was read."""
+    """The digest cache during one measurement. A file is cached only if ``prepare`` flushed it before it was read."""
 
     def __init__(self, cache: Cache) -> None:
         self.cache, self.trusted = cache, list_trusted_devices()
         self._prepared = set[PlainKey]()
 
     def prepare(self, place: Place) -> None:
-        """Flush a file's writes if the file system is trusted, so that every later write changes its key."""
+        """Flush a file's pending writes on a trusted file system, so that any later write changes its cache key."""
         if self.trusted and isinstance(place, str | Path):
             now_ns, [key] = time.time_ns(), lstat_all([place])
             if key and key not in self._prepared and is_reusable(key, now_ns, self.trusted) and flush_writes([place]):
                 self._prepared.add(key)
 
     def may_keep(self, file: HashedFile) -> bool:
-        """Return whether a file's digests stay valid for as long as its key and its siblings' keys are unchanged."""
+        """Return whether a file's digests can be cached under its own and its sibling files' cache keys."""
         keys = [file.key, *(key for _, key in file.beside)]
         return not file.hints.unread and (file.reused or self._prepared.issuperset(keys))
 
@@ -48,7 +48,7 @@ class DigestCache:
         return None
 
     def keep(self, file: HashedFile, digests: Iterable[str]) -> None:
-        """Record a file's digests, if it is large enough and was prepared."""
+        """Cache a file's digests, if the file is large enough and ``prepare`` flushed it."""
         size = file.size + sum(key.size for _, key in file.beside if file.name.endswith(".metadata"))
         if size >= KEPT_BYTES_MIN and self.may_keep(file):
             self.cache.store(_name_record(file.key), _dump(file) | {"digests": sorted(digests)})

@@ -155,14 +155,13 @@ def hash_file(
     has_spare_core: Callable[[], bool] = lambda: True,
     watchers: Mapping[ByteRun, Sink] | None = None,
 ) -> Digests:
-    """Read a file once and return its digests, and those of the runs where ``tensors`` are among ``digests``.
+    """Read a file once and return its digests; if ``digests`` has ``tensors``, also those of the byte ranges ``runs``.
 
-    Once ``has_spare_core`` is true, one digest moves to another thread; before that the hand-over would only cost a
-    fifth more. ``watchers`` are fed the bytes of
-    their runs on the way.
+    Once ``has_spare_core`` is true, one digest moves to another thread; without a spare core, that would cost a fifth
+    more. ``watchers`` also receive the bytes of their ranges.
 
     Raises:
-        OSError: it cannot be read. Bytes that are missing at the end are noticed when it is closed.
+        OSError: the file cannot be read. A truncated file is noticed only when it is closed.
     """
     whole: dict[str, Any] = {name: make() for name, make in _WHOLE.items() if name in digests}
     by_run = RunHasher(runs, watchers)
@@ -191,7 +190,7 @@ def _make_window(size: int) -> memoryview:
 
 
 def _stream_beside(file: OpenFile, at: int, sinks: Sequence[Sink], on_read: Progress) -> None:
-    """Feed the rest of a file to the sinks; the first sink runs in its own thread while reading continues."""
+    """Feed the rest of a file to the hashers; the first hasher runs in its own thread while reading continues."""
     from concurrent.futures import Future, ThreadPoolExecutor
 
     pending = deque[Future[object]]()

@@ -87,7 +87,7 @@ def _is_array(value: Value) -> bool:
 
 
 def _is_state_array(place: TensorPlace, key: tuple[str, ...]) -> bool:
-    """Return whether a NumPy array is training state or a setting, by default not; ``key`` is the model's key."""
+    """Return whether a NumPy array is training state or a setting; False if unsure. ``key`` is the model's key."""
     if place.training and not TRAINING.search(place.path[0]):  # recognised by structure
         return True
     if key and place.path[: len(key)] == key:
@@ -268,7 +268,7 @@ def _find_wrapper(paths: list[tuple[str, ...]], wrapper: tuple[str, ...]) -> tup
 
 
 def find_model(places: Sequence[TensorPlace], names: Sequence[tuple[str, Owner]], metadata: dict[str, str]) -> Hints:
-    """Return hints on where a checkpoint keeps its model, its bookkeeping, and further networks such as a head."""
+    """Return hints on where a checkpoint keeps its model, its losses and counters, and extra networks like a head."""
     hints = _find_key(places, names, metadata)
     key = [part for text in (metadata.get(WEIGHTS), hints.model_key) if text for part in text.split(".")]
     front, others = f"{hints.model_key}.".lstrip("."), tuple(f"{name}." for name in hints.bookkeeping)
@@ -288,7 +288,7 @@ def find_model(places: Sequence[TensorPlace], names: Sequence[tuple[str, Owner]]
 
 
 def _find_key(places: Sequence[TensorPlace], names: Sequence[tuple[str, Owner]], metadata: dict[str, str]) -> Hints:
-    """Split the tensors that ``arrange`` assigns to the model into the actual model and bookkeeping."""
+    """Separate the real weights from losses and counters, among the tensors that ``arrange`` assigns to the model."""
     start = len(metadata[WEIGHTS].split(".")) if WEIGHTS in metadata else 0
     inside = [place for place, (_, owner) in zip(places, names, strict=True) if owner is Owner.MODEL]
     key = list[str]()
@@ -323,7 +323,7 @@ def _is_wrapper(head: str, group: Sequence[TensorPlace], depth: int) -> bool:
 
 
 def _is_bookkeeping(head: str, group: Sequence[TensorPlace], depth: int, *, has_model: bool) -> bool:
-    """Return whether the tensors under a key are not weights. In doubt they are weights, so the root covers them."""
+    """Return whether the tensors under a key are not weights. If unsure, return False so that they are hashed."""
     if "." in head:
         return False
     if all(place.path[-1] in _MOMENTS or place.path[-1] == "step" for place in group):

@@ -62,7 +62,7 @@ _SIGNATURES = [
 _GUESSED = frozenset(_READERS[suffix] for suffix in (".npy", ".npz", ".h5", ".onnx", ".msgpack"))
 
 # Formats that get only file digests. They are named, so that they are not mistaken for a model without tensors.
-_PICKLE = "a pickle, which only running it would read"
+_PICKLE = "a pickle, which cannot be read without running it"
 _HDF5 = "HDF5 with data in chunks, or kept in another way that Keras does not use"
 _ARCHIVE = "an archive, which is not unpacked"
 _READ_ELSEWHERE = frozenset(
@@ -72,8 +72,8 @@ _SUFFIXES = {
     ".7z": _ARCHIVE, ".bz2": _ARCHIVE, ".gz": _ARCHIVE, ".tar": _ARCHIVE, ".tgz": _ARCHIVE, ".xz": _ARCHIVE,
     ".zip": _ARCHIVE, ".zst": _ARCHIVE, ".nemo": _ARCHIVE, ".mar": _ARCHIVE,
     ".cloudpickle": _PICKLE, ".dill": _PICKLE, ".joblib": _PICKLE, ".pickle": _PICKLE, ".pkl": _PICKLE, ".sav": _PICKLE,
-    ".h5": _HDF5, ".hdf5": _HDF5, ".keras": "an archive of Keras without plain weights",
-    ".msgpack": "MessagePack without arrays of Flax",
+    ".h5": _HDF5, ".hdf5": _HDF5, ".keras": "a Keras archive without plain weights",
+    ".msgpack": "MessagePack without Flax arrays",
     ".pb": "a TensorFlow graph", ".tflite": "TensorFlow Lite", ".ggml": "ggml before GGUF",
     ".engine": "TensorRT", ".plan": "TensorRT", ".mlmodel": "Core ML", ".caffemodel": "Caffe",
     ".pdparams": "Paddle", ".pdiparams": "Paddle", ".pdmodel": "Paddle", ".params": "MXNet",
@@ -162,7 +162,7 @@ def is_transient(error: OperatingError) -> bool:
 
 
 def as_unread(error: OperatingError, kind: str) -> Container:
-    """Return the container for a file whose weights cannot be read; re-raise a transient error instead."""
+    """Return a result that marks a file's weights as unreadable; re-raise the error if it is transient."""
     if is_transient(error):
         raise error
     what = "a distributed checkpoint" if kind == DISTRIBUTED else f"a {kind} file"

@@ -226,7 +226,7 @@ class _Slice:
 
 
 class _Stream:
-    """A chunk's bytes, read in portions. It reads ahead, so that the file is checked and closed with the last."""
+    """A stream of one tensor chunk's bytes. It reads ahead, so the last read also checks and closes the file."""
 
     def __init__(self, pieces: Generator[bytes]) -> None:
         self.pieces, self._piece, self._at = pieces, b"", 0

@@ -74,5 +74,5 @@ def refuse_type(code: str, name: str, kind: int, newest: int) -> NoReturn:
     """Raise ``code`` for an unknown tensor type; a type above ``newest`` may be known to a later release."""
     if kind > newest:
         fact = f"tensor {quote(name)} is of type {kind}, which is newer than this release of glasslog"
-        raise OperatingError(code, fact, "install a newer one, or attest it with --as-files")
+        raise OperatingError(code, fact, "upgrade glasslog, or attest the model with --as-files")
     refuse(code, f"tensor {quote(name)} is of the unknown type {kind}")

@@ -86,7 +86,7 @@ def _join(reader: _Reader) -> Iterator[tuple[Path, str, tuple[int, ...], tuple[B
         shape = tuple(count for _, count in sorted((int(side), count) for side, count in reader.cut[path].items()))
         length = sum(end - begin for begin, end in runs)
         if any(part[1] != dtype for part in numbered) or length != _measure(path, dtype, shape):
-            refuse(_BAD, f"the parts of array {quote('.'.join(path))} do not make its shape")
+            refuse(_BAD, f"the parts of array {quote('.'.join(path))} do not match its shape or dtype")
         yield path, dtype, shape, runs
 
 
@@ -162,7 +162,7 @@ class _Reader:
         if kind == "number":
             return str(length)
         if kind not in ("text", "bytes") or length > _NAME_BYTES_MAX:
-            refuse(_BAD, f"has a key that is not a name before byte {self._cursor.offset}")
+            refuse(_BAD, f"has a map key that is not a valid name before byte {self._cursor.offset}")
         try:
             return self._cursor.read(length).decode("utf-8")
         except UnicodeDecodeError as error:
@@ -178,10 +178,10 @@ class _Reader:
         name = self._read_key()
         kind, length = self._read_head()
         if any(side[0] != "number" for side in sides) or kind != "bytes" or self._cursor.offset + length != end:
-            refuse(_BAD, f"the array {title} has no shape, or ends elsewhere")
+            refuse(_BAD, f"the array {title} has no shape, or its data does not end where its header says")
         if name not in TORCH_DTYPES:
             refuse("WEIGHTS-16", f"the array {title} has the unsupported dtype {quote(name)}")
         dtype, shape = TORCH_DTYPES[name], tuple(side for _, side in sides)
         if length != _measure(path, dtype, shape):
-            refuse(_BAD, f"the array {title} has {length} bytes, which are not those of its shape")
+            refuse(_BAD, f"the array {title} has {length} bytes, which does not match its shape")
         return dtype, shape, (self._cursor.offset, end)

@@ -49,9 +49,9 @@ def read_gguf(name: str, window: Window) -> Container:
     tensors, pairs = reader.number("<Q"), reader.number("<Q")
     left = window.size - reader.cursor.offset
     if pairs > _PAIRS_MAX or pairs * 13 > left:
-        refuse(_BAD, f"states {pairs} key-value pairs in {left} bytes")
+        refuse(_BAD, f"declares {pairs} key-value pairs in {left} bytes, which is too many")
     if tensors > TENSORS_MAX or tensors * 24 > left:
-        refuse(_BAD, f"states {tensors} tensors in {left} bytes")
+        refuse(_BAD, f"declares {tensors} tensors in {left} bytes, which is too many")
     metadata, alignment = reader.read_pairs(pairs)
     infos = [reader.read_info() for _ in range(tensors)]
     start = -(-reader.cursor.offset // alignment) * alignment
@@ -69,7 +69,7 @@ class _Reader:
     def text(self, longest: int) -> str:
         length = self.number("<Q")
         if length > longest:
-            refuse(_BAD, f"a name before byte {self.cursor.offset} has {length} bytes")
+            refuse(_BAD, f"a name before byte {self.cursor.offset} has {length} bytes, which is too long")
         try:
             return self.cursor.read(length).decode("utf-8")
         except UnicodeDecodeError as error:
@@ -117,7 +117,7 @@ class _Reader:
             refuse(_BAD, f"has an array of the unknown type {kind}")
         self.items += count
         if self.items > _ITEMS_MAX or count * 8 > self.cursor.end - self.cursor.offset:
-            refuse(_BAD, f"states an array of {count} items")
+            refuse(_BAD, f"declares an array of {count} items, which is too many")
         for _ in range(count):
             if kind == _STRING:
                 self.cursor.skip(int.from_bytes(self.cursor.read(8), "little"))

@@ -87,7 +87,7 @@ def _find_root(parts: MetadataReader) -> int:
     if head[:8] != SIGNATURE:
         if any(parts.size > at + 8 and parts.read(at, 8) == SIGNATURE for at in (512, 1024, 2048)):
             raise UnreadError  # a user block precedes the superblock
-        refuse("WEIGHTS-70", "does not begin as HDF5 does")
+        refuse("WEIGHTS-70", "does not begin with the HDF5 signature")
     version = head[8]
     if version in (0, 1):
         sizes, base = head[13:15], 24 if version == 0 else 28
@@ -150,7 +150,7 @@ def _read_messages(parts: MetadataReader, at: int) -> Iterator[_Message]:
             data = block[here + front : here + front + length]
             count += 1
             if len(data) < length or count > _MESSAGES_MAX:
-                refuse(BAD, f"the object at byte {at} has a message that does not end, or too many")
+                refuse(BAD, f"the object at byte {at} has a truncated header message, or too many messages")
             if kind == _CONTINUATION:
                 there, more = struct.unpack("<2Q", data[:16].ljust(16, b"\0"))
                 blocks.append((there + 4, max(more - 8, 0)) if second else (there, more))  # between OCHK and a checksum

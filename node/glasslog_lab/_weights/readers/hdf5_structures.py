@@ -28,7 +28,7 @@ class UnreadError(Exception):
 
 
 class MetadataReader:
-    """A budgeted reader of the HDF5 metadata in bytes ``[begin, end)`` of a file."""
+    """A reader of the HDF5 metadata in bytes ``[begin, end)`` of a file, with a limit on the total bytes read."""
 
     def __init__(self, window: Window, begin: int, end: int) -> None:
         self._window = window
@@ -194,7 +194,7 @@ class LinkHeap:
             at, records, level = waiting.pop()
             pointer, most = levels[level]
             if records > most:
-                refuse(BAD, f"has a node of {records} links at byte {at}, where {most} fit")
+                refuse(BAD, f"has a B-tree node of {records} links at byte {at}, but only {most} fit")
             children = (records + 1) * pointer if level else 0
             node = self._parts.expect(at, b"BTIN" if level else b"BTLF", 6 + records * record_bytes + children)
             for k in range(6, 6 + records * record_bytes, record_bytes):
@@ -250,7 +250,7 @@ def _measure_levels(node_bytes: int, record_bytes: int, depth: int) -> list[tupl
         pointer = 8 + narrow + (_count_bytes(total) if level > 1 else 0)
         most = (node_bytes - 10 - pointer) // (record_bytes + pointer)
         if most < 1:
-            refuse(BAD, "has an index of links whose nodes hold none")
+            refuse(BAD, "has a link index whose B-tree nodes are too small to hold a link")
         levels.append((pointer, most))
         total = (most + 1) * total + most
     return levels

@@ -77,7 +77,7 @@ def _parse_header(head: bytes) -> _Header:
     begin = 10 if head[6] == 1 else 12
     start = begin + int.from_bytes(head[8:begin], "little")
     if start > len(head):
-        refuse(_BAD, f"has a header of {start - begin} bytes, or ends early")
+        refuse(_BAD, f"has an oversized header of {start - begin} bytes, or ends early")
     found = _HEADER.fullmatch(head[begin:start].decode("latin-1"))
     stated = dict[str, str]()
     if found is not None:
@@ -127,7 +127,7 @@ def _place(name: str, title: str, header: _Header, member: ZipEntry) -> TensorLo
     source: TensorBytes = Span(name, begin, end)
     if member.method == DEFLATED:
         if is_turned:
-            refuse("WEIGHTS-16", f"array {quote(title)} is column-major and compressed")
+            refuse("WEIGHTS-16", f"array {quote(title)} is column-major and compressed, which is not supported")
         source = DeflatedBytes(name, member.begin, end, header.start, length, member.size, swap)
     elif is_turned or (swap > 1 and length):
         strides = tuple(accumulate((1, *shape[:-1]), int.__mul__)) if is_turned else list_strides(shape)

@@ -99,7 +99,7 @@ def _read_model(model: Message) -> tuple[dict[str, str], list[_Graph]]:
             pair = {subfield.number: entry.text(subfield) for subfield in entry.fields() if subfield.number in (1, 2)}
             metadata[pair.get(1, "")] = pair.get(2, "")
     if main != 1:
-        refuse(CODE, f"is not an ONNX model: {main} graphs at its root")
+        refuse(CODE, f"is not an ONNX model: {main} graphs at its root instead of one")
     return metadata, graphs
 
 
@@ -112,7 +112,7 @@ def _read_graph(
             tensor = read_tensor(name, message.inner(field), graph.prefix, None, graph.owner, find_size)
             placed += [tensor] if tensor else []
         elif field.number == 15 and graph.nodes == 1:
-            refuse("WEIGHTS-16", f"holds a sparse initializer at byte {field.begin}")
+            refuse("WEIGHTS-16", f"holds an unsupported sparse initializer at byte {field.begin}")
         elif field.number == graph.nodes:
             _read_node(name, graph, message.inner(field), number, placed, waiting, find_size)
             number += 1
@@ -148,7 +148,7 @@ def _read_node(
         if kind != "Constant":
             continue
         if any(subfield.number in (22, 23) for subfield in fields):
-            refuse("WEIGHTS-16", f"holds the sparse constant {quote(output)}")
+            refuse("WEIGHTS-16", f"holds the sparse constant {quote(output)}, which is not supported")
         for subfield in fields:
             if subfield.number == 5:
                 if output is None:
@@ -224,14 +224,14 @@ def read_tensor(
     filled = [number for number, runs in parts.runs.items() if runs]
     if parts.is_external:
         if filled:
-            refuse(_BAD, f"tensor {quote(full)} is kept in two places")
+            refuse(_BAD, f"tensor {quote(full)} has both external and inline data")
         source: TensorBytes = _place_external(name, full, dtype, parts.external, length, find_size)
     elif not filled:
         if length:
             refuse(_BAD, f"tensor {quote(full)} has no elements, its shape needs {length} bytes")
         source = Span(name, message.begin, message.begin)
     elif len(filled) > 1:
-        refuse(_BAD, f"tensor {quote(full)} is kept in two places")
+        refuse(_BAD, f"tensor {quote(full)} has data in more than one protobuf field")
     else:
         source = _place(name, full, dtype, filled[0], parts.runs[filled[0]], count)
     return TensorLocation(full, dtype, shape, source, owner)
@@ -246,7 +246,7 @@ def _place(name: str, full: str, dtype: str, number: int, runs: list[Field], cou
         return Span(name, places[0][0], places[0][0] + length)
     width, dtypes = _LISTS[number]
     if dtype not in dtypes:
-        refuse(_BAD, f"tensor {quote(full)} of {dtype} is kept in a list for other types")
+        refuse(_BAD, f"tensor {quote(full)} of {dtype} is stored in a protobuf field for other types")
     if width == 0:
         if any(field.kind not in (BYTES, VARINT) for field in runs) or total > 10 * max(length, 1):
             refuse(_BAD, f"tensor {quote(full)} has {total} bytes of varints, its shape needs {length} bytes")

@@ -125,7 +125,7 @@ def _find_member(members: dict[str, ZipEntry], path: str, storage: Storage) -> _
         refuse("WEIGHTS-35", f"does not hold the storage {quote(path)}")
     needed = storage.count * (BITS[storage.dtype] // 8 if storage.dtype else 1)
     if needed > member.size:
-        refuse("WEIGHTS-36", f"the storage {quote(path)} has {member.size} bytes of {needed}")
+        refuse("WEIGHTS-36", f"the storage {quote(path)} has {member.size} bytes, but needs {needed}")
     return member.begin, member.end, member.size if member.method == DEFLATED else -1
 
 
@@ -172,7 +172,7 @@ def _make_source(name: str, tensor: TensorValue, place: _Place, *, swapped: bool
     dense = strides in ((), (1,))  # contiguous dimensions were merged
     if unpacked >= 0:
         if not dense or skip + count > unpacked:
-            refuse("WEIGHTS-16", "holds a view of a storage that is compressed in the zip")
+            refuse("WEIGHTS-16", "holds an unsupported view of a storage that is compressed in the zip")
         return DeflatedBytes(name, begin, end, skip, count, unpacked, swap)
     last = skip + (sum((side - 1) * step for side, step in zip(shape, strides, strict=True)) + 1) * item
     if begin + last > end:

@@ -105,8 +105,8 @@ def read_pickle(
 ) -> Value:
     """Parse one pickle at a cursor, and leave the cursor after its STOP opcode.
 
-    ``persistent`` collects all persistent IDs, and ``keys`` the value behind each ``OddKey``, in order. The opcode
-    limit scales with ``memory_max``.
+    ``persistent`` collects all persistent IDs, and ``keys`` the dict keys that were replaced by an ``OddKey``
+    placeholder, in order. The opcode limit scales with ``memory_max``.
 
     Raises:
         OperatingError: WEIGHTS-30 not a pickle or truncated, WEIGHTS-31 too costly, WEIGHTS-32 an opcode that weight
@@ -146,7 +146,7 @@ class _Machine:
                 return value
             opcode = _OPCODES.get(code)
             if opcode is None:
-                refuse("WEIGHTS-32", f"the pickle has the opcode {code!r} before byte {self.cursor.offset}")
+                refuse("WEIGHTS-32", f"the pickle has the unsupported opcode {code!r} before byte {self.cursor.offset}")
             opcode(self)
         raise OperatingError("WEIGHTS-31", f"the pickle has more than {opcodes_max} opcodes")
 
@@ -209,7 +209,7 @@ class _Machine:
     def long(self, form: str) -> None:
         length = self.number(form)
         if not 0 <= length <= 64:
-            refuse("WEIGHTS-32", f"the pickle has an integer of {length} bytes")
+            refuse("WEIGHTS-32", f"the pickle has an integer of {length} bytes; at most 64 are supported")
         self.push(int.from_bytes(self.cursor.read(length), "little", signed=True), 100)
 
     # --- containers ---------------------------------------------------------------------------------
@@ -329,7 +329,7 @@ def _text_line(machine: _Machine) -> None:
 def _quoted_line(machine: _Machine) -> None:
     text = machine.line()
     if len(text) < 2 or text[0] != text[-1] or text[0] not in "\"'" or "\\" in text:
-        refuse("WEIGHTS-32", f"the pickle has the old string {quote(text)}")
+        refuse("WEIGHTS-32", f"the pickle has the unsupported old-style string {quote(text)}")
     machine.push(text[1:-1], 64 + 4 * len(text))
 
 

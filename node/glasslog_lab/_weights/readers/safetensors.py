@@ -43,7 +43,7 @@ def parse_length(prefix: bytes, file_size: int) -> int:
     """
     length = int.from_bytes(prefix, "little")
     if len(prefix) < PREFIX_BYTES or length > file_size - PREFIX_BYTES:
-        refuse("TENSOR-01", f"the header declares {length} bytes, in a file of {file_size}")
+        refuse("TENSOR-01", f"the header declares {length} bytes, too many for a file of {file_size}")
     if length > HEADER_BYTES_MAX:
         refuse("TENSOR-02", f"the header has {length} bytes, at most {HEADER_BYTES_MAX} are read")
     return length
@@ -68,7 +68,7 @@ def parse_header(name: str, header: bytes, start: int, size: int) -> Container:
         placed.append(TensorLocation(title, dtype, shape, Span(name, start + begin, start + end)))
         last = end
     if start + last != size:
-        refuse("TENSOR-09", f"the tensors end at byte {last} of {size - start}")
+        refuse("TENSOR-09", f"the tensors end at byte {last}, but the data has {size - start} bytes")
     return Container("safetensors", tuple(placed), cast("dict[str, str]", metadata))
 
 
@@ -115,7 +115,7 @@ def _parse_tensor(name: str, entry: object) -> tuple[int, int, str, str, tuple[i
     if not isinstance(dtype, str) or dtype not in SAFETENSORS_BITS:
         refuse("TENSOR-07", f"tensor {quote(name)} has the unknown dtype {quote(dtype)}")
     if len(offsets) != 2 or offsets[0] > offsets[1]:
-        refuse("TENSOR-06", f"the data_offsets of tensor {quote(name)} are not a begin and an end")
+        refuse("TENSOR-06", f"the data_offsets of tensor {quote(name)} are not a valid [begin, end] pair")
     bits = math.prod(shape) * SAFETENSORS_BITS[dtype]
     if bits != 8 * (offsets[1] - offsets[0]):
         stated = f"{bits} bits" if bits < 1 << 70 else "too many bits"

@@ -74,7 +74,7 @@ def _gather(window: Window, begin: int, shape: tuple[int, ...], strides: tuple[i
         for row in range(shape[0]):
             yield from _gather(window, begin + row * strides[0] * item, shape[1:], strides[1:], item)
     else:
-        refuse("WEIGHTS-16", f"holds a view of {reach} bytes whose rows are interleaved")
+        refuse("WEIGHTS-16", f"holds a view of {reach} bytes whose rows are interleaved, which is too large to reorder")
 
 
 def _measure_reach(shape: tuple[int, ...], strides: tuple[int, ...]) -> int:

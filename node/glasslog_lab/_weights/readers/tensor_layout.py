@@ -168,7 +168,7 @@ NO_HINTS = Hints()
 
 
 class AbsentWeightsError(OperatingError):
-    """A valid file that does not contain its tensors' values. The message becomes ``Hints.unread``."""
+    """The file is valid but does not contain its tensors' values. The error message becomes ``Hints.unread``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,7 +184,7 @@ class TensorLocation:
 
 @dataclass(frozen=True, slots=True)
 class Container:
-    """The contents of a weight file: its format, its tensors, and its metadata, which is never part of a root."""
+    """The contents of a weight file: its format, its tensors, and its metadata, which no content root covers."""
 
     format: str
     tensors: tuple[TensorLocation, ...]

@@ -84,7 +84,7 @@ def read_storage(pid: Any) -> Storage:  # noqa: ANN401 - an untrusted value
         case ("storage", Global(name=str(kind)), str(key), _, int(count), *rest) if count >= 0:
             return _narrow(Storage(key, _storage_dtype(kind), 0, count), rest)
         case _:
-            raise OperatingError(_BAD, "a persistent id is not of a storage")
+            raise OperatingError(_BAD, "a persistent id in the pickle does not refer to a tensor storage")
 
 
 def _narrow(storage: Storage, rest: list[Any]) -> Storage:
@@ -95,7 +95,7 @@ def _narrow(storage: Storage, rest: list[Any]) -> Storage:
         case [(_, int(first), int(count))] if first >= 0 and count >= 0 and first + count <= storage.count:
             return Storage(storage.key, storage.dtype, first, count)
         case _:
-            raise OperatingError(_BAD, f"the view of storage {quote(storage.key)} leads out of it")
+            raise OperatingError(_BAD, f"the view of storage {quote(storage.key)} extends outside that storage")
 
 
 def _storage_dtype(kind: str) -> str | None:
@@ -131,7 +131,7 @@ def _read(args: Any, *, is_typed: bool) -> TensorValue:  # noqa: ANN401 - an unt
         match more:
             case [Global(module="torch", name=str(kind)), *more] if kind in TORCH_DTYPES:
                 if dtype is not None:
-                    refuse(_BAD, "a tensor states a type beside its storage's")
+                    refuse(_BAD, "a tensor declares a dtype although its storage already has one")
                 dtype = TORCH_DTYPES[kind]
                 room //= BITS[dtype] // 8
             case _:
@@ -139,7 +139,9 @@ def _read(args: Any, *, is_typed: bool) -> TensorValue:  # noqa: ANN401 - an unt
     if dtype is None:
         refuse(_BAD, "a tensor on an untyped storage states no type")
     if more and more[0] not in (None, {}):
-        refuse(_UNSUPPORTED, "holds a tensor marked as conjugate or negative, whose elements are not its values")
+        refuse(
+            _UNSUPPORTED, "holds a tensor marked as conjugate or negative, so its stored elements are not its values"
+        )
     return _check(TensorValue(dtype, storage, offset, read_sizes(shape), read_sizes(strides)), room)
 
 
@@ -158,8 +160,8 @@ def _check(tensor: TensorValue, room: int) -> TensorValue:
     """Refuse a tensor that reaches beyond the ``room`` elements of its storage."""
     count = check_shape("of a storage", tensor.shape, _BAD)
     if len(tensor.shape) != len(tensor.strides) or tensor.offset < 0:
-        refuse(_BAD, "a tensor has another number of sizes than of strides")
+        refuse(_BAD, "a tensor has different numbers of sizes and strides, or a negative offset")
     last = tensor.offset + sum((side - 1) * step for side, step in zip(tensor.shape, tensor.strides, strict=True))
     if count and last >= room:
-        refuse(_BAD, f"a tensor reaches element {min(last, 1 << 64)} of a storage of {room}")
+        refuse(_BAD, f"a tensor reaches element {min(last, 1 << 64)}, but its storage has only {room}")
     return tensor

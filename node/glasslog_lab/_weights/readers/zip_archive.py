@@ -71,7 +71,7 @@ def read_directory(window: Window) -> dict[str, ZipEntry]:
         if not name.endswith("/"):
             members[name] = ZipEntry(name, fields[4], start, start + packed, unpacked)
         elif unpacked:
-            refuse("WEIGHTS-21", f"the zip folder {quote(name)} has content")
+            refuse("WEIGHTS-21", f"the zip entry {quote(name)} is a folder but contains data")
         places.append((local, start + packed))
         at = end
     if at != len(data):
@@ -83,7 +83,7 @@ def read_directory(window: Window) -> dict[str, ZipEntry]:
         last = end
     total = sum(member.size for member in members.values())
     if total > max(UNPACKED_FREE, UNPACKED_RATIO_MAX * window.size):
-        refuse("WEIGHTS-24", f"the zip of {window.size} bytes unpacks to {total}")
+        refuse("WEIGHTS-24", f"the zip of {window.size} bytes unpacks to {total}, which exceeds the limit")
     return members
 
 
