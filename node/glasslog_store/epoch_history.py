@@ -33,7 +33,7 @@ def read_epochs(txn: ReadTxn, db: LedgerDatabases) -> tuple[Epoch, ...]:
 
 
 def read_decision(txn: ReadTxn, db: LedgerDatabases, ended: int) -> tuple[bytes, Decision] | None:
-    """Return the key of the height that ended an epoch and the approved decision; None if it has not ended."""
+    """Return the database key of an epoch's last height and its approved reconfiguration; None if it has not ended."""
     value = None if db.epochs is None else txn.get(schema.u64(ended), db=db.epochs)
     return None if value is None else (bytes(value[:8]), decode_decision(bytes(value[8:])))
 

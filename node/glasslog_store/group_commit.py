@@ -28,7 +28,7 @@ _ROOM_BYTES = 1 << 20  # with less free space, an I/O error from LMDB means that
 
 
 class Writer:
-    """The single writer of an environment. After any failure it rejects all jobs until it is reopened (S5)."""
+    """The single writer of an LMDB environment. After any failure it rejects all jobs until it is reopened (S5)."""
 
     def __init__(self, environment: Environment, mark: GuardFile | None) -> None:
         self._environment = environment
@@ -59,7 +59,7 @@ class Writer:
         fails the whole group and stops the store.
         """
         if os.getpid() != self._pid:
-            raise RuntimeError("the store was opened before a fork")
+            raise RuntimeError("the store cannot be written from a forked child of the process that opened it")
         future: Future[T] = Future()
         if self._closed:
             future.set_exception(StoreError("STORE-06", "the store is closed", "open it again"))

@@ -64,7 +64,7 @@ class Span:
 
 @dataclass(frozen=True, slots=True)
 class Location:
-    """A leaf's ``position`` in its span; ``ref`` is the span's block, if any, whose last leaf is the header."""
+    """A leaf's ``position`` in its span (leaves stored together); ``ref`` is their block, if any, header last."""
 
     first_index: int
     leaves: int
@@ -102,7 +102,7 @@ class Ledger:
             return schema.read_u64(bytes(cursor.key())) + schema.read_span(bytes(cursor.value())).leaves
 
     def locate(self, index: int) -> Location | None:
-        """Return the location of leaf ``index``."""
+        """Return where leaf ``index`` is stored: its span of consecutive leaves, and its position among them."""
         with self.environment.read() as txn:
             found = self._span_at(txn, index)
             if found is None:
@@ -126,7 +126,7 @@ class Ledger:
         return self._read_archive(index, index + 1)[0]
 
     def spans(self, start: int, end: int) -> Iterator[Span]:
-        """Yield the spans that contain leaves ``start`` to ``end - 1``; the first and last may extend beyond them."""
+        """Yield the stored runs of leaves (spans) that cover ``start`` to ``end - 1``; they may extend beyond that."""
         while start < end:
             chunk = self._chunk(start, end)
             if not chunk:
@@ -209,7 +209,7 @@ class Ledger:
         return None if self.archived is None else Archive(self.archived.folder, self.archived.size, self.leaf_hashes)
 
     def is_archived(self, index: int) -> bool:
-        """Return whether a leaf's block had its entries archived. Blocks with rule declarations never do."""
+        """Return whether the entries of a leaf's block were archived. Blocks that declare voting rules never are."""
         if index >= self.archived_size:
             return False
         with self.environment.read() as txn:
@@ -217,7 +217,7 @@ class Ledger:
             return found is not None and self._lacks_entries(found[0], found[1].leaves, self._bundle(txn, found[1]))
 
     def complete(self, first: int, leaves: int, bundle: bytes) -> bytes:
-        """Return a span's ``bundle`` with its archived entries restored. Call this outside a transaction (S8)."""
+        """Return a stored run of leaves with its archived entries restored. Call this outside a transaction (S8)."""
         if not self._lacks_entries(first, leaves, bundle):
             return bundle
         return join_entries(self._read_archive(first, first + leaves - 1)) + bundle
@@ -228,7 +228,7 @@ class Ledger:
         return is_old and len(bundle) == 2 + int.from_bytes(bundle[:2])
 
     def _read_archive(self, start: int, end: int) -> list[bytes]:
-        assert self.archive is not None, "archived_size is 0 without an archive"
+        assert self.archive is not None, "archived entries were requested, but the store has no archive"
         return self.archive.leaves(start, end)
 
     # --- heights ----------------------------------------------------------------------------------
@@ -240,7 +240,7 @@ class Ledger:
             return schema.read_u64(bytes(cursor.key())) if cursor.last() else 0
 
     def finalized_height(self, height: int) -> FinalizedHeight | None:
-        """Return a finalized height, from 1."""
+        """Return the finalized height with this number, counted from 1."""
         value = self._get(self._db.heights, schema.u64(height))
         if value is None:
             return None
@@ -359,7 +359,7 @@ class Ledger:
         return None if found is None else range(found.first_index, found.proposal.size)
 
     def list_dates(self, size: int) -> DateList:
-        """Return the rule declarations and daily checkpoints that support timestamps of the first ``size`` leaves."""
+        """Return the clock-rule declarations and daily checkpoints that date the first ``size`` leaves."""
         return DateList(size, tuple([index for index, _ in self.votes_said(size)]), self.kept_notes())
 
     def validators(self) -> Sequence[str]:
@@ -372,7 +372,7 @@ class Ledger:
         return list_validators(next(founding, list[bytes]()))
 
     def votes_said(self, end: int) -> Iterable[tuple[int, bytes]]:
-        """Return validators' rule declarations below leaf ``end``, with their indices. Scans each block once."""
+        """Return validators' voting-rule declarations below leaf ``end``, with indices. Scans each block once."""
         self._tenures = read_epoch_history(self, self.size, self._tenures)
         later = {validator.name for epoch_info in self._tenures for validator in epoch_info.members.validators}
         for name in later | {*self._validators}:
@@ -380,7 +380,7 @@ class Ledger:
         return sorted(item for item in self._declarations.copy().items() if item[0] < end)  # other threads add to it
 
     def _scan_declarations(self, author: str) -> None:
-        """Scan an author's new blocks for rule declarations."""
+        """Scan an author's new blocks for entries that declare its voting rules."""
         tip = self.tip(author)
         while tip is not None and self._next_unscanned.get(author, 0) < tip.next_entry:
             number = self._next_unscanned.get(author, 0)
@@ -498,7 +498,7 @@ class Ledger:
         return FinalizedRun(tuple(proposals[:certified]), certificate)
 
     def ending(self, height: int) -> tuple[EndingRun, NextMembers] | tuple[()]:
-        """Return the messages that lead from ``height`` into the next epoch; empty if its epoch has not ended."""
+        """Return the messages that a peer at ``height`` needs to enter the next epoch; empty if there is none."""
         with self.environment.read() as txn:
             found = find_ending(txn, self._db, height)
         return () if found is None else found[1:]

@@ -55,7 +55,7 @@ class LedgerDatabases:
 
 @dataclass(frozen=True, slots=True)
 class Databases(LedgerDatabases):
-    """The log's tables plus the node's private ones: its votes, proposals, pending blocks and spool."""
+    """The log's tables plus the node's private ones: its votes, proposals, pending blocks and submission queue."""
 
     votes: Database  # epoch, view, kind -> own vote
     proposals: Database  # epoch, view, digest -> signed proposal
@@ -91,7 +91,7 @@ def store_errors(doing: str, path: Path) -> Generator[None]:
 
 @dataclass(frozen=True, slots=True)
 class Environment:
-    """An open environment and its databases."""
+    """An open LMDB environment and its tables."""
 
     path: Path
     env: lmdb.Environment

@@ -44,10 +44,10 @@ class OperatorRequests:
         return self._read_token()[0] == epoch
 
     def request_close(self, epoch: int) -> bytes:
-        """Record a request to close an epoch; return the hash of its token, which is the same on every call.
+        """Record a request to close an epoch; return the hash of its closing token, the same on every call.
 
         Raises:
-            OperatingError: FILE-08, or as ``list``.
+            OperatingError: FILE-08, or the errors of ``list``.
         """
         closes, token = self._read_token()
         if closes != epoch:
@@ -99,7 +99,7 @@ class OperatorRequests:
         return requests
 
     def apply(self, change: ChangeFile) -> ApplyChange:
-        """Return the replica event that applies a reconfiguration, with this node's closing token.
+        """Return the consensus event that applies a reconfiguration, with this node's token for closing the epoch.
 
         Raises:
             ProtocolError: the reconfiguration is undecided or invalid.
@@ -110,7 +110,7 @@ class OperatorRequests:
         return ApplyChange(decision, change.following.leaves(), change.run, own)
 
     def save_cosignature(self, line: CosignatureMade) -> None:
-        """Store this validator's last cosignature of an epoch, which it resends after each start in the next.
+        """Store this validator's last cosignature of an epoch, to resend after every restart during the next epoch.
 
         Raises:
             OperatingError: FILE-08.
@@ -137,7 +137,7 @@ class OperatorRequests:
             return 0, b""
         parsed = _TOKEN.fullmatch(read_private_file(self._closing).strip())
         if parsed is None:
-            raise OperatingError("KEY-04", f"{self._closing} is damaged", "delete it, and close the epoch again")
+            raise OperatingError("KEY-04", f"{self._closing} is damaged", "delete the file, and close the epoch again")
         return int(parsed[1]), bytes.fromhex(parsed[2])
 
 

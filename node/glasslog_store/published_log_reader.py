@@ -79,7 +79,7 @@ class PublishedLog:
         return make_transition_proof(self._store, epoch)
 
     def bundle(self, index: int, *, dated: bool = False) -> bytes:
-        """Return the proof bundle of a published entry; version 2 if ``dated``.
+        """Return the proof bundle of a published entry; with ``dated``, in version 2, which also proves its date.
 
         Raises:
             RequestError: 422, this kind of leaf has no proof bundle.

@@ -27,7 +27,7 @@ def default_guard_path(store: Path) -> Path:
 
 @dataclass(frozen=True, slots=True)
 class GuardValue:
-    """A guard's content: the store of the network ``genesis_hash`` has made at least ``generation`` commits."""
+    """A rollback guard's content: the store of the network ``genesis_hash`` made at least ``generation`` commits."""
 
     genesis_hash: bytes
     generation: int
@@ -44,13 +44,13 @@ def _split(data: bytes) -> tuple[bytes, bytes]:
 
 
 def _is_intact(slot: bytes) -> bool:
-    """Return whether a slot's checksum is valid, for any network."""
+    """Return whether one of the guard file's two slots has a valid checksum, whatever its network."""
     body, _, check = slot.decode("ascii", "replace").strip().rpartition(" ")
     return body.startswith(_MAGIC) and sha256(body.encode()).hexdigest()[:16] == check
 
 
 def _read_slot(slot: bytes, genesis_hash: bytes) -> int | None:
-    """Return the slot's generation, or None if it is torn or belongs to another network."""
+    """Return the commit counter in a guard file's slot, or None if the slot is torn or of another network."""
     parts = slot.decode("ascii", "replace").split()
     if len(parts) != 4 or not parts[2].isdecimal():
         return None
@@ -118,7 +118,7 @@ class GuardFile:
         self._fd: int | None = None
 
     def write(self, generation: int) -> None:
-        """Durably record ``generation``, so that any older store is detected.
+        """Durably record the commit counter ``generation``, so that a rollback to an older store is detected.
 
         Raises:
             OSError: the write or sync failed.

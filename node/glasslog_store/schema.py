@@ -103,7 +103,7 @@ def tile_key(level: int, index: int) -> bytes:
 
 
 def tile_end(key: bytes) -> int:
-    """Return the log size at which a tile is full."""
+    """Return the log size at which a Merkle tile becomes full."""
     level, index = _TILE.unpack(key)
     return int((index + 1) << 8 * (level + 1))
 
@@ -134,7 +134,7 @@ def body_bundle(value: memoryview) -> memoryview:
 
 @dataclass(frozen=True, slots=True)
 class SpanValue:
-    """A span of ``leaves`` leaves: those of the block ``key``, or those in ``bundle`` if ``key`` is None."""
+    """A span: ``leaves`` consecutive leaves, stored in the block ``key``, or in ``bundle`` if ``key`` is None."""
 
     leaves: int
     key: bytes | None
@@ -142,12 +142,12 @@ class SpanValue:
 
 
 def block_span(leaves: int, key: bytes) -> bytes:
-    """Return the value of a span whose leaves are a block's body."""
+    """Encode the row for a run of leaves (a span) that points to a stored block's body."""
     return _SPAN.pack(_SPAN_BLOCK, leaves) + key
 
 
 def leaf_span(leaves: int, bundle: bytes) -> bytes:
-    """Return the value of a span that stores its leaves inline (genesis, membership, ends of heights)."""
+    """Encode the row for a run of leaves (a span) that is stored inline: genesis, membership or height-end leaves."""
     return _SPAN.pack(_SPAN_LEAVES, leaves) + bundle
 
 
@@ -173,7 +173,7 @@ def read_height(value: bytes) -> tuple[int, bytes, bytes]:
 
 
 def tip_value(tip: Tip) -> bytes:
-    """Encode a tip's block number, hash and next entry number."""
+    """Encode the tip of an author's chain: its block number, hash and next entry number."""
     return _TIP.pack(tip.seq, tip.hash, tip.next_entry)
 
 
@@ -235,7 +235,7 @@ def read_cosign(value: bytes) -> tuple[int, bytes, int]:
 
 
 def edge_tile(edge: memoryview, level: int, index: int) -> memoryview | None:
-    """Extract the partial tile ``index`` of ``level`` from an encoded edge, without decoding the rest."""
+    """Extract the partial tile ``index`` of ``level`` from the Merkle tree's encoded right edge, decoding no other."""
     size = read_u64(bytes(edge[:8]))
     if index != size >> 8 * (level + 1):
         return None
@@ -247,7 +247,7 @@ def edge_tile(edge: memoryview, level: int, index: int) -> memoryview | None:
 
 
 def bundle_slice(bundle: bytes | memoryview, start: int, stop: int) -> bytes:
-    """Return entries ``start..stop-1`` of an entry bundle, still framed."""
+    """Return entries ``start..stop-1`` of an entry bundle, with their length prefixes."""
     unpack = _LENGTH.unpack_from
     offset = 0
     for _ in range(start):

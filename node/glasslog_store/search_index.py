@@ -187,7 +187,7 @@ def _predicate_key(predicate_type: str) -> bytes:
 
 
 def _rows_of(span: Span) -> Iterator[Row]:
-    """Yield a block's index rows; other spans have none."""
+    """Yield the search index rows for a block's leaves; leaves outside any block have none."""
     if span.ref is None:
         return
     author: Ref = span.ref

@@ -48,7 +48,7 @@ class SpoolBatch:
 
 @dataclass(frozen=True, slots=True)
 class CloseBlock:
-    """A record that moves the next ``count`` spooled items into this block."""
+    """A store record that moves the next ``count`` queued submission items into this block."""
 
     ref: Ref
     prev: bytes
@@ -104,7 +104,7 @@ class Submission:
 
 @dataclass(frozen=True, slots=True)
 class SpoolDepth:
-    """The spool's size: items waiting for a block, items not yet final, and bytes stored."""
+    """The submission queue's size: items waiting for a block, items not yet final, and bytes stored."""
 
     waiting: int
     unfinal: int
@@ -113,7 +113,7 @@ class SpoolDepth:
 
 @dataclass(frozen=True, slots=True)
 class ClosedBlock:
-    """A block of this node's author that is closed but not yet final."""
+    """A block that this node has built and signed, but that is not yet final."""
 
     seq: int
     hash: bytes
@@ -136,7 +136,7 @@ class ClosedBlock:
 
 @dataclass(frozen=True, slots=True)
 class Counters:
-    """Spool positions of the next new item, the next item for a block and the first unfinalized one; bytes stored."""
+    """The submission queue's cursors (next new item, next for a block, first unfinalized) and its size in bytes."""
 
     next: int = 0
     closed: int = 0
@@ -144,24 +144,24 @@ class Counters:
     held: int = 0
 
     def encode(self) -> bytes:
-        """Return the value of META_SPOOL."""
+        """Encode the counters for the ``META_SPOOL`` row."""
         return _COUNTERS.pack(self.next, self.closed, self.final, self.held)
 
     @classmethod
     def decode(cls, value: bytes | memoryview | None) -> Counters:
-        """Decode a stored row; None gives the counters of an unused spool."""
+        """Decode a stored row; None gives the counters of an unused submission queue."""
         return cls() if value is None else cls(*_COUNTERS.unpack(value))
 
 
 @dataclass(frozen=True, slots=True)
 class OwnChain:
-    """The local author's name and the tip of its last closed block."""
+    """The local author's name and the last block that it built."""
 
     author: str
     tip: Tip
 
     def encode(self) -> bytes:
-        """Return the value of META_SEAL."""
+        """Encode the author and tip for the ``META_SEAL`` row."""
         return schema.tip_value(self.tip) + self.author.encode()
 
     @classmethod
@@ -197,7 +197,7 @@ def batch_items(value: bytes) -> list[bytes]:
 
 
 def append_batch(txn: WriteTxn, db: Databases, batch: SpoolBatch) -> Submission:
-    """Spool a batch, or return the existing submission if the key and bytes were seen before (S10).
+    """Queue a batch, or return the existing submission if its idempotency key and bytes were seen before (S10).
 
     Raises:
         RequestError: SUBMIT-09, the key was used for other bytes. Nothing was written.
@@ -219,7 +219,7 @@ def append_batch(txn: WriteTxn, db: Databases, batch: SpoolBatch) -> Submission:
 
 
 def close_block(txn: WriteTxn, db: Databases, record: CloseBlock) -> None:
-    """Atomically move the next spooled items into a block and advance the author's chain (S11)."""
+    """Atomically move the next queued items into a block and advance the author's chain (S11)."""
     own = read_own_chain(txn, db)
     tip = read_own_tip(txn, db)
     author = record.ref.author if own is None else own.author
@@ -239,7 +239,7 @@ def close_block(txn: WriteTxn, db: Databases, record: CloseBlock) -> None:
 
 
 def adopt_tip(txn: WriteTxn, db: Databases, record: AdoptTip) -> None:
-    """Continue from a tip that validators reported; items of local blocks off that chain are requeued (S12)."""
+    """Resume this author's chain from a tip that validators reported; requeue the items of blocks not on it (S12)."""
     own = read_own_chain(txn, db)
     if own is not None and own.tip.seq >= record.tip.seq:
         if own.tip == record.tip or _passes_through(txn, db, own.author, record.tip):
@@ -260,7 +260,7 @@ def requeue_unfinalized(txn: WriteTxn, db: Databases) -> None:
 
 
 def on_final(txn: WriteTxn, db: Databases, refs: Iterable[Ref], tips: Iterable[tuple[str, Tip]]) -> None:
-    """Remove the items of this author's newly finalized blocks from the spool (S12)."""
+    """Remove the items of this author's newly finalized blocks from the submission queue (S12)."""
     own = read_own_chain(txn, db)
     if own is None:
         return
@@ -274,7 +274,7 @@ def on_final(txn: WriteTxn, db: Databases, refs: Iterable[Ref], tips: Iterable[t
 
 
 def _settle(txn: WriteTxn, db: Databases, ref: Ref) -> None:
-    """Settle a finalized block number: drop its items if the block is ours, or requeue them after lost state."""
+    """Dequeue a local block's items if it was finalized; requeue them if another block got its number."""
     key = schema.u64(ref.seq)
     value = txn.get(key, db=db.sealed)
     if value is None:
@@ -313,7 +313,7 @@ def _reopen_from(txn: WriteTxn, db: Databases, seq: int) -> None:
 
 
 def _passes_through(txn: WriteTxn, db: Databases, author: str, tip: Tip) -> bool:
-    """Return whether the chain of locally closed blocks includes ``tip``."""
+    """Return whether the chain of blocks that this node built includes ``tip``."""
     at_tip = txn.get(schema.u64(tip.seq), db=db.sealed)
     if at_tip is not None and ClosedBlock.decode(schema.u64(tip.seq), at_tip).hash == tip.hash:
         return True
@@ -326,7 +326,7 @@ def _passes_through(txn: WriteTxn, db: Databases, author: str, tip: Tip) -> bool
 
 
 def _put_era(txn: WriteTxn, db: Databases, block: ClosedBlock) -> None:
-    """Start a new era if the offset between spool positions and entry numbers has changed."""
+    """Record a new offset between queue positions and entry numbers (a new era), if the offset has changed."""
     with txn.cursor(db.eras) as cursor:
         if cursor.last():
             expected = block.position - schema.read_u64(cursor.key()) + schema.read_u64(cursor.value())
@@ -336,7 +336,7 @@ def _put_era(txn: WriteTxn, db: Databases, block: ClosedBlock) -> None:
 
 
 def read_counters(txn: ReadTxn | WriteTxn, db: Databases) -> Counters:
-    """Return the spool's position counters."""
+    """Return the submission queue's position counters."""
     return Counters.decode(txn.get(schema.META_SPOOL, db=db.meta))
 
 
@@ -345,7 +345,7 @@ def _put_counters(txn: WriteTxn, db: Databases, counters: Counters) -> None:
 
 
 def read_own_chain(txn: ReadTxn | WriteTxn, db: Databases) -> OwnChain | None:
-    """Return this node's author and its last closed block, or None before the first."""
+    """Return this node's author name and the last block that it built, or None before the first."""
     return OwnChain.decode(txn.get(schema.META_SEAL, db=db.meta))
 
 

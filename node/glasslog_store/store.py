@@ -131,7 +131,7 @@ class Store(Ledger):
 
     @property
     def lost_reason(self) -> str | None:
-        """The reason why the node's state counts as lost, if it does."""
+        """The reason why the node may have signed messages that its store lacks, if there is one."""
         reason = self.environment.meta(schema.META_LOST)
         return None if reason is None else reason.decode()
 
@@ -208,7 +208,7 @@ class Store(Ledger):
     # --- the spool (S10 to S12) -------------------------------------------------------------------
 
     def spool_depth(self) -> SpoolDepth:
-        """Return the spool's size; cheap enough to call before every submission."""
+        """Return the submission queue's size; cheap enough to call before every submission."""
         with self.environment.read() as txn:
             counters = spool.read_counters(txn, self._db)
         return SpoolDepth(counters.next - counters.closed, counters.next - counters.final, counters.held)
@@ -253,7 +253,7 @@ class Store(Ledger):
             return spool.read_own_tip(txn, self._db)
 
     def unfinal_blocks(self) -> list[HeldBlock]:
-        """Return this node's closed but unfinalized blocks, oldest first, for rebroadcasting."""
+        """Return the blocks that this node built and that are not yet final, oldest first, for rebroadcasting."""
         blocks: list[HeldBlock] = []
         with self.environment.read() as txn, txn.cursor(self._db.sealed) as cursor:
             own = spool.read_own_chain(txn, self._db)
@@ -268,7 +268,7 @@ class Store(Ledger):
         return blocks
 
     def _entry_numbers(self, txn: ReadTxn, position: int, end: int) -> tuple[tuple[int, int], ...]:
-        """Map a range of spool positions to ranges of entry numbers, one per era and nearly always just one."""
+        """Map a range of queue positions to ranges of entry numbers: just one, unless their offset changed."""
         ranges: list[tuple[int, int]] = []
         with txn.cursor(self._db.eras) as cursor:
             more = cursor.last()
@@ -284,7 +284,7 @@ class Store(Ledger):
     # --- lifecycle --------------------------------------------------------------------------------
 
     def load(self) -> DurableState:
-        """Return the replica's start-up state, which results from applying every committed record.
+        """Return the consensus replica's start-up state, which results from applying every committed record.
 
         Raises:
             StoreError: the store cannot be read.
@@ -348,7 +348,7 @@ def _begin(environment: Environment, genesis: Sequence[bytes]) -> None:
 
 
 def _count_fitting(items: list[bytes], count_max: int, bytes_max: int, overhead: int) -> int:
-    """Return how many of the items fit both bounds."""
+    """Return how many of the items fit within both the count limit and the byte limit."""
     for count, item in enumerate(items[:count_max]):
         bytes_max -= len(item) + overhead
         if bytes_max < 0:

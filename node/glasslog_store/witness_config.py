@@ -61,11 +61,13 @@ class Section(BaseModel):
 class WitnessSettings(Section):
     """The address and keys of one witness."""
 
-    url: Prefix = Field(description="URL prefix of its add-checkpoint endpoint")
+    url: Prefix = Field(description="URL prefix of the witness's add-checkpoint endpoint")
     keys: Annotated[list[Vkey], Field(min_length=1, max_length=KEYS_MAX)] = Field(
-        description="its verifier keys (C2SP vkeys), as its operator publishes them"
+        description="the witness's verifier keys (C2SP vkeys), as its operator publishes them"
     )
-    monitoring_url: Prefix | None = Field(default=None, description="its monitoring prefix, if different")
+    monitoring_url: Prefix | None = Field(
+        default=None, description="the witness's monitoring URL prefix, if it differs from `url`"
+    )
 
     @property
     def verifier_keys(self) -> tuple[VerifierKey, ...]:

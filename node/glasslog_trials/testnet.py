@@ -185,7 +185,7 @@ def _list_members(validators: int, labs: int) -> Iterator[tuple[str, Role, str]]
 
 
 def _create_member(folder: Path, plan: _Plan, labs: int, time_ms: int) -> Card:
-    """Create a node's keys and member card. Labs split a height's quota; validators need few entries."""
+    """Create a node's keys and member card. Labs share the per-height entry quota; validators get a small one."""
     shared = {
         "quota_entries": HEIGHT_ENTRIES_MAX // max(labs, 1), "quota_bytes": HEIGHT_BYTES_MAX // max(labs, 1)
     } if plan.role is Role.AUTHOR else {}  # fmt: skip
@@ -205,7 +205,9 @@ def _free_ports(needed: int, base: int | None) -> list[int]:
     Random ports are below the ephemeral range, or an outgoing connection could take the port of a restarting node.
     """
     if base is not None and not 1024 <= base <= 65_536 - needed:
-        raise OperatingError("TESTNET-03", f"{needed} ports from {base} do not exist", "use --base-port 20000")
+        raise OperatingError(
+            "TESTNET-03", f"{needed} ports from {base} do not fit in the range 1024 to 65535", "use --base-port 20000"
+        )
     candidates = random.sample(PORTS, len(PORTS)) if base is None else range(base, base + needed)
     ports: list[int] = []
     with ExitStack() as open_sockets:

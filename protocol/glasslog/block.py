@@ -89,7 +89,7 @@ def ref_of(header: Header, leaf: bytes) -> Ref:
 
 
 def encode_header_leaf(sign1: bytes) -> bytes:
-    """Return the leaf of a header's COSE_Sign1."""
+    """Wrap a block header's COSE_Sign1 as a log leaf."""
     return HEADER_START + codec.encode(sign1)
 
 
@@ -102,7 +102,9 @@ def decode_header_leaf(leaf: bytes, rules: Rules | None = None) -> tuple[Header,
         DecodeError: BLOCK-01 or BLOCK-02 if the leaf is not a block header.
     """
     if len(leaf) > HEADER_LEAF_BYTES_MAX:
-        raise DecodeError("BLOCK-01", f"a header of {len(leaf)} bytes, at most {HEADER_LEAF_BYTES_MAX} allowed")
+        raise DecodeError(
+            "BLOCK-01", f"the block header has {len(leaf)} bytes, but at most {HEADER_LEAF_BYTES_MAX} are allowed"
+        )
     if not leaf.startswith(HEADER_START):
         raise DecodeError("BLOCK-02", "not a block header: another kind of leaf")
     try:
@@ -133,7 +135,11 @@ def _read_header(payload: bytes, rules: Rules) -> Header:
 
 def _check_header(header: Header) -> None:
     if header.seq == 0 or not 1 <= header.count <= BLOCK_ENTRIES_MAX or header.first + header.count > codec.INT_MAX:
-        raise DecodeError("BLOCK-02", f"block {header.seq} with {header.count} entries from number {header.first}")
+        raise DecodeError(
+            "BLOCK-02",
+            f"the header's numbers are out of range: block {header.seq} with {header.count} entries from number "
+            f"{header.first}",
+        )
     if header.seq == 1 and (header.prev != header.genesis_hash or header.first != 0):
         raise DecodeError(
             "BLOCK-02", "the author's block 1 does not begin at entry 0, or its prev is not the genesis hash"
@@ -199,7 +205,7 @@ def build_block(  # noqa: PLR0913 - a header has that many fields
     payload = header.encode()
     leaf = encode_header_leaf(cose.sign1(payload, sign(cose.to_be_signed(payload, rules)), rules))
     if not 1 <= len(entries) <= BLOCK_ENTRIES_MAX or len(body) + 2 + len(leaf) > BLOCK_BYTES_MAX:
-        raise ValueError(f"{len(entries)} entries of {len(body)} bytes do not make a block")
+        raise ValueError(f"{len(entries)} entries of {len(body)} bytes are outside a block's count or size limits")
     return Block(header, leaf, sha256(leaf).digest(), body, hashes + merkle.hash_leaf(leaf))
 
 
@@ -217,7 +223,7 @@ def verify_body(
         raise DecodeError("BLOCK-01", f"a block of over {BLOCK_BYTES_MAX} bytes")
     leaves = split_entries(entries)
     if len(leaves) != header.count:
-        raise DecodeError("BLOCK-06", f"{len(leaves)} entries where the header states {header.count}")
+        raise DecodeError("BLOCK-06", f"the block has {len(leaves)} entries, but its header states {header.count}")
     hashes = merkle.hash_leaves(leaves)
     if merkle.root(hashes) != header.entries_root:
         raise DecodeError("BLOCK-07", f"the entries are not those that block {header.seq} of {header.author} signs")

@@ -71,13 +71,15 @@ class Checkpoint:
             raise DecodeError("CHECKPOINT-01", f"the checkpoint has {len(lines) - 1} lines, not origin, size and root")
         origin, size, root = lines[0], lines[1], decode_base64(lines[2])
         if not origin or len(origin.encode()) > KEY_NAME_BYTES_MAX:
-            raise DecodeError("CHECKPOINT-02", "an origin of no bytes, or of more than 255")
+            raise DecodeError("CHECKPOINT-02", "the checkpoint's origin is empty or longer than 255 bytes")
         if not _DECIMAL.fullmatch(size) or int(size) > SIZE_MAX:
-            raise DecodeError("CHECKPOINT-03", "a size that is not a plain decimal below 2**63")
+            raise DecodeError("CHECKPOINT-03", "the checkpoint's size is not a plain decimal below 2**63")
         if root is None or len(root) != HASH_BYTES:
-            raise DecodeError("CHECKPOINT-04", "a root that is not canonical base64 of 32 bytes")
+            raise DecodeError("CHECKPOINT-04", "the checkpoint's root is not canonical base64 of 32 bytes")
         if size == "0" and root != EMPTY_ROOT:
-            raise DecodeError("CHECKPOINT-04", "an empty log whose root is not SHA-256 of nothing")
+            raise DecodeError(
+                "CHECKPOINT-04", "the checkpoint has size 0, but its root is not the SHA-256 of the empty string"
+            )
         return cls(origin, int(size), root)
 
     def verify_leaf(self, index: int, leaf: bytes, path: Sequence[bytes]) -> None:
@@ -140,7 +142,7 @@ def check_line(key: VerifierKey, text: str, signature: bytes) -> bool:
 
 
 class Cosigner(NamedTuple):
-    """A validator's three public keys as verifier keys, in the order of its lines."""
+    """A validator's three public keys as verifier keys, in the order of its checkpoint signature lines."""
 
     log: VerifierKey
     ed25519: VerifierKey

@@ -330,7 +330,7 @@ def test_a_replay_from_other_data_is_not_exact(trained: Path) -> None:
     journal = read_journal(trained / "digits.journal")
     to_train = load_digits()[0]
     swapped = training.Training([to_train[1], to_train[0], *to_train[2:]], STEPS)
-    with pytest.raises(OperatingError, match=r"EXAMPLE-04 step .* committed to another batch"):
+    with pytest.raises(OperatingError, match=r"EXAMPLE-04 step .* was recorded with a different batch"):
         list(training.replay_steps(swapped, trained / "states", journal, 1, STEPS))
 
 

@@ -50,7 +50,9 @@ def measure_audits(folder: Path, attestations: int, rounds: int, tell: Callable[
     peaks = dict.fromkeys(counts, 0)
     with open_process_pool(counts[-1]) as executor:
         if executor is None:
-            raise OperatingError("BENCH-03", "no process can be started", "raise the limits of this container")
+            raise OperatingError(
+                "BENCH-03", "the benchmark cannot start a process", "raise the limits of this container"
+            )
         for number in range(rounds):
             for count in counts if number % 2 else reversed(counts):  # alternate the order
                 hashing[count].append(_hash_all(executor, count, folder / "replica"))

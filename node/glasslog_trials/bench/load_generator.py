@@ -125,7 +125,7 @@ class Driver:
                 nursery.start_soon(self._submit, 1, token)
 
     async def offer(self, nursery: trio.Nursery, size: int) -> None:
-        """Submit one batch as soon as a slot is free, and follow it to publication."""
+        """Submit one batch as soon as the concurrency limit allows, and track it until it is published."""
         await self._slots.acquire_on_behalf_of(token := object())
         nursery.start_soon(self._submit, size, token)
 
@@ -148,9 +148,9 @@ class Driver:
             self._slots.release_on_behalf_of(token)
 
     def _note(self, state: dict[str, Any]) -> None:
-        """Update the published count.
+        """Update the count of published attestations.
 
-        An author's entries are published in order, so this covers unfollowed ones too.
+        An author's entries are published in order, so the count includes earlier batches that were not tracked.
         """
         last = state["runs"][-1]
         published = max(self._published, last["number"] + last["count"])

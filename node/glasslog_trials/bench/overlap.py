@@ -29,7 +29,7 @@ _SNIPPETS = 400
 
 @dataclass(frozen=True, slots=True)
 class OverlapEstimate:
-    """An overlap estimate: matches, questions, confidence interval and the true proportion."""
+    """An overlap estimate: n-grams found and queried, the confidence interval and the true proportion."""
 
     found: int
     asked: int
@@ -121,7 +121,7 @@ def _pad(texts: list[str], epoch: bytes) -> tuple[OverlapEstimate, OverlapEstima
 
 
 def _clean(text: str, epoch: bytes) -> tuple[OverlapEstimate, OverlapEstimate]:
-    """Estimate overlap after a copier hides it by editing every n-gram that a predictable epoch would sample."""
+    """Estimate overlap after a copier hides it by editing every n-gram that a predictable seed would sample."""
     drawn, words = random.Random(2), split_words(text)  # noqa: S311  as above
     while len(found := Hasher(PUBLIC_EPOCH, 1_000).find([" ".join(words)]).words):
         for at in found.tolist():

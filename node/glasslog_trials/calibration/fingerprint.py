@@ -151,7 +151,7 @@ UNLOGGED_ORIGINS: Mapping[str, Callable[[int], Pair]] = {
     "the same first weights, which are not logged": lambda seed: replace(_draw_same_start(seed), first=None),
     "a frozen encoder in common, which is not logged": lambda seed: replace(_draw_encoder(seed), older=None),
 }
-"""Pairs that are not copies, but share an initialisation or an encoder that the log does not show."""
+"""Model pairs that are not copies, but share initial weights or an encoder that is not recorded in the log."""
 
 
 def _change(weights: Weights, change: Callable[[Array], Array]) -> Weights:

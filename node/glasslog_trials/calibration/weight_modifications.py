@@ -23,7 +23,7 @@ Weights: TypeAlias = dict[str, Array]
 
 
 def quantize_rows(matrix: Array, bits: int) -> Array:
-    """Quantize a matrix to ``bits`` bits, with matrix scale per row."""
+    """Quantize a matrix to ``bits`` bits, with one scale per row."""
     step = np.abs(matrix).max(axis=-1, keepdims=True) / (2 ** (bits - 1) - 1) + 1e-12
     return cast("Array", np.round(matrix / step)) * step
 

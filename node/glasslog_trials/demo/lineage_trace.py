@@ -59,7 +59,7 @@ class LineageLink:
 
     @property
     def label(self) -> str:
-        """The link's type for display. ``kind`` keeps the spelling of the JSON output."""
+        """The lineage link's type as shown to people; ``kind`` is its spelling in the JSON output."""
         return {_DATASET: "dataset", "bar": "threshold"}.get(self.kind, self.kind)
 
 
@@ -137,7 +137,7 @@ class LineageWalker:
         """Walk the segment chain from these weights back to the run, and return the first segment's log index."""
         lineage = self.lineage
         found, segment = self._last_segment(content, run)
-        self._need(segment.closed == "finished", "the last segment does not end the run")
+        self._need(segment.closed == "finished", "the last segment does not mark the run as finished")
         lineage.steps, lineage.segments = segment.last_step, segment.number
         while True:
             previous, number, first_step = _digest(segment.previous_head, HEAD), segment.number, segment.first_step
@@ -155,7 +155,7 @@ class LineageWalker:
             found, segment = self._find_one(TrainingSegment, previous, f"the head before segment {number}")
             self._need(
                 (segment.number, segment.last_step) == (number - 1, first_step - 1) and found.index < last,
-                f"segment {number} does not follow the one it names",
+                f"segment {number} does not directly follow the segment that it cites as its predecessor",
             )
 
     def _last_segment(self, content: bytes, run: bytes) -> tuple[ProvenAttestation, TrainingSegment]:
@@ -164,7 +164,7 @@ class LineageWalker:
             for found, segment in self._all(TrainingSegment, content)
             if _digest(segment.run, HEAD) == run and _digest(segment.params_root, TENSORS) == content
         ]
-        self._need(len(named) == 1, f"{len(named)} segments end with these weights")
+        self._need(len(named) == 1, f"expected one segment that ends with these weights, found {len(named)}")
         return named[0]
 
     def _evaluation(self, release: Release, content: bytes, run: bytes, first_segment: int) -> None:
@@ -189,8 +189,11 @@ class LineageWalker:
         self._add(tested, _DATASET, f"{test.name}: {test.records} records, {test.license}", "the test data")
 
     def _run(self, head: bytes, first_segment: int) -> None:
-        found, run = self._find_one(TrainingRun, head, "the head of the empty chain")
-        self._need(run.level == "L2" and found.index < first_segment, "not every update is committed")
+        found, run = self._find_one(TrainingRun, head, "the run's initial chain head")
+        self._need(
+            run.level == "L2" and found.index < first_segment,
+            "the run did not commit to recording every update before its first segment",
+        )
         self._add(
             found, "training run", f"level L2, data order {_digest(run.data_order, 'sha256').hex()[:8]}…",
             "data order, seed and initial weights committed before step 1",
@@ -215,7 +218,10 @@ class LineageWalker:
 
     def _find_one(self, kind: type[_P], digest: bytes, what: str) -> tuple[ProvenAttestation, _P]:
         found = self._all(kind, digest)
-        self._need(len(found) == 1, f"{len(found)} attestations of type {kind.NAME} for {what}, {digest.hex()[:16]}…")
+        self._need(
+            len(found) == 1,
+            f"expected one attestation of type {kind.NAME} for {what}, {digest.hex()[:16]}…, found {len(found)}",
+        )
         return found[0]
 
     def _all(self, kind: type[_P], digest: bytes) -> list[tuple[ProvenAttestation, _P]]:
@@ -241,7 +247,7 @@ class LineageWalker:
         async with limit:
             answer = await glasslog("verify", str(found.bundle), "--policy", str(self.policy), "--json")
         value: dict[str, Any] = answer.value
-        self._need(answer.status == 0, f"the bundle of log index {found.index}: {answer.complaint}")
+        self._need(answer.status == 0, f"the bundle of log index {found.index} does not verify: {answer.complaint}")
         verified = from_json(json.dumps(value["statement"]))
         self._need(
             (value["index"], verified) == (found.index, found.statement),

@@ -103,7 +103,7 @@ async def run_demo(fleet: Fleet, model: Location | None, folder: Path, screen: S
 
 
 async def _export_site(testnet: Testnet, site: Path) -> Path:
-    """Export a mirror with the explorer. It lists no other copies, because the nodes stop with the demo."""
+    """Export a static mirror of the log with the web explorer. It links to no nodes, since they stop with the demo."""
     data, policy = str(testnet.validators[0].config.data), str(testnet.policy_path)
     exported = await glasslog("log", "mirror", "export", str(site), "--log", data, "--policy", policy, "--site")
     if exported.status:

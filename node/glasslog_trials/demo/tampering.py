@@ -179,7 +179,7 @@ async def double_history(fleet: Fleet, scene: DemoResult) -> TamperAttempt:
 
 
 async def _repeat(transport: Libp2pTransport, deliveries: list[tuple[Block, list[str]]]) -> None:
-    """Resend each block to its recipients every second, because a connection dialled by both sides may be dropped."""
+    """Resend each block every second, because a connection that both peers opened at once may be dropped."""
     while True:
         for block, peers in deliveries:
             transport.send(peers, encode_message(BlockBody(block.leaf, block.entries)), Lane.BULK)
@@ -208,7 +208,7 @@ def _block(scene: DemoResult, lab: TestnetNode, tip: Tip, word: str) -> Block:
 
 
 async def _evidence(scene: DemoResult) -> bytes:
-    """Wait until a validator has stored the proof of misbehaviour and every log has grown by its attestation."""
+    """Wait until a validator has stored the proof of misbehaviour and every node has logged its attestation."""
     with ExitStack() as stack:
         stores = [stack.enter_context(Store.open(node.config.data, readonly=True)) for node in scene.testnet.validators]
         with trio.move_on_after(PATIENCE_SECONDS):

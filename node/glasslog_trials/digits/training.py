@@ -117,6 +117,6 @@ def replay_steps(training: Training, states: Path, journal: Journal, first: int,
     for step in range(first, last + 1):
         batch = training.batch(step)
         if committed.get(step) != batch_digest(batch_memories(batch)):
-            raise OperatingError("EXAMPLE-04", f"step {step} committed to another batch")
+            raise OperatingError("EXAMPLE-04", f"step {step} was recorded with a different batch")
         network.update(batch)
         yield Replayed(step, content_root(memories(network.parameters)))

@@ -104,7 +104,7 @@ def format_results(case: WatermarkDemo, entered: list[TimelineEntry]) -> Iterato
 
 
 def _count_images(suspect: Suspect) -> tuple[int, int]:
-    """Return the number of scored images, and the number on which the suspect prefers the key's pick."""
+    """Count the scored images, and those on which the suspect prefers the label that the watermark key picks."""
     key = ServingKey.read(suspect.folder / KEY_FILE).key
     measured = Table.decode(suspect.path("table").read_bytes())
     agreed = [derive_g_value(key, number) == (value > 0) for number, _, value in measured.entries()]

@@ -83,7 +83,7 @@ def find_ambiguous(reader: Classifier, images: Numbers) -> list[Choice]:
 
 
 def write_plan(folder: Path, choices: Sequence[Choice], suspects: Path, meant: Sequence[str]) -> None:
-    """Write the test plan's candidates, and a salted list of suspects that cannot be guessed from its digest."""
+    """Write the test plan's candidate labels, and its list of suspects, salted so that its digest hides the names."""
     suspects.write_text("\n".join([secrets.token_hex(32), *meant]) + "\n", encoding="utf-8")
     folder.mkdir()
     lines = [json.dumps(choice._asdict()) + "\n" for choice in choices]
@@ -93,14 +93,14 @@ def write_plan(folder: Path, choices: Sequence[Choice], suspects: Path, meant: S
 
 
 def serve(reader: Classifier, picked: Path, images: Numbers) -> Labels:
-    """Return the served labels: the key's pick for the plan's images, and the most likely digit for the others."""
+    """Return the served labels: the watermark key's choice on the test plan's images, else the most likely digit."""
     predicted: Labels = reader.weigh(images).argmax(axis=1)
     answers = {row["input"]: int(row["answer"]) for row in map(json.loads, picked.read_text("ascii").splitlines())}
     return np.array([answers.get(_encode(image), digit) for image, digit in zip(images, predicted, strict=True)])
 
 
 def question(suspect: Classifier, plan: Path, output: Path) -> int:
-    """Write a suspect's probabilities of both candidates for each plan image, and return the number of images."""
+    """Write a suspect model's probabilities of both candidate labels per test image; return the number of images."""
     choices = read_plan(plan).inputs
     probabilities = suspect.weigh(np.array([_read(choice.input) for choice in choices]))
     rows = [

@@ -24,7 +24,7 @@ _RANGES_MAX = 3
 
 
 class ClockLead(NamedTuple):
-    """An author's blocks dated after their heights: the count, the largest lead in ms, and that block's leaf."""
+    """An author's blocks dated later than the heights that contain them: count, largest lead in ms, and its leaf."""
 
     blocks: int
     most: int
@@ -32,7 +32,7 @@ class ClockLead(NamedTuple):
 
 
 class ClockReader(Listener):
-    """An audit listener that collects clock-rule declarations, and blocks dated after their heights, in one range."""
+    """An audit listener for one log range that collects clock-rule declarations and blocks dated in the future."""
 
     def __init__(self, validators: Sequence[str] = ()) -> None:
         self.declarations: list[
@@ -60,7 +60,7 @@ class ClockReader(Listener):
             self._open += filter(None, map(read_clock_declaration, block.entries))
 
     def close_height(self, closed: ClosedHeight) -> None:
-        """Compare the blocks' times with the height's time, and activate the height's declarations."""
+        """Compare the blocks' times with their height's time, and apply the height's clock-rule declarations."""
         self.declarations += [(closed.index, declaration) for declaration in self._open]
         if closed.ending is not None:
             for author, time, leaf in self._blocks:
@@ -87,12 +87,12 @@ class LogClocks(ClockReader):
         self.followers = ClockRuleTracker(self._validators, membership.quorum)
 
     def close_height(self, closed: ClosedHeight) -> None:
-        """Process a height that was read directly."""
+        """Process a height that the main audit scanned itself, rather than a worker."""
         super().close_height(closed)
         self._settle()
 
     def enter_epoch(self, epoch_info: EpochMembership) -> None:
-        """Process an epoch that was read directly."""
+        """Process an epoch change that the main audit scanned itself, rather than a worker."""
         super().enter_epoch(epoch_info)
         self._settle()
 
@@ -152,7 +152,7 @@ def _note_cosigners(signers: Sequence[Finalizer]) -> list[ClockFinding]:
 
 
 def _note_bounds(report: Report, followers: ClockRuleTracker) -> ClockFinding:
-    """Describe the parts of the log in which dates have a lower bound."""
+    """Describe the log ranges in which entries' dates have a proven lower bound, not just the proposer's claim."""
     ranges = followers.bounded
     if not report.is_confirmed:
         fact = "are only claimed by the leaders: no trust policy confirms these validators"

@@ -146,7 +146,7 @@ def compare(
 
 
 def find_earlier(sides: Sequence[Side], bft: Bft) -> Earlier:
-    """Return a lookup of earlier epochs' validators, from the first log that a quorum of the policy vouches for."""
+    """Return a lookup of earlier epochs' validators, read from the first copy that the trust policy confirms."""
     for side in sides:
         if side.source is None or side.note is None or not estimate_epochs(side.source):
             continue
@@ -179,7 +179,7 @@ def _count_shared(signing: Sequence[Bft]) -> int:
 
 
 def _read(side: Side, bft: Bft, earlier: Earlier, comparison: Comparison) -> tuple[SignedCheckpoint, Bft] | None:
-    """Return a side's signed checkpoint and the validator set, current or earlier, whose quorum signed it."""
+    """Return one compared copy's signed checkpoint and the validator set, current or earlier, that signed it."""
     if side.note is None:
         comparison.undecided = comparison.undecided or f"{side.label} has no published checkpoint"
         return None

@@ -28,7 +28,7 @@ from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 
 @dataclass(frozen=True, slots=True)
 class Voters:
-    """A node's archive, its epochs, and the validators that cosigned a root over their membership leaves."""
+    """A node's consensus archive, its epochs, and the validators whose cosignatures confirm those epochs' members."""
 
     label: str
     archive: Archive
@@ -122,7 +122,7 @@ def compare_votes(first: Voters, second: Voters) -> VoteConflict:
             _compare_views(found, convicted, views, epoch_info.members, tallies[epoch_info.epoch], vouched)
     found.culprits += convicted.values()
     if all(_is_final_above(side, height, tallies) for side in (first, second)):
-        found.contradictions.append(f"two heights {height + 1} are final by certificate")
+        found.contradictions.append(f"two different proposals for height {height + 1} are final by certificate")
     epoch = shared[0].epoch if last is None else min(last.epoch, shared[-1].epoch)
     if len(vouched) < shared[epoch - 1].members.quorum:
         found.contradictions.clear()  # the vote keys, and so the certificates, may be forged
@@ -192,7 +192,7 @@ def _read_proposal(archive: Archive, height: int) -> Proposal:
     """
     stored = archive.proposal(height)
     if stored is None:
-        raise DecodeError("CONFLICT-04", f"no proposal of height {height}")
+        raise DecodeError("CONFLICT-04", f"the archive has no proposal of height {height}")
     proposal = decode_proposal(stored[1])
     if proposal.digest != stored[0] or proposal.height != height:
         raise DecodeError("CONFLICT-04", f"the proposal of height {height} does not match its stored digest")
@@ -218,7 +218,7 @@ def _is_common(first: Archive, second: Archive, height: int) -> bool:
 
 
 def _is_final_above(side: Voters, height: int, tallies: Mapping[int, Tally]) -> bool:
-    """Return whether the height after a common one is finalized by its own or a descendant's certificate (A18)."""
+    """Return whether a certificate finalizes the first height after the common prefix, or a descendant (A18)."""
     parent = b"" if height == 0 else _read_proposal(side.archive, height).digest
     parent = parent or side.epoch_history[0].members.genesis_hash
     while True:

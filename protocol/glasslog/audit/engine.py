@@ -101,7 +101,7 @@ class _AuditRun:
                 self._progress(self.walk.index)
 
     def follow(self, ahead: RangeProvider) -> None:
-        """Adopt pre-audited ranges that fit, and scan the others, until the first finding."""
+        """Reuse each pre-audited range whose start state matches, and scan the others, until the first finding."""
         founding = read_genesis_leaves(self.source)
         try:
             _, founders = read_genesis(founding)
@@ -116,7 +116,7 @@ class _AuditRun:
         self.feed([LeafRun(0, join_entries(founding))])
         self.walk.conclude_founding()
         founded = self._current_state()
-        assert founded is not None, "its leaves have just been read"
+        assert founded is not None, "no audit state exists although the genesis and membership leaves were just read"
         for last, result in ranges:
             if last <= self.walk.index:
                 continue  # the previous height already reached that far
@@ -252,7 +252,7 @@ def _compare_tips(archive: Archive, walk: LeafScan, report: Report) -> None:
         if author not in stated:
             report.findings.add("AUDIT-21", f"tip of {author}", "it is missing", shows=FindingKind.MISSING)
         elif stated[author] != walk.frontier.get(author):
-            report.findings.add("AUDIT-21", f"tip of {author}", "it is not where the author's chain ends")
+            report.findings.add("AUDIT-21", f"tip of {author}", "the stored tip is not where the author's chain ends")
 
 
 def _list_unchecked(

@@ -66,12 +66,12 @@ class FinalityCheck(Listener):
             if certificate.view == view:
                 kinds.add(certificate.kind)
         if {VoteKind.FINALIZE, VoteKind.NULLIFY} <= kinds:
-            fact = f"view {view} has a finalize and a nullify certificate"
+            fact = f"view {view} has a finalize and a nullify certificate, which conflict"
             self._findings.add("AUDIT-19", f"height {closed.height}", fact, closed.index)
         self.final = (view, digest)
 
     def finish(self) -> None:
-        """Check the certificates above the last height, and the evidence."""
+        """Check the archived certificates of views after the last height, and the archived evidence of misbehaviour."""
         if self._membership is None:
             return
         for encoded in self._archive.certificates(self._membership.epoch, self.final[0], None):
@@ -125,7 +125,7 @@ class FinalityCheck(Listener):
             self._root_differs = True  # report once, although every later height differs too
             found.append("its proposal's root is not the Merkle root of its leaves")
         if self.final[1] and (proposal.parent_view, proposal.parent_digest) != self.final:
-            found.append("its proposal is not the child of the height before")
+            found.append("its proposal does not extend the previous height's proposal")
         return found
 
     def _audit_certificate(self, encoded: bytes, where: str) -> Certificate | None:

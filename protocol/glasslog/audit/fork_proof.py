@@ -32,7 +32,7 @@ class SignedLine:
     line: NoteLine
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object of a report; ``time`` is in seconds since 1970."""
+        """Return the cosignature as JSON for a report; ``time`` is in seconds since 1970."""
         time = None if self.key.type == TYPE_ED25519 else self.line.time
         return {"key": self.key.format(), "line": self.line.format().rstrip("\n"), "time": time}
 
@@ -84,7 +84,7 @@ class Culprit:
     evidence: bytes = b""
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object of a report."""
+        """Return the offender and its two signed messages as JSON for a report."""
         value: dict[str, object] = {"name": self.name, "jurisdiction": self.jurisdiction, "offence": self.offence}
         value |= {"place": self.place, "key": self.key, "first": dict(self.first), "second": dict(self.second)}
         return value | ({"evidence": self.evidence.hex()} if self.evidence else {})
@@ -100,7 +100,10 @@ def read_signed(data: bytes, bft: Bft) -> SignedCheckpoint:
     note = Note.parse(data)
     checkpoint = Checkpoint.parse(note.text)
     if checkpoint.origin != bft.origin:
-        raise ProofError("CONFLICT-01", f"a checkpoint of {checkpoint.origin}, the policy is of {bft.origin}")
+        raise ProofError(
+            "CONFLICT-01",
+            f"the checkpoint is for the log {checkpoint.origin}, but the trust policy is for {bft.origin}",
+        )
     owners = {(key.name, key.key_id): (member.name, key) for member, key in _cosigning_keys(bft)}
     signers: dict[str, dict[VerifierKey, SignedLine]] = {}
     for line in note.lines:
@@ -158,7 +161,10 @@ def _best_pair(in_smaller: Sequence[SignedLine], in_larger: Sequence[SignedLine]
 
 
 def read_tiles(source: Source) -> HashReader:
-    """Return a reader of subtree hashes from a copy's tiles. A missing tile raises as one of the wrong length."""
+    """Return a reader of subtree hashes from a copy's tiles.
+
+    A missing tile raises the same error as a truncated one.
+    """
     return HashReader(source.size, lambda level, index, width: source.tile(level, index, width) or b"")
 
 
@@ -206,7 +212,7 @@ def _hash_subtrees(source: Source, size: int, whole: int) -> SubtreeHash:
 
 
 def first_difference(ours: SubtreeHash, theirs: SubtreeHash, size: int) -> int | None:
-    """Return the first of ``size`` leaves whose hashes differ, or None; asks each for about log2(size) hashes."""
+    """Return the first of ``size`` leaves at which two trees differ, or None; reads about log2(size) hashes of each."""
     if size == 0 or ours(0, size) == theirs(0, size):
         return None
     low, high = 0, size

@@ -76,7 +76,7 @@ class AuditState:
 
     @property
     def closed(self) -> ClosedHeight:
-        """The height as listeners receive it, but without its blocks."""
+        """The last completed height in the form that audit listeners receive, without its blocks."""
         return ClosedHeight(self.height, self.ending, self.edge.size - 1, (), self.edge.size, self.edge.root())
 
 
@@ -131,7 +131,7 @@ class LeafScan:
     def skip(
         self, end: AuditState, epoch_history: EpochHistory, tips: Mapping[str, Tip], blocks: int, entries: int
     ) -> None:
-        """Jump to the end of a range that was audited elsewhere, in which the epochs ``epoch_history`` began."""
+        """Skip to the end of a pre-audited range; ``epoch_history`` are the epochs that began in that range."""
         if epoch_history:
             self.epoch_history, self.membership = self.epoch_history + epoch_history, epoch_history[-1].members
         self.index, self.height, self.last_ending = end.edge.size, end.height, end.ending
@@ -153,7 +153,7 @@ class LeafScan:
             ScanAbortedError: The scan cannot continue.
         """
         if run.first_index != self.index:
-            fact = f"the next leaves in this copy begin at {run.first_index}"
+            fact = f"leaves are missing: the next leaves in this copy begin at {run.first_index}"
             self.ended = self.index
             self._lose("AUDIT-01", self.index, fact, FindingKind.MISSING)
         leaves = self._split(run.bundle)
@@ -214,7 +214,7 @@ class LeafScan:
         raise ScanAbortedError
 
     def keep_evidence(self, leaves: Iterable[tuple[int, bytes]]) -> None:
-        """Keep the leaves that may be evidence, limited per author so that a flood cannot hide another's."""
+        """Keep leaves that may be evidence of misbehaviour, capped per author so that none crowds out the rest."""
         for index, leaf in leaves:
             if leaf[:2] != STATEMENT_START or _EVIDENCE not in leaf:
                 continue
@@ -298,7 +298,7 @@ class LeafScan:
             self.index += 1
         else:  # counted as an entry of its block, which then fails its signature
             self._findings.at_leaf(
-                "AUDIT-03", self.index, "a genesis, membership or reconfiguration leaf inside a height"
+                "AUDIT-03", self.index, "a genesis, membership or reconfiguration leaf is not allowed inside a height"
             )
             self._take_entries([leaf], leaf_hash)
 
@@ -353,7 +353,7 @@ class LeafScan:
         first = index - len(entries)
         extra = entries[: -header.count]
         foreign = next((place for place, leaf in enumerate(extra) if not _is_authored(leaf)), 0)
-        self._findings.at_leaf("AUDIT-03", first + foreign, f"no block holds this leaf; {what} begins after it")
+        self._findings.at_leaf("AUDIT-03", first + foreign, f"this leaf belongs to no block; {what} begins after it")
 
     def _blame_entries(self, hashes: bytes, header: Header, first: int, index: int) -> None:
         """Report the altered entries of a block, individually if the stored tiles still match the signed root."""
@@ -361,7 +361,9 @@ class LeafScan:
         what = f"block {header.seq} of {header.author}"
         if stored and merkle.root(stored) == header.entries_root:
             for place in differing(stored, hashes):
-                self._findings.at_leaf("AUDIT-05", first + place, f"not the entry that {what} signs at its place")
+                self._findings.at_leaf(
+                    "AUDIT-05", first + place, f"this entry differs from the one that {what} signs at this position"
+                )
         else:
             fact = f"the entries before this header, leaves {first} to {index - 1}, are not those that {what} signs"
             self._findings.at_leaf("AUDIT-05", index, fact)
@@ -388,25 +390,29 @@ class LeafScan:
         if header.seq != tip.seq + 1:
             self._findings.at_leaf("AUDIT-07", index, f"{what} follows block {tip.seq}")
         elif header.prev != tip.hash:
-            self._findings.at_leaf("AUDIT-07", index, f"{what} does not name the block before it as its prev")
+            self._findings.at_leaf("AUDIT-07", index, f"{what} has a prev hash that does not match the block before it")
         if header.first != tip.next_entry:
-            fact = f"{what} begins at entry {header.first}, the chain goes on at {tip.next_entry}"
+            fact = f"{what} begins at entry {header.first}, but the author's next entry is {tip.next_entry}"
             self._findings.at_leaf("AUDIT-07", index, fact)
         self.frontier[header.author] = Tip(header.seq, ref.hash, header.first + header.count)
         last = next(reversed(self._advance), "")
         if header.author < last or (header.author != last and header.author in self._advance):
-            self._findings.at_leaf("AUDIT-08", index, f"a block of {header.author} after those of {last}")
+            self._findings.at_leaf(
+                "AUDIT-08", index, f"blocks are out of author order: a block of {header.author} after those of {last}"
+            )
         self._advance[header.author] = ref
 
     def _audit_share(self, header: Header, index: int, body_bytes: int) -> None:
         assert self.membership is not None
         if body_bytes > BLOCK_BYTES_MAX:
-            self._findings.at_leaf("AUDIT-09", index, f"a block of {body_bytes} bytes, at most {BLOCK_BYTES_MAX}")
+            self._findings.at_leaf(
+                "AUDIT-09", index, f"a block of {body_bytes} bytes exceeds the limit of {BLOCK_BYTES_MAX}"
+            )
         member = self.membership.member(header.author)
         entries, taken = self._shares.get(header.author, (0, 0))
         self._shares[header.author] = after = (entries + header.count, taken + body_bytes)
         if member is not None and (after[0] > member.quota_entries or after[1] > member.quota_bytes):
-            fact = f"{header.author} has {after[0]} entries and {after[1]} bytes in this height, and may have"
+            fact = f"{header.author} has {after[0]} entries and {after[1]} bytes in this height, but its quota is"
             self._findings.at_leaf("AUDIT-09", index, f"{fact} {member.quota_entries} and {member.quota_bytes}")
 
     # --- epochs -----------------------------------------------------------------------------------
@@ -525,7 +531,7 @@ class LeafScan:
         taken = sum(taken for _, taken in self._shares.values())
         if entries > HEIGHT_ENTRIES_MAX or taken > HEIGHT_BYTES_MAX:
             fact = f"height {self.height} has {entries} entries and {taken} bytes,"
-            fact = f"{fact} at most {HEIGHT_ENTRIES_MAX} and {HEIGHT_BYTES_MAX}"
+            fact = f"{fact} but the limits are {HEIGHT_ENTRIES_MAX} and {HEIGHT_BYTES_MAX}"
             self._findings.at_leaf("AUDIT-09", index, fact)
 
 
@@ -539,7 +545,7 @@ def _name_format(leaf: bytes) -> str | None:
 
 
 def _names_newer_kind(leaf: bytes) -> bool:
-    """Return whether a leaf is an array whose kind is higher than every known one."""
+    """Return whether a leaf is a CBOR array with a kind number above all known ones, as newer software may write."""
     return len(leaf) > 1 and 0x80 < leaf[0] < 0x98 and LeafKind.CHANGE < leaf[1] < 0x18
 
 

@@ -116,12 +116,12 @@ class GrowthCounter(Listener):
         self.heights = 0
 
     def take_block(self, block: AuditedBlock) -> None:
-        """Count a block's entries. No block straddles a checkpoint."""
+        """Count a block's entries if it is new. A block is always entirely before or after a checkpoint."""
         if block.first_index >= self.size:
             self.entries[block.header.author] += len(block.entries)
 
     def close_height(self, closed: ClosedHeight) -> None:
-        """Count a height that ends above the size."""
+        """Count a height if it ends after the first ``size`` leaves."""
         self.heights += closed.size > self.size
 
     def part(self) -> GrowthCounter:
@@ -134,5 +134,5 @@ class GrowthCounter(Listener):
         self.heights += part.heights
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object of a report."""
+        """Return the counts as JSON for a report."""
         return {"size": self.size, "heights": self.heights, "entries": dict(sorted(self.entries.items()))}

@@ -78,7 +78,7 @@ class Archive(Protocol):
         ...
 
     def evidence(self) -> Sequence[bytes]:
-        """Return the evidence that the node found."""
+        """Return the evidence of misbehaviour that the node found."""
         ...
 
 
@@ -130,7 +130,7 @@ def estimate_epochs(source: Source) -> EpochHistory | None:
 
 
 def runs_from(source: Source, start: int) -> Iterator[LeafRun]:
-    """Yield the leaves from ``start`` on, trimming the first run."""
+    """Yield the leaves from ``start`` on in batches, dropping any earlier leaves from the first batch."""
     runs = source.runs(start)
     first = next(runs, None)
     if first is not None:
@@ -139,7 +139,7 @@ def runs_from(source: Source, start: int) -> Iterator[LeafRun]:
 
 
 def _drop(run: LeafRun, count: int) -> LeafRun:
-    """Return a run without its first ``count`` leaves."""
+    """Return a batch of consecutive leaves without its first ``count``."""
     at = 0
     for _ in range(count):
         at += 2 + int.from_bytes(run.bundle[at : at + 2], "big")

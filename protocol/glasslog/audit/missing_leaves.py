@@ -55,7 +55,7 @@ def downgrade_after_gap(report: Report, source: Source, checkpoint: Checkpoint |
 
 
 def _find_gap(source: Source, checkpoint: Checkpoint) -> _Gap | None:
-    """Return the first gap, provided that all present leaves are the checkpoint's own and in order."""
+    """Return the first gap in a copy, provided that its remaining leaves are in order and match the checkpoint."""
     try:
         tiles = TrustedTiles(checkpoint.size, checkpoint.root, source.tile)
         found, height, tile = None, 0, b""

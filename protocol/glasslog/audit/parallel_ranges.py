@@ -118,7 +118,7 @@ class _HeightAtSize(Listener):
 
 
 def list_membership_hashes(epoch_history: EpochHistory) -> tuple[bytes, ...]:
-    """Return the epochs' membership hashes, by which height-end leaves are found without splitting every run."""
+    """Return the epochs' membership hashes. Searching for them finds height-end leaves without parsing every leaf."""
     return tuple([epoch_info.members.membership_hash for epoch_info in epoch_history])
 
 
@@ -140,7 +140,7 @@ def runs_until(source: Source, start: int, last: int, membership_hashes: Sequenc
 
 
 def _cut(run: LeafRun, last: int, membership_hashes: Sequence[bytes]) -> LeafRun | None:
-    """Return a run up to its first height-end leaf at size ``last`` or above, or None if it has none."""
+    """Cut a batch of leaves after its first height-end leaf at log size ``last`` or above; None if it has none."""
     if not any(value in run.bundle for value in membership_hashes):
         return None
     try:
@@ -230,7 +230,7 @@ def _state_at_genesis(source: Source, founding: Sequence[bytes], membership: Mem
 
 def _state_at(source: Source, leaf: bytes, size: int, epoch: int) -> AuditState | None:
     ending, edge, archive = decode_leaf(leaf), _read_edge(source, size), source.archive()
-    assert isinstance(ending, HeightEnd), "its first bytes say so"
+    assert isinstance(ending, HeightEnd), "a leaf with the height-end prefix decoded as another kind"
     stored = None if archive is None else archive.proposal(ending.height)
     view = ending.view if ending.epoch == epoch else 0  # views restart after a reconfiguration
     final = None if archive is None else (view, stored[0] if stored else b"")
@@ -238,7 +238,7 @@ def _state_at(source: Source, leaf: bytes, size: int, epoch: int) -> AuditState 
 
 
 def _read_edge(source: Source, size: int) -> Edge | None:
-    """Return the edge of the tree of the first ``size`` leaves out of stored tiles, None where one is missing."""
+    """Return the right edge of the Merkle tree of ``size`` leaves from stored tiles; None if a tile is missing."""
     partials: list[bytes] = []
     for level in range((size.bit_length() + 7) // 8):
         index, width = size >> 8 * (level + 1), (size >> 8 * level) % TILE_WIDTH
@@ -255,8 +255,8 @@ SAVED_BYTES_MAX = 1 << 28
 
 
 def encode_range(result: RangeResult) -> bytes:
-    """Encode a range that starts at the genesis, without its listeners' results."""
-    assert not result.assumed, "a range from the genesis assumes no tips"
+    """Encode the audit result of a log range that starts at the genesis, without its listeners' results."""
+    assert not result.assumed, "a range that starts at the genesis must not assume any author's earlier blocks"
     tips: list[Value] = [[name, tip.seq, tip.hash, tip.next_entry] for name, tip in sorted(result.tips.items())]
     evidence: list[Value] = [[index, leaf] for index, leaf in result.evidence]
     numbers: list[Value] = [result.blocks, result.entries, result.evidence_left, result.certificates, *result.certified]
@@ -320,7 +320,7 @@ def _read_saved_epoch(reader: ArrayReader) -> EpochMembership:
 
 
 def _arrays(reader: ArrayReader, name: str) -> Iterator[ArrayReader]:
-    """Yield the arrays in an array, each to be read to its end."""
+    """Yield a reader for each nested CBOR array; the caller must read each one to its end."""
     items = reader.array(name)
     while items.left:
         item = items.array(name)

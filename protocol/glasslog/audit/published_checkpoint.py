@@ -58,7 +58,7 @@ class CheckpointCheck(Listener):
         if self._note is None or self.checkpoint is None:
             return
         if self.checkpoint.origin != genesis.origin:
-            fact = f"it is for {self.checkpoint.origin}, but this log is {genesis.origin}"
+            fact = f"the checkpoint is for {self.checkpoint.origin}, but this log is {genesis.origin}"
             self._add("AUDIT-13", fact, FindingKind.MISSING)
         own, epoch = self._find_signing(genesis, membership)
         if own is not None:
@@ -111,7 +111,7 @@ class CheckpointCheck(Listener):
         return _describe_unknown_signers(own, self._policy, keys)
 
     def close_height(self, closed: ClosedHeight) -> None:
-        """Compare the root at the checkpoint's size."""
+        """Compare the recomputed Merkle root with the checkpoint's, if this height ends at the checkpoint's size."""
         if self.checkpoint is not None and closed.size == self.checkpoint.size:
             self._compare(closed.height, closed.root)
             if closed.ending is not None:
@@ -131,7 +131,9 @@ class CheckpointCheck(Listener):
         stated = self.checkpoint.size
         if not self._reached:
             if stated > size:
-                self._add("AUDIT-14", f"it is of size {stated}, the log ends at {size}", FindingKind.MISSING)
+                self._add(
+                    "AUDIT-14", f"the checkpoint is of size {stated}, but the log ends at {size}", FindingKind.MISSING
+                )
             elif stated == size and self._tree.edge.root() != self.checkpoint.root:
                 self._compare(0, self._tree.edge.root())  # its last height is incomplete and differs
             else:

@@ -27,11 +27,11 @@ class HeightRecorder(Listener):
         self.events: list[ClosedHeight | EpochMembership] = []
 
     def close_height(self, closed: ClosedHeight) -> None:
-        """Keep a height."""
+        """Record a height for later replay."""
         self.events.append(closed)
 
     def enter_epoch(self, epoch_info: EpochMembership) -> None:
-        """Keep an epoch."""
+        """Record an epoch change for later replay."""
         self.events.append(epoch_info)
 
 
@@ -65,7 +65,7 @@ class ProposalChain(Listener):
 
     def enter_epoch(self, epoch_info: EpochMembership) -> None:
         """Check that the reconfiguration that was just read extends the height before it."""
-        assert epoch_info.change is not None, "only the first epoch begins without one"
+        assert epoch_info.change is not None, "an epoch after the first has no reconfiguration"
         if self._before is not None and self._before[1] != epoch_info.change.tip:
             fact = "the reconfiguration was approved for another height than the one before it"
             self._findings.at_leaf("AUDIT-25", epoch_info.begins - 1 - len(epoch_info.leaves), fact)
@@ -73,7 +73,7 @@ class ProposalChain(Listener):
         self.final = None if self.final is None else (0, self.final[1])
 
     def join(self, events: RangeEvents) -> None:
-        """Replay the events of the next range."""
+        """Check the heights and epoch changes that were recorded for the next log range."""
         for event in events:
             if isinstance(event, EpochMembership):
                 self.enter_epoch(event)
@@ -97,12 +97,15 @@ def _check_approvals(
         approved = decode_decision(data)
     except ProtocolError as error:
         report.findings.add(
-            "AUDIT-24", where, f"they cannot be read: {error}", epoch_info.begins - 1, FindingKind.MISSING
+            "AUDIT-24", where, f"the approvals cannot be read: {error}", epoch_info.begins - 1, FindingKind.MISSING
         )
         return None
     if approved.change != epoch_info.change:
         report.findings.add(
-            "AUDIT-24", where, "they are for another reconfiguration than the logged one", epoch_info.begins - 1
+            "AUDIT-24",
+            where,
+            "the approvals are for another reconfiguration than the logged one",
+            epoch_info.begins - 1,
         )
         return None
     try:

@@ -97,7 +97,7 @@ class Finding:
         return f"{self.rule} {self.where}: {self.fact}"
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object of a report."""
+        """Return the finding as JSON for a report."""
         rule = RULES[self.rule]
         value: dict[str, object] = {"rule": self.rule, "where": self.where, "leaf": self.leaf, "fact": self.fact}
         details = {"shows": self.shows.value, "must_hold": rule.holds, "specified_by": rule.sources.split(", ")}
@@ -117,7 +117,7 @@ class Findings:
         self, rule: str, where: str, fact: str, leaf: int | None = None, shows: FindingKind = FindingKind.BROKEN
     ) -> None:
         """Record a violated rule."""
-        assert rule in RULES, "an audit cites the rules it lists"
+        assert rule in RULES, "a finding cites an unknown audit rule"
         self.count += 1
         finding = Finding(rule, where, fact, leaf, shows)
         if len(self.kept) < FINDINGS_MAX:
@@ -194,7 +194,7 @@ class AuditedEpoch:
     approved_by: tuple[str, ...] | None
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object of a report."""
+        """Return the epoch's summary as JSON for a report."""
         return asdict(self)
 
     @property
@@ -288,7 +288,7 @@ class Report:
 
     @property
     def undecided(self) -> list[Comparison]:
-        """The comparisons without a verdict."""
+        """The comparisons with other copies of the log that were inconclusive."""
         return [comparison for comparison in self.comparisons if comparison.undecided and not comparison.contradicts]
 
     @property
@@ -304,7 +304,7 @@ class Report:
 
     @property
     def is_whole(self) -> bool:
-        """Whether the copy is complete and self-consistent, confirmed or not."""
+        """Whether the copy is complete and self-consistent, whether or not the trust policy confirms it."""
         return self.shows in (None, FindingKind.UNCONFIRMED)
 
     @property

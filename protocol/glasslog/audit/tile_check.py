@@ -39,7 +39,7 @@ class TrustedTiles:
         self._upper = lru_cache(_KEPT)(self._check)
 
     def tile(self, level: int, index: int) -> bytes:
-        """Return a tile, full or as wide as the size makes it.
+        """Return a verified Merkle tile, which is partial if the log ends within it.
 
         Raises:
             MissingError: MIRROR-01, it is missing or cut short.
@@ -53,7 +53,7 @@ class TrustedTiles:
         return self._upper(level, index) if level else self._check(level, index)
 
     def prefix(self, size: int) -> Edge:
-        """Return the edge of the same tree when it had ``size`` leaves.
+        """Return the Merkle tree's right edge as it was at ``size`` leaves.
 
         Raises:
             ProofError: MIRROR-01.
@@ -133,7 +133,9 @@ class Tree:
                 self._findings.add("AUDIT-12", path, f"leaf {leaf} does not hash to what the tile holds for it", leaf)
         elif not self._differing:
             place = next(differing(stored, tile.hashes))
-            self._findings.add("AUDIT-12", path, f"hash {place} is not the root of what the lower tiles hold")
+            self._findings.add(
+                "AUDIT-12", path, f"hash {place} is not the root of the corresponding tile one level down"
+            )
         self._differing = True
 
 

@@ -178,7 +178,7 @@ class _BundleBuilder:
         return b"".join(merkle.inclusion_proof(index, self._hashes.size, self._subtree_hash))
 
     def _block_tree(self, first: int, count: int) -> merkle.SubtreeHash:
-        """Return a block's own tree. It starts at the block's first entry, so its inner nodes are not the log's."""
+        """Return the Merkle tree over one block's entries. Its inner nodes differ from those of the log's tree."""
         if first not in self._blocks:
             hashes = [self._hashes.leaf_hash(index) for index in range(first, first + count)]
 
@@ -265,11 +265,11 @@ def _find_founder(reader: LedgerReader, author: str, size: int) -> int:
         decoded = decode_leaf(leaf)
         if isinstance(decoded, MembershipLeaf) and decoded.member.name == author:
             return index
-    raise ProofError("BUNDLE-09", f"no membership leaf of {author}")
+    raise ProofError("BUNDLE-09", f"the log has no membership leaf of {author}")
 
 
 def export_tlog_proof(data: bytes) -> bytes:
-    """Return a bundle's entry as a bare C2SP tlog-proof, which says that it carries no author signature.
+    """Export a bundle's entry as a plain C2SP tlog-proof, marked as carrying no author signature.
 
     Raises:
         DecodeError: BUNDLE-01 or BUNDLE-07.

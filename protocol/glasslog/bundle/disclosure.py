@@ -54,7 +54,7 @@ def check_openings(bundle: bytes, openings: Sequence[Opening]) -> RevealedConten
 
 
 def fits(bundle: bytes, opening: Opening) -> bool:
-    """Return whether an opening matches the sealed entry in a bundle."""
+    """Return whether an opening (the revealed content) matches the commitment of a bundle's sealed entry."""
     try:
         check_openings(bundle, [opening])
     except ProtocolError:
@@ -63,7 +63,7 @@ def fits(bundle: bytes, opening: Opening) -> bool:
 
 
 def open_bundle(bundle: bytes, opening: Opening) -> bytes:
-    """Return the bundle with the opening in it.
+    """Return the bundle with its sealed entry's opening (the revealed content) added.
 
     Raises:
         ProtocolError: as ``check_openings``.

@@ -66,7 +66,7 @@ class ModelProof:
         except DecodeError as error:
             raise DecodeError("VERIFY-09", f"it is damaged or not a model proof: {error}") from error
         if domain.startswith(_FAMILY):
-            raise MissingError("VERIFY-10", f"its format is {domain!r}, and this glasslog reads {DOMAIN}")
+            raise MissingError("VERIFY-10", f"the proof's format is {domain!r}, but this glasslog reads only {DOMAIN}")
         raise DecodeError("VERIFY-09", f"it is not a model proof: its format is {domain!r}")
 
 

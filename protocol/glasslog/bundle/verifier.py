@@ -182,7 +182,7 @@ def _check_bundle(bundle: Bundle, bft: Bft, checkpoint: Checkpoint, finalizers: 
     quorum = bft.quorum if voting is None else voting.quorum
     date = None if bundle.date is None else check_date(bundle.date, block, checkpoint, names, quorum)
     if voting is not None and (date is None or not date.is_bounded):
-        raise ProofError("BUNDLE-10", "members are named, and no date rests on them")
+        raise ProofError("BUNDLE-10", "the bundle includes membership leaves that no bounded date needs")
     return Verified(
         origin=genesis.origin,
         network=genesis.network,
@@ -257,10 +257,10 @@ def _check_member(bundle: Bundle, checkpoint: Checkpoint) -> MembershipLeaf:
 
 
 def _read_voting(bundle: Bundle, genesis_hash: bytes) -> Voting | None:
-    """Return the validator set of the date's epoch if the bundle has one, checked against the height-end leaf."""
+    """Return the validators of the entry's epoch, if the bundle includes them, checked against the height-end leaf."""
     if not bundle.members or bundle.date is None:
         return None
-    with _about("BUNDLE-10", "the members on whom the date rests"):
+    with _about("BUNDLE-10", "the membership leaves of the date proof"):
         ending = decode_leaf(bundle.date.ending.leaf)
         if not isinstance(ending, HeightEnd):
             raise ProofError("BUNDLE-10", f"leaf {bundle.date.ending.index} ends no height")
@@ -280,7 +280,9 @@ def _read_term(header: bytes, epoch: int) -> EpochRules:
         return FIRST_TERM
     leaf = decode_leaf(header) if header.startswith(HEADER_START) else None
     if isinstance(leaf, HeaderLeaf) and is_newer(leaf.sign1):
-        raise DecodeError("BUNDLE-07", f"its block is of epoch {epoch}, by rules that this software does not know")
+        raise DecodeError(
+            "BUNDLE-07", f"the entry's block is of epoch {epoch} and uses rules that this software does not know"
+        )
     found = find_rules(leaf.sign1) if isinstance(leaf, HeaderLeaf) else None
     return EpochRules(epoch, found if found is not None and found.header_epoch else NEWEST)
 
@@ -369,7 +371,9 @@ def check_date(
     else:
         before = _check_ending(proof.before, checkpoint)
         if before.height != height:
-            fact = f"the ends of heights {before.height} and {ending.height} are here, which do not follow one another"
+            fact = (
+                f"the date proof has the ends of heights {before.height} and {ending.height}, which are not consecutive"
+            )
             raise ProofError("BUNDLE-10", fact)
         begins = proof.before.index + 1
         if block.start < begins:
@@ -383,7 +387,9 @@ def _check_rules(
 ) -> None:
     """Check that the declarations are by distinct validators, and precede the height that starts at ``begins``."""
     if len(rules) > quorum:
-        raise ProofError("BUNDLE-10", f"{len(rules)} clock-rule declarations, but {quorum} are enough")
+        raise ProofError(
+            "BUNDLE-10", f"the date proof has {len(rules)} clock-rule declarations, but at most {quorum} are allowed"
+        )
     if [rule.index for rule in rules] != sorted({rule.index for rule in rules}):
         raise ProofError("BUNDLE-10", "the clock-rule declarations are repeated or not in log order")
     declarers = set[str]()

@@ -171,7 +171,7 @@ class Claims(Listener):
             self._reader.batch = Batch()
 
     def search_foreign(self) -> StatementSearch | None:
-        """Return a listener for a second audit pass that finds cited attestations of foreign types; None if not needed.
+        """Return a listener that finds cited attestations of third-party types in a second pass; None if unneeded.
 
         Pass the listener to ``add_foreign`` afterwards.
         """
@@ -179,12 +179,12 @@ class Claims(Listener):
         return StatementSearch(unknown, self._up_to) if unknown else None
 
     def add_foreign(self, search: StatementSearch) -> None:
-        """Record which of the cited ids the second pass found."""
+        """Record which cited attestation ids the second audit pass found among third-party types."""
         self.store.add_foreign({identifier: identifier in search.found for identifier in search.ids})
 
     @property
     def has_foreign(self) -> bool:
-        """Whether the log has attestations that are not stored here: of foreign types, or malformed."""
+        """Whether the log has attestations that are not indexed here: of third-party types, or malformed."""
         counts = self.store.counts()
         return counts.others + counts.unreadable > 0
 
@@ -232,7 +232,7 @@ class Claims(Listener):
 
     @property
     def everyone(self) -> Claims:
-        """The same view with all authors, to the end of the log."""
+        """The same view of the attestations, widened to all authors and to the end of the log."""
         return self._view(None, None)
 
     def _view(self, author: str | None, before: int | None) -> Claims:
@@ -257,7 +257,7 @@ class Claims(Listener):
 
     @property
     def has_errors(self) -> bool:
-        """Whether this view may leave out withdrawn errors."""
+        """Whether this view may hide attestations that their authors withdrew as errors."""
         return bool(self._errors)
 
     # --- queries ---
@@ -298,7 +298,7 @@ class Claims(Listener):
 
     @property
     def others(self) -> int:
-        """The number of attestations of types that no rule covers."""
+        """The number of attestations of types that no custody rule checks."""
         return self.store.counts().others
 
     def every(self, predicate: type[P]) -> Iterator[Claim[P]]:
@@ -354,7 +354,7 @@ class Claims(Listener):
         return [found[index] for index in sorted(found)]
 
     def find_pin(self, author: str, root: bytes) -> tuple[Claim[Predicate], PinnedBase] | None:
-        """Return the first run or model in which an author pins a content root, with the pin (Q13)."""
+        """Return an author's first run or model that pins a content root to a repository commit, and the pin (Q13)."""
         if root not in self._pins or self is self._whole:
             if len(self._pins) >= _PINS_CACHED:
                 self._pins.clear()
@@ -385,7 +385,9 @@ class Claims(Listener):
 
     def _typed(self, indices: Iterable[int], predicate: type[P]) -> Iterator[Claim[P]]:
         for claim in self._read_all(indices):
-            assert isinstance(claim.predicate, predicate), "the store indexes by type"
+            assert isinstance(claim.predicate, predicate), (
+                "the store's type index returned an attestation of another type"
+            )
             yield cast("Claim[P]", claim)
 
     def _read_all(self, indices: Iterable[int]) -> Iterator[Claim[Predicate]]:

@@ -45,7 +45,7 @@ class Height(NamedTuple):
 
 @dataclass(slots=True)
 class Batch:
-    """The rows that a range of leaves adds to a claim store, in log order. ``others`` counts foreign attestations."""
+    """The rows that a range of leaves adds to a claim store, in log order. ``others`` counts third-party types."""
 
     statements: list[StoredClaim] = field(default_factory=list[StoredClaim])
     sealed: list[SealedCommitment] = field(default_factory=list[SealedCommitment])
@@ -106,15 +106,15 @@ class ClaimStore(Protocol):
         ...
 
     def unknown(self) -> Iterator[bytes]:
-        """Yield the cited statement ids that are not stored and have not yet been searched for among foreign types."""
+        """Yield the cited statement ids that are neither stored nor yet searched for among third-party types."""
         ...
 
     def add_foreign(self, ids: Mapping[bytes, bool]) -> None:
-        """Record for each statement id whether the log has it as an attestation of a foreign type."""
+        """Record for each statement id whether the log has it as an attestation of a third-party type."""
         ...
 
     def is_foreign(self, statement: bytes) -> bool | None:
-        """Return whether the log has a foreign attestation with this id; None if it was not searched for."""
+        """Return whether the log has an attestation of a third-party type with this id; None if not searched for."""
         ...
 
     def sealed(self, author: str, commitment: bytes) -> int | None:

@@ -63,13 +63,13 @@ Requirements: TypeAlias = Sequence[Requirement]
 
 
 def _answer(found: Iterable[Claim[Predicate]], missing: str = "") -> RequirementResult:
-    """Return *missing* with the note ``missing`` if one is given, else *stated*."""
+    """Mark a requirement *missing*, with the note ``missing``, if that note is given; otherwise mark it *stated*."""
     indices = tuple(sorted({claim.index for claim in found}))
     return RequirementResult(Coverage.MISSING if missing else Coverage.STATED, indices, missing)
 
 
 def _up_to_pins(lineage: Lineage, answer: RequirementResult) -> RequirementResult:
-    """Add a note that the answer does not cover the inputs of pinned base models (Q13)."""
+    """Note that a result does not cover the inputs of base models cited only by repository and commit (Q13)."""
     if not lineage.pins:
         return answer
     bases = ", ".join(str(pin.base) for pin in lineage.pins)
@@ -183,7 +183,7 @@ def _description(claims: Claims, lineage: Lineage) -> RequirementResult:
 
 
 def _downstream(claims: Claims, lineage: Lineage) -> RequirementResult:
-    """Answer the points of Annex XII for which attestations have fields."""
+    """Check those items of the EU AI Act's Annex XII that attestations have fields for."""
     parts = [check(claims, lineage) for check in (_description, _use, _release, _architecture, _licence, _data)]
     gaps = [part.note for part in parts if part.coverage is Coverage.MISSING]
     indices = tuple(sorted({index for part in parts for index in part.indices}))
@@ -193,7 +193,7 @@ def _downstream(claims: Claims, lineage: Lineage) -> RequirementResult:
 
 
 def _has_systemic_risk(claims: Claims, lineage: Lineage) -> bool | None:
-    """Whether the declared or the recorded training compute is above the threshold; None if it is unknown."""
+    """Whether declared or recorded training compute exceeds the systemic-risk threshold; None if it is unknown."""
     declared = [
         int(claim.predicate.compute) for claim in _summaries(claims, lineage) if claim.predicate.compute is not None
     ]
@@ -255,7 +255,7 @@ def _unless_open_source(check: Check) -> Check:
 
 
 def _exemption(claims: Claims, lineage: Lineage) -> RequirementResult:
-    """Name the conditions of the exemption that the log cannot show."""
+    """Report the conditions of the AI Act's open-source exemption that cannot be checked from the log."""
     if releases := _list_exempt_releases(claims, lineage):
         note = "applied here, but valid only if the model has no systemic risk and is not monetised"
         return RequirementResult(Coverage.NOT_ASSESSED, (releases[0].index,), note)

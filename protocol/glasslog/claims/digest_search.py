@@ -168,7 +168,7 @@ class StatementSearch(Listener):
 
 
 def _describe_finding(statement: Statement, author: str) -> str | None:
-    """Describe a graded finding; None if it is malformed."""
+    """Summarise a graded finding, a logged test result with its strength of evidence; None if it is malformed."""
     with suppress(DecodeError):
         return describe_standalone(GradedFinding.read(statement), author, list_subjects(statement)[0].called)
     return None

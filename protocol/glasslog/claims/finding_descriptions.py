@@ -1,4 +1,4 @@
-"""Describe graded findings for readers: the test's outcome, its strength as evidence, and its limits (Z1, Z3).
+"""Describe logged test results (graded findings): their outcome, strength as evidence, and limits (Z1, Z3).
 
 The description is generated from the attestation's fields alone. The examiner's own text is shown separately.
 """
@@ -56,11 +56,11 @@ class Examination:
 
     @property
     def links(self) -> bool:
-        """Whether the finding indicates that suspect and reference are related."""
+        """Whether the test result indicates that the suspect is related to the reference it was tested against."""
         return self.outcome == "linked" and self.grade != "nothing"
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object of a report."""
+        """Return the test result as JSON for a report."""
         return {
             "index": self.index, "author": self.author, "examiner": self.examiner, "test": self.test,
             "outcome": self.outcome, "grade": self.grade, "stated_grade": self.stated_grade,
@@ -96,12 +96,12 @@ def group_examinations(examinations: Iterable[Examination]) -> list[list[Examina
 
 
 def list_links(lineage: Lineage, examinations: Iterable[Examination]) -> list[Examination]:
-    """Return the findings that link a node of the lineage to another artifact, declared or not (Z8)."""
+    """Return the test results that relate a model or dataset of the lineage to another, declared or not (Z8)."""
     return [test for test in examinations if test.links and test.suspect.digest in lineage.nodes]
 
 
 def describe_link(test: Examination) -> str:
-    """Describe a link that a test found, without implying its direction or that it was declared."""
+    """Describe a relation between two artifacts that a test found, without implying a direction or a declaration."""
     values = {"suspect": test.suspect_called, "reference": test.reference_called, "author": test.author}
     return say(
         "finding.link", grade=say(f"finding.grade.{test.grade}"), test=say(f"finding.test.{test.test}"), **values
@@ -184,7 +184,7 @@ def _list_looking_for(claims: Claims, root: bytes) -> Iterator[Claim[GradedFindi
 
 
 def _find_tests(findings: Iterable[Claim[GradedFinding]]) -> dict[int, int]:
-    """Map each pending measurement's log index to that of its test: the author's next finding on the same file."""
+    """Map each untested measurement's log index to that of its test: the author's next finding on the same file."""
     tests, following = dict[int, int](), dict[tuple[str, frozenset[tuple[str, bytes | str]]], int]()
     for finding in sorted(findings, key=lambda finding: finding.index, reverse=True):
         if finding.predicate.measurement is None:

@@ -66,11 +66,11 @@ class Pin:
     index: int
 
     def __str__(self) -> str:
-        """Describe the pin."""
+        """Describe the base model that is cited by repository and commit."""
         return f"pinned to {self.base.repository}@{self.base.commit} by {self.author}"
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object of a report."""
+        """Return the pinned base model as JSON for a report."""
         cited = {"repository": self.base.repository, "commit": self.base.commit, "purl": self.base.purl}
         return {**cited, "cited_by": self.author, "index": self.index}
 
@@ -102,7 +102,7 @@ class Node:
         return cls(kind, digest, claim.predicate.name, claim.author, claim.index, claim.time)
 
     def to_value(self, date: DateOf) -> dict[str, object]:
-        """Return the JSON object of a report."""
+        """Return the lineage node as JSON for a report."""
         dated = {"date": None, "date_basis": None} if self.leaf is None else date(self.leaf, self.time).to_value()
         return {
             "kind": self.kind.value, "digest": self.digest.hex(), "name": self.name or None,
@@ -135,7 +135,7 @@ class Derivation:
     candidates: tuple[str, ...] = ()
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object of a report."""
+        """Return the lineage edge as JSON for a report."""
         return {
             "source": self.source.hex(), "target": self.target.hex(), "relation": self.relation, "index": self.index,
             "author": self.author, "called": self.called or None, "resolved_by": self.basis.value,
@@ -156,7 +156,7 @@ class NamedSource:
     author: str
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object of a report."""
+        """Return the unattested input as JSON for a report."""
         named = {"kind": self.kind.value, "name": self.name, "target": self.target.hex()}
         return {**named, "relation": say(f"lineage.relation.{self.key}"), "index": self.index, "author": self.author}
 
@@ -169,7 +169,7 @@ class AttestationStatus(Generic[P_co]):
     withdrawal: Claim[Withdrawal] | None
 
     def to_value(self, date: DateOf) -> dict[str, object]:
-        """Return the JSON object of a report."""
+        """Return the attestation and its withdrawal as JSON for a report."""
         claim, withdrawal = self.claim, None if self.withdrawal is None else describe_withdrawal(self.withdrawal)
         value = {"predicate": claim.predicate.NAME, "id": claim.id.hex(), "author": claim.author, "index": claim.index}
         if isinstance(claim.predicate, Release):
@@ -204,12 +204,12 @@ class Lineage:
 
     @property
     def conflicts(self) -> tuple[str, ...]:
-        """The reasons why the model's weights are contested: ``licences``, ``runs``, both or neither."""
+        """The points on which authors' claims about these weights conflict: ``licences``, ``runs``, both or neither."""
         return list_conflicts(self.claimants)
 
     @property
     def pins(self) -> list[Pin]:
-        """The pinned base models at which the lineage ends, because the log does not have their inputs."""
+        """The base models, cited by repository and commit, whose inputs are not logged, so the lineage ends there."""
         targets = {edge.target for edge in self.edges}
         return [node.pin for node in self.nodes.values() if node.pin is not None and node.digest not in targets]
 
@@ -220,7 +220,7 @@ class Lineage:
         return [node for node, _ in self.cited if node.withdrawals and (node.digest, node.author) != own]
 
     def find_source(self, edge: Derivation) -> Node:
-        """Return an edge's source as attested by the author it resolved to; ``nodes`` has only the first author's."""
+        """Return an edge's source node as its cited author attested it; ``nodes`` has only the first author's."""
         node, found = self.nodes[edge.source], edge.attestation
         if found is None or found.author == node.author:
             return node
@@ -228,7 +228,7 @@ class Lineage:
         return next(cited, Node.of(node.kind, node.digest, found))
 
     def describe_other_source(self, edge: Derivation) -> str | None:
-        """Return the name and author of an edge's source if they are not those of its node, for a drawing."""
+        """Return a diagram label for an edge's source, if another author attested it than the one shown on its node."""
         source = self.find_source(edge)
         return None if source is self.nodes[edge.source] else f"{source.name}, attested by {source.author}"
 
@@ -288,7 +288,7 @@ def describe_releases(lineage: Lineage, date: DateOf) -> list[str]:
 
 
 def describe_withdrawn(lineage: Lineage) -> list[str]:
-    """Return a line for each attestation that no longer counts."""
+    """Return a line for each withdrawn attestation."""
     lines: list[str] = []
     for attested in lineage.withdrawn:
         claim, by = attested.claim, [] if attested.withdrawal is None else [attested.withdrawal.index]
@@ -326,7 +326,7 @@ def trace(claims: Claims, root: bytes, *, publisher: str | None = None) -> Linea
 
 
 def _find_withdrawal(own: Claims, release: Claim[Release]) -> Claim[Withdrawal] | None:
-    """Return the first withdrawal of a release, or of its author's model attestation that it names."""
+    """Return the first withdrawal of a release, or else of the same author's model attestation that it cites."""
     model = own.stated(Model, digest_of(release.predicate.model, STATEMENT))
     found = own.withdrawing(release) or ([] if model is None else own.withdrawing(model))
     return found[0] if found else None
@@ -341,7 +341,7 @@ def follow(own: Claims, root: bytes, begin: PartKind = PartKind.MODEL, *, every_
 
 
 class _Visit(NamedTuple):
-    """A node to follow through one author's ``view``; None if the reference resolved to no author."""
+    """A lineage node to visit, with the ``view`` of one author's attestations; None if no author was resolved."""
 
     node: Node
     view: Claims | None
@@ -503,7 +503,7 @@ class _Walk:
         return ()
 
     def _apply_pins(self) -> None:
-        """Attach each pin to its base model's node, so that the base is not reported as missing (Q13)."""
+        """Attach each repository-and-commit pin to its base model's node, so it is not reported missing (Q13)."""
         nodes = self._lineage.nodes
         for edge in self._lineage.edges:
             node, views = nodes[edge.source], self._lineage.views[edge.target]
@@ -515,7 +515,7 @@ class _Walk:
                 nodes[node.digest] = replace(node, name=node.name or pin.base.repository, pin=pin)
 
     def _note_missing(self, visit: _Visit) -> None:
-        """List a node for which no attestation was found, unless another reference to it found one."""
+        """Report a lineage node as missing its attestation, unless another reference to that node found one."""
         node, lineage = self._lineage.nodes[visit.node.digest], self._lineage
         if node.leaf is not None or node.pin is not None or node.digest in self._filled:
             return

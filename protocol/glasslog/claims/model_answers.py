@@ -42,7 +42,7 @@ class Answer:
     is_answered: bool = True
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object of a report."""
+        """Return the answer as JSON for a report."""
         return {
             "question": self.question, "answered": self.is_answered, "answer": self.says, "more": list(self.more),
             "indices": list(self.indices),
@@ -194,7 +194,7 @@ def _find_model(lineage: Lineage, digest: bytes, author: str) -> bytes:
 
 
 def _name_node(lineage: Lineage, digest: bytes, author: str, default: str = "") -> str:
-    """Return one author's own name for a node, else ``default``, else the start of its digest."""
+    """Return an author's own name for a lineage node, else ``default``, else the start of the node's digest."""
     runs = [lineage.runs[digest]] if digest in lineage.runs else []
     works = (*lineage.models.get(digest, ()), *lineage.datasets.get(digest, ()), *runs)
     return next(
@@ -322,7 +322,7 @@ def _answer_checked(
 
 
 def _describe_tests(examinations: Iterable[Examination]) -> list[_Sentence]:
-    """Describe graded findings, strongest grade first, because the report's first page has room for only a few."""
+    """Describe logged test results, strongest evidence first, because the report's first page fits only a few."""
     return [(test.brief, test.index) for test in sorted(examinations, key=lambda test: _WEIGHT[test.grade])]
 
 

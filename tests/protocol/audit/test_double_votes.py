@@ -119,7 +119,7 @@ def test_heights_final_in_different_views_contradict_without_naming_a_voter() ->
     report = judge(one, other, change=forget)
     assert voters_named(report) == {}
     assert [finding.fact for finding in report.findings.kept if finding.rule == "AUDIT-23"] == [
-        "two heights 3 are final by certificate"
+        "two different proposals for height 3 are final by certificate"
     ]
     assert {culprit.name for culprit in report.culprits} == names({1, 2})
 

@@ -124,8 +124,8 @@ def test_no_other_height_can_date_an_entry() -> None:
     at = seals(dated())
     index = at[2] + 1  # the first entry of height 4
     for before, ending, why in (
-        (2, 4, "do not follow"),
-        (1, 3, "do not follow"),
+        (2, 4, "not consecutive"),
+        (1, 3, "not consecutive"),
         (3, 4, "ends a height after"),
         (1, 2, "ends a height before"),
         (0, 1, "ends a height before"),
@@ -135,7 +135,7 @@ def test_no_other_height_can_date_an_entry() -> None:
     assert "ends height 4, not height 3" in refuse(index, lambda date: replace(date, before=None))
     assert "ends no height" in refuse(index, lambda date: replace(date, ending=dated().place(at[3] - 1)))
     first = entries(dated())[0]
-    assert "do not follow" in refuse(first, lambda date: replace(date, before=dated().place(at[1])))
+    assert "not consecutive" in refuse(first, lambda date: replace(date, before=dated().place(at[1])))
 
 
 def test_only_validators_that_had_said_so_bound_a_date() -> None:
@@ -147,7 +147,7 @@ def test_only_validators_that_had_said_so_bound_a_date() -> None:
     assert "a second clock-rule declaration" in refuse(
         last, lambda date: replace(date, rules=(said[0], said[1], said[4]))
     )
-    assert "but 3 are enough" in refuse(last, lambda date: replace(date, rules=tuple(said[:4])))
+    assert "but at most 3 are allowed" in refuse(last, lambda date: replace(date, rules=tuple(said[:4])))
     third = seals(world)[1] + 1  # of height 3, in which the fourth says so
     assert "not in a height before" in refuse(third, lambda date: replace(date, rules=(*said[:2], said[3])))
 

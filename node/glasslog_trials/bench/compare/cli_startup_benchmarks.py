@@ -52,7 +52,7 @@ def _measure_verify(setting: BenchSettings) -> list[Outcome]:
 
 
 async def _publish(setting: BenchSettings, testnet: Testnet, model: Path) -> None:
-    """Publish the model on a network that stops again before anything is timed."""
+    """Publish the model on a temporary network, which is stopped before any timing starts."""
     async with open_fleet(testnet, installation=setting.ours) as fleet:
         await fleet.wait_until_connected(_START_SECONDS)
         options = ("--name", "bench@1", "--license", "MIT", "--no-run", "--no-fingerprint")

@@ -47,7 +47,10 @@ def _beside_baseline(
     ours = partial(attest, setting, path, *options, kernel=kernel)
     pairs = setting.in_turn(ours, partial(time_baseline, setting, baseline, path))
     wall = median(cost.wall for cost, _ in pairs)
-    note = f"{path.stat().st_size / wall / 1e6:,.0f} MB/s of wall time; start-up is {start.cpu:.2f} s of ours"
+    note = (
+        f"{path.stat().st_size / wall / 1e6:,.0f} MB/s of wall time; glasslog's time includes {start.cpu:.2f} s "
+        "of start-up"
+    )
     return Pairs([(cost.cpu, seconds) for cost, seconds in pairs], note)
 
 

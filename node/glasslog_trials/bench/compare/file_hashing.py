@@ -54,7 +54,10 @@ def _measure(
     ours = partial(_attest, setting, partial(make_arguments, path), 2 if cached else 1)
     pairs = setting.in_turn(ours, partial(baseline, path))
     note, wall = f"start-up is {start:.2f} s", median(costs[0].wall for costs, _ in pairs)
-    cold = Pairs([(costs[0].cpu, seconds) for costs, seconds in pairs], f"{wall:.2f} s of wall time; {note} of ours")
+    cold = Pairs(
+        [(costs[0].cpu, seconds) for costs, seconds in pairs],
+        f"{wall:.2f} s of wall time; {note} of glasslog's CPU time",
+    )
     if not cached:
         return [cold]
     return [cold, Pairs([(second.cpu, first.cpu) for (first, second), _ in pairs], f"{note} of each")]

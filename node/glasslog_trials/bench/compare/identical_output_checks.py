@@ -91,7 +91,7 @@ def _compare_parquet(setting: BenchSettings) -> list[Outcome]:
     except OperatingError as error:
         if "EXTRA-01" not in error.fact:
             raise
-        return [Unmeasured("the release has no pyarrow: install it there")]
+        return [Unmeasured("the earlier release has no pyarrow: install pyarrow in its environment")]
 
 
 @contextmanager
@@ -134,7 +134,7 @@ def _compare_on_cluster(setting: BenchSettings) -> list[Outcome]:
             return [Unmeasured("the run ended before the worker had done half of its share: increase --scale")]
     runs = {"with both workers": "whole", "with one killed": "stopped"}
     same = {what: filecmp.cmp(folder / name, folder / "here", shallow=False) for what, name in runs.items()}
-    return [_count(same, f"{whole:.1f} s with both, {stopped:.1f} s with one killed")]
+    return [_count(same, f"{whole:.1f} s with both workers, {stopped:.1f} s with one killed")]
 
 
 TRIALS = (

@@ -102,9 +102,9 @@ TRIALS = (
     Trial(
         [
             Row("two-million-submit", "log submit --wait to a log of 2 M, wall time", _TENTH, "s", at_most=FLAT),
-            Row("two-million-start", "start of its five nodes, processor time", _TENTH, "s", at_most=FLAT),
-            Row("two-million-memory", "their anonymous memory after the start", _TENTH, "MiB", at_most=FLAT),
-            Row("two-million-growing", "their peak memory while it grew at full load", _TENTH, "MiB", at_most=FLAT),
+            Row("two-million-start", "start of five nodes, log of 2 M, CPU time", _TENTH, "s", at_most=FLAT),
+            Row("two-million-memory", "nodes' anonymous memory after start, log of 2 M", _TENTH, "MiB", at_most=FLAT),
+            Row("two-million-growing", "nodes' peak memory while the log grows to 2 M", _TENTH, "MiB", at_most=FLAT),
         ],
         _measure,
         is_slow=True,

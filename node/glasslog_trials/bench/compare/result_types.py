@@ -1,4 +1,4 @@
-"""Types for benchmark rows, each a ratio of glasslog's figure to a baseline's with a goal, and for their settings."""
+"""Types for benchmark settings and result rows. A row compares the ratio of glasslog to a baseline with a goal."""
 
 from __future__ import annotations
 
@@ -121,7 +121,7 @@ class Trial:
 
 
 class Verdict(Enum):
-    """The status of a row against its goal."""
+    """Whether a benchmark result meets its goal."""
 
     MET = "met"
     MISSED = "missed"
@@ -132,7 +132,7 @@ class Verdict(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """A finished row. ``others`` is the background load in CPUs, or None if unknown."""
+    """A benchmark row with its result. ``others`` is the background load in CPUs, or None if unknown."""
 
     row: Row
     outcome: Outcome

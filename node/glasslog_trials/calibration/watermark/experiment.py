@@ -142,7 +142,7 @@ def _examine(school: ModelFactory, folder: Path, student: Student) -> dict[str, 
 
 
 def _try_wrong_keys(results: Results, folder: Path) -> None:
-    """Record the z-scores under wrong keys for the students without an evasion."""
+    """Record z-scores under wrong keys (the null distribution) for the students that do not try to evade detection."""
     plain = list(list_students("power"))
     results.wrong_keys = {"keys": WRONG_KEYS}
     for way in WAYS:

@@ -66,7 +66,7 @@ class ModelFactory:
         self._texts, self._folder = texts, folder
 
     def teach(self, student: Student) -> SmallModel:
-        """Return a trained student, with its evasion applied."""
+        """Return a trained student model, after applying its attack on the watermark, if any."""
         return self._keep_model(f"student-{student.number}", lambda: self._teach(student))
 
     def _teach(self, student: Student) -> SmallModel:
@@ -161,7 +161,7 @@ class ModelFactory:
         return cut_rows(self.tokenizer(others=True), texts)
 
     def _strip(self, model: SmallModel) -> SmallModel:
-        """Return a student with its mean bigram preferences over the base subtracted, an attack that needs no key."""
+        """Return a student after a keyless attack: subtracting its mean bigram bias relative to the base model."""
         texts = torch.from_numpy(self.rows("own")[-2_000:])
         sums, counts = torch.zeros(VOCABULARY, VOCABULARY), torch.full((VOCABULARY, 1), 3.0)
         with torch.inference_mode():

@@ -1,4 +1,4 @@
-"""Sample the null distribution of the watermark z-score, by testing many tables against many wrong keys with NumPy."""
+"""Sample the watermark z-score's null distribution, by testing models' score tables against many wrong keys."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def list_wrong_keys(count: int) -> Iterator[bytes]:
 
 
 def score_keys(tables: Sequence[Table], keys: Iterable[bytes], size: int) -> NDArray[np.float64]:
-    """Return the z-scores with one row per key and one column per table, for a vocabulary of ``size`` tokens."""
+    """Return the z-scores, one row per key and one column per score table, for a vocabulary of ``size`` tokens."""
     columns = [tuple(np.array(column) for column in read_columns(table.packed)) for table in tables]
     weighed = [
         (previous, token, value / np.sqrt((value.astype(float) ** 2).sum())) for previous, token, value in columns

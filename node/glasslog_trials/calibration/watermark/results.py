@@ -64,7 +64,7 @@ class Student:
 
 
 def list_students(part: Literal["power", "evasions"]) -> Iterator[Student]:
-    """Yield a part's students, ordered so that the first few already cover every share or evasion."""
+    """Yield the student models of one experiment part; the first few already cover every data share or attack."""
     if part == "power":
         for seed in SEEDS:
             for share in (0.0, *SHARES):
@@ -75,7 +75,7 @@ def list_students(part: Literal["power", "evasions"]) -> Iterator[Student]:
 
 
 class ScoreSummary(NamedTuple):
-    """The z-scores of a group of students, and how many reach evidence with and without pre-registration."""
+    """A group of student models' z-scores, and how many count as evidence with and without pre-registration."""
 
     students: int
     smallest: float
