@@ -33,7 +33,7 @@ _NUMBERS = {int: re.compile(r"0|[1-9][0-9]{0,14}"), float: re.compile(r"(0|[1-9]
 _TYPER_ONLY_SETTINGS = ("parser", "clamp", "exists", "writable", "resolve_path", "allow_dash", "path_type")
 _RENAMED = {"--in": "--log", "--config": "--node", "--show-public": "--dry-run"}
 _RENAMED_FROM = {"log mirror export": "--log", "log witness feed": "--log", "log receipt": "--node"}
-"""The current name of ``--from``, in the commands where it is not a date."""
+"""The option that replaced ``--from`` in each command where ``--from`` does not take a date."""
 _ARGUMENTS_AS_OPTIONS = {
     "audit": ("--log",),
     "log report": ("--log",),
@@ -45,7 +45,7 @@ _ARGUMENTS_AS_OPTIONS = {
     "log policy update": ("--policy", "--log"),
     "log policy receipt-keys": ("--log",),
 }
-"""The options that replace a command's leading arguments, in order."""
+"""For each command, the options that can be given instead of its first positional arguments, in order."""
 _NODE_HELP = "The node: its configuration file, http://HOST:PORT or unix:PATH."
 
 
@@ -149,7 +149,10 @@ class Command(TyperCommand):
                 vars(parameter)["get_error_hint"] = partial(repr, parameter.opts[0])
 
     def _replace(self, name: str, parameters: list[Any], metavar: str, about: str) -> None:
-        """Hide parameters behind a new option. Of two parameters, the first takes a file and the second an address."""
+        """Replace parameters with one new option.
+
+        If there are two, the first takes a file and the second an address.
+        """
         key = f"{name.removeprefix('--')}_option"
         kind = parameters[-1].type_descriptor
         option = TyperOption(

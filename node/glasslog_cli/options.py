@@ -18,7 +18,7 @@ CaseFolder = Annotated[
     typer.Option(
         "--case",
         metavar="FOLDER",
-        help="A folder with the proof bundles of both datasets, the queried index and the beacon values.",
+        help="A folder with the proof bundles of both datasets, the queried n-gram index and the beacon values.",
     ),
 ]
 CaseBeside = Annotated[
@@ -33,7 +33,9 @@ CaseBeside = Annotated[
 CasePolicy = Annotated[
     Path | None,
     typer.Option(
-        "--policy", help="The trust policy. Without it the case is not verified, and the result is at most a lead."
+        "--policy",
+        help="The trust policy. Without it the case's proofs are not verified, so the result is at most a lead, "
+        "not evidence.",
     ),
 ]
 POLICY_HELP = "The trust policy: the validators whose signatures you accept."
@@ -63,7 +65,7 @@ Against = Annotated[
     list[str] | None,
     typer.Option(
         metavar="PATH|URL|FILE",
-        help="Another copy, checkpoint or proof bundle to compare with, to detect a split view.",
+        help="Another copy of the log, checkpoint or proof bundle to compare with, to detect a split view.",
     ),
 ]
 EvidenceOut = Annotated[

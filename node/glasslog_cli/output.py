@@ -57,7 +57,7 @@ def print_lines(lines: Iterable[str]) -> None:
 
 
 def print_line(text: str = "", *, verdict: Verdict | None = None) -> None:
-    """Print a line of text for people. ``verdict`` colours it up to its first colon."""
+    """Print a line of text for people. With ``verdict``, the text before the first colon is coloured."""
     print_text(_render(text, sys.stdout, verdict))
 
 

@@ -24,7 +24,7 @@ def print_with_verdict(lines: Iterable[str], status: int) -> None:
 
 
 def describe_claims(claims: ShownClaims | None, closing: str | None = None) -> list[str]:
-    """Return the claims side by side. ``closing`` replaces the line that says which claim is followed."""
+    """Format rival claims on the same weights. ``closing`` replaces the line that names the claim followed."""
     if claims is None:
         return []
     from glasslog_reader._reporting.shared_wording import tabulate_claims  # lazy, for start-up

@@ -21,7 +21,7 @@ POLICY = "policy"
 
 
 class SiteFiles(NamedTuple):
-    """The explorer page and trust policy file. They depend only on the release, the epoch and the list of copies."""
+    """The explorer page and trust policy file. They depend only on the release, the epoch and the mirror list."""
 
     page: bytes
     policy: bytes

@@ -54,7 +54,7 @@ _IMMUTABLE = re.compile(f"index/(?:list/{_NUMBER}|(?:{SMALL}|{LARGE})/{_NUMBER}/
 
 @dataclass(frozen=True, slots=True)
 class IndexState:
-    """The size and SHA-256 of the newest index list, with each validator's latest index attestation in ``stated``."""
+    """A search index's state: size and SHA-256 of its newest list, and each validator's latest attestation."""
 
     size: int
     digest: bytes
@@ -145,7 +145,7 @@ def _cut_to(size: int, read_bundle: ReadBundle) -> ReadBundle:
 
 
 def _advance(head: IndexHead, size: int, read_bundle: ReadBundle) -> list[IndexAttestation]:
-    """Advance the index head to ``size``, and return the validators' index attestations in the new leaves."""
+    """Advance the search index's head file to ``size``; return validators' index attestations in the new leaves."""
     found: list[IndexAttestation] = []
     while head.read < size:
         bundle, at = divmod(head.read, TILE_WIDTH)
@@ -160,12 +160,12 @@ def _read_head(read: ReadFile) -> IndexHead | None:
 
 
 def _list_sizes(head: IndexHead) -> set[int]:
-    """Return the sizes of the index lists that readers of this head need (J10)."""
+    """Return the log sizes whose index lists must exist for readers of this search index head (J10)."""
     return {head.size, *(attested.size for attested in head.stated)}
 
 
 def _list_ranges(head: IndexHead, make_list: Callable[[int], bytes]) -> set[Range]:
-    """Return the ranges of the newest list and of the largest correctly attested list, which readers need (J10)."""
+    """Return the leaf ranges that readers need: those of the newest and largest correctly attested lists (J10)."""
     correct = [
         attested.size for attested in head.stated if sha256(make_list(attested.size)).digest() == attested.digest
     ]
@@ -236,7 +236,7 @@ class _Writer:
         return self._folder.read(list_path(size), _LIST_BYTES_MAX) or b""
 
     def _find_list(self, size: int) -> bytes:
-        """Return the index list for a size, reusing the stored list if a validator attested exactly those bytes."""
+        """Return the search index's list for a log size, reusing the stored list if a validator attested it."""
         if size not in self._lists:
             stored = self._read_list(size)
             is_known = any(
@@ -260,7 +260,7 @@ class _Writer:
         return state.digest()
 
     def _read_summary(self, span: Range) -> RangeSummary | None:
-        """Return a range's stored summary, or None if it is damaged or was built from another log's leaves."""
+        """Return the stored index summary of a leaf range; None if it is damaged or was built from another log."""
         data = self._folder.read(f"{span.folder}/{_SUMMARY}", _SUMMARY_BYTES_MAX) or b""
         check, summary = data[: merkle.HASH_BYTES], data[merkle.HASH_BYTES :]
         if check != sha256(span.folder.encode() + summary).digest():
@@ -270,7 +270,7 @@ class _Writer:
         return listed if span in self._vouched_for or leaves == self._hash_range(span) else None
 
     def _write_range(self, span: Range) -> RangeSummary:
-        """Write a range into a temporary folder, sync it and rename it, so that the range appears atomically."""
+        """Write a leaf range's index atomically: into a temporary folder, which is synced and renamed."""
         target = self._folder.path / span.folder
         self._remove(target)
         with self._unfinished() as staging:
@@ -301,7 +301,7 @@ class _Writer:
             shutil.rmtree(path, ignore_errors=True)
 
     def _remove(self, range_folder: Path) -> None:
-        """Remove a range atomically, so that a partly deleted range is never mistaken for a complete range."""
+        """Remove a leaf range's index atomically, so that a partly deleted folder is never taken as complete."""
         if range_folder.exists():
             with self._unfinished() as bin_folder:
                 range_folder.replace(bin_folder / "removed")

@@ -101,7 +101,7 @@ def resolve_node(given: Given = None) -> Setting | None:
 def resolve_policy(given: Given = None) -> Setting | None:
     """Return the path of the trust policy. Errors as ``resolve_node``.
 
-    A path that the command line filled in (``using_default_policy``) keeps its true source.
+    A default path that the CLI filled in (``using_default_policy``) still reports where it came from.
     """
     default = _default_policy.get()
     if given is not None and default is not None and default.path == Path(given):
@@ -110,7 +110,7 @@ def resolve_policy(given: Given = None) -> Setting | None:
 
 
 def resolve_log(given: Given = None, node: Setting | None = None) -> Setting | None:
-    """Return the log as readers take it: a URL or a folder. A context without a log uses its node's.
+    """Return the URL or folder from which to read the log. A context without a log uses its node's log.
 
     Pass ``node`` when submitting to it. The result is then the log that the submission will enter: the context's log
     applies only if this is the context's node, and otherwise the node's own log is used.
@@ -196,7 +196,7 @@ def is_same_node(node: str, stored: str | None) -> bool:
 
 
 class PolicyUsed(NamedTuple):
-    """The trust policy behind a verdict. ``path`` is None if there was none, ``sha256`` also if it came from a pipe."""
+    """The trust policy a verdict used. Without one ``path`` and ``sha256`` are None; a pipe has no ``sha256``."""
 
     path: str | None = None
     source: str | None = None
@@ -238,7 +238,7 @@ def describe_policy(policy: Setting | Given) -> PolicyUsed:
 
 @contextmanager
 def using_default_policy(policy: Setting | None) -> Generator[None]:
-    """Let ``resolve_policy`` and ``describe_policy`` name the source of a policy that is passed on as a path."""
+    """Remember where a default trust policy came from, for ``resolve_policy`` and ``describe_policy`` to report."""
     token = _default_policy.set(policy)
     try:
         yield

@@ -16,7 +16,7 @@ from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog.statement import decode_statement, to_json
 
 AS_IS_ENDING = ".as-is"
-"""The marker before a spool file's suffix that makes it skip the pre-submission check (V14)."""
+"""The file name marker, before the suffix, that exempts a spool file from the pre-submission check (V14)."""
 
 
 def show_entry(item: bytes, author: str | None) -> tuple[str, str]:

@@ -57,7 +57,7 @@ def find_governance_key(file: ChangeFile, place: Governance) -> SecretKey | Toke
 
 
 def approve_change(file: ChangeFile, place: Governance, stopped: Stopped) -> ChangeFile:
-    """Sign a reconfiguration; return the file with this institute's approval as its only one.
+    """Sign a reconfiguration; return its file with this institute's approval and no other approvals.
 
     Raises:
         ProtocolError: as ``ChangeFile.decided``.
@@ -75,7 +75,7 @@ def approve_change(file: ChangeFile, place: Governance, stopped: Stopped) -> Cha
 
 
 def _find_home(folder: Path) -> Path:
-    """Return the top folder of an institute's governance keys, so that each key has one place for its records."""
+    """Return the top folder of an institute's governance keys, so that a key's approvals are recorded in one place."""
     home = folder.resolve()
     return home.parent if _OF_EPOCH.fullmatch(home.name) else home
 

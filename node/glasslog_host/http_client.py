@@ -125,7 +125,7 @@ def _ask_once(url: str, size_max: int, body: bytes | None, headers: Mapping[str,
             return _read(response, response.url, size_max, proxies.used)
     except HTTPError as error:
         error.close()
-        raise NoResponseError(f"its redirect could not be followed ({error.code})", proxies.used) from error
+        raise NoResponseError(f"the server's redirect could not be followed ({error.code})", proxies.used) from error
     except (OSError, ValueError, http.client.HTTPException) as error:
         raise _explain(error, ends, proxies.used) from error
 
@@ -242,19 +242,19 @@ def gunzip(parts: Iterable[bytes], size_max: int) -> bytes:
         taken += len(part)
         # Empty deflate blocks can repeat forever without output, so the input is limited too.
         if taken > size_max + (size_max >> 8) + _PART_BYTES:
-            raise ValueError("its gzip stream is too long for the size limit")
+            raise ValueError("the response's gzip stream is too long for the size limit")
         if unpacker.eof:
-            raise ValueError("something follows its gzip stream")
+            raise ValueError("extra data follows the response's gzip stream")
         try:
             output += unpacker.decompress(part, size_max + 1 - len(output))
         except zlib.error as error:
-            raise ValueError(f"its gzip stream is damaged: {error}") from error
+            raise ValueError(f"the response's gzip stream is damaged: {error}") from error
         if len(output) > size_max:
             return bytes(output)  # too large; the caller reports it
         if unpacker.unused_data:
-            raise ValueError("something follows its gzip stream")
+            raise ValueError("extra data follows the response's gzip stream")
     if not unpacker.eof:
-        raise ValueError("its gzip stream ends too early")
+        raise ValueError("the response's gzip stream ends too early")
     return bytes(output)
 
 

@@ -43,7 +43,7 @@ def read_version() -> str:
 
 
 def advise_import(error: ModuleNotFoundError) -> str:
-    """Return the command that provides a module whose import failed, and whatever the same command imports next."""
+    """Return the install command for a module that failed to import, including related packages needed next."""
     from traceback import walk_tb
 
     module = (error.name or "").partition(".")[0]
@@ -96,9 +96,9 @@ def format_install_command(*arguments: str) -> str:
 
 
 def _reinstall_uv_tool(source: str, extras: Sequence[str], packages: Sequence[str]) -> str | None:
-    """Return ``uv tool install`` with everything installed before, because it removes what it is not given.
+    """Return a ``uv tool install`` command that repeats all installed packages, because uv removes the rest.
 
-    None outside a uv tool, and where the receipt has a requirement that is more than a name and a version.
+    None outside a uv tool, and where uv's receipt has a requirement that is more than a name and a version.
     """
     import tomllib
 

@@ -249,7 +249,7 @@ def read_private_file(path: Path, next_step: str | None = None) -> str:
         with open(os.open(path, os.O_RDONLY | NONBLOCK | PLAIN), "rb") as file:  # noqa: PTH123 - opens a descriptor
             mode = os.fstat(file.fileno()).st_mode
             if not stat.S_ISREG(mode):
-                raise OperatingError("FILE-01", f"{path} is not a regular file", "put the file itself there")
+                raise OperatingError("FILE-01", f"{path} is not a regular file", "put the file itself at that path")
             if mode & 0o077 and HAS_MODES:
                 fact = f"{path} is readable by others (mode {mode & 0o777:04o})"
                 raise OperatingError(

@@ -102,7 +102,7 @@ class MemberRequest:
 def create_candidate(
     name: str, request: MemberRequest, present: Membership, places: Mapping[Purpose, Governance]
 ) -> Candidate:
-    """Return a member's candidate for the next epoch, signed by each of its new keys.
+    """Return a member's proposed membership entry for the next epoch, signed by each of its new keys.
 
     New keys are read from ``places`` or created there; an existing member's go in the next epoch's subfolder. An empty
     request rotates every key except the governance key, which alone may be in a token.
@@ -125,7 +125,9 @@ def create_candidate(
     new = [purpose for purpose, key in kept.items() if purpose in renewed or (key is None and is_new_role)]
     if Purpose.GOVERNANCE not in new and not isinstance(places[Purpose.GOVERNANCE], Path):
         step = "add --new-key governance, or leave" if Purpose.GOVERNANCE in kept else "only validators have one: leave"
-        refuse("PKCS11-10", f"a token was given, but {name} gets no new governance key", f"{step} --governance out")
+        refuse(
+            "PKCS11-10", f"a PKCS#11 token was given, but {name} gets no new governance key", f"{step} --governance out"
+        )
     signers = {purpose: signing_key(_take_key(places[purpose], purpose, name, present)) for purpose in new}
     public = [signers[purpose].public if purpose in signers else kept.get(purpose) for purpose in MEMBER_KEYS]
     quota = request.quota or ((before.quota_entries, before.quota_bytes) if before else _USUAL_QUOTA)
@@ -136,7 +138,7 @@ def create_candidate(
 
 
 def alter_quota(file: ChangeFile, name: str, quota: tuple[int, int]) -> Candidate:
-    """Return a candidate that changes only a member's quota, which needs no signature.
+    """Return a proposed membership entry that changes only a member's quota, which needs no signature.
 
     Raises:
         OperatingError: CHANGE-03, there is no such member; CHANGE-02, the member signed a different quota.
@@ -151,5 +153,5 @@ def alter_quota(file: ChangeFile, name: str, quota: tuple[int, int]) -> Candidat
         )
     if existing is not None and existing.proofs:
         step = f"ask the member to create its file again with --quota {name}={quota[0]},{quota[1]}"
-        refuse("CHANGE-02", f"the request that {name} signed includes its quota", step)
+        refuse("CHANGE-02", f"cannot change the quota: it is part of the request that {name} signed", step)
     return Candidate(replace(member, quota_entries=quota[0], quota_bytes=quota[1]), ())

@@ -83,7 +83,7 @@ class Token:
         """Return the key that the URI selects, creating it if necessary, and test now that it can sign.
 
         Raises:
-            OperatingError: PKCS11-nn; -10 if it is the key ``unlike``, which it should replace.
+            OperatingError: PKCS11-nn; PKCS11-10 if the URI selects ``unlike``, the old key that is being replaced.
         """
         if not self._selector:
             step = f"give it a label: {self.uri.option({'object': 'governance'})}"
@@ -100,7 +100,11 @@ class Token:
                 fact = f"the key in {self} is not an Ed25519 key with exactly one public key of the same id"
                 refuse("PKCS11-07", fact, self._new_label())
             if publics[0] == unlike:
-                refuse("PKCS11-10", f"the URI selects the current governance key of {owner}", self._new_label())
+                refuse(
+                    "PKCS11-10",
+                    f"the URI selects the current governance key of {owner}, not a new key",
+                    self._new_label(),
+                )
             key = TokenKey(self, owner, publics[0], named[0])
         key.sign(_TRIAL.encode())
         return key
@@ -197,7 +201,7 @@ class Token:
         names = [(key[Attribute.LABEL], key[Attribute.ID]) for key in keys]
         options = [self.uri.option({"object": label, "id": id_}) for label, id_ in sorted(names) if id_]
         if len(set(options)) < len(keys):
-            refuse("PKCS11-06", fact, "give each an id of its own with the token's tool, and add id= to the URI")
+            refuse("PKCS11-06", fact, "give each key its own id with the token's tool, and add id= to the URI")
         refuse("PKCS11-06", fact, f"name one: {' or '.join(options)}")
 
     def _new_label(self) -> str:
@@ -315,7 +319,7 @@ class Token:
             raise OperatingError("PKCS11-04", f"the PIN of {self} is locked", _UNLOCK) from error
         except PinExpired as error:
             raise OperatingError(
-                "PKCS11-04", f"the PIN of {self} has expired", "change it with the token's tool"
+                "PKCS11-04", f"the PIN of {self} has expired", "change the PIN with the token's tool"
             ) from error
         except PKCS11Error as error:
             raise OperatingError("PKCS11-09", f"the token reports {_format_error(error)}") from error

@@ -43,7 +43,7 @@ class TokenUri:
             OperatingError: PKCS11-01.
         """
         if "pin-value" in text.lower():
-            step = "remove it, and type the PIN or use pin-source=FILE; change the PIN if it was exposed"
+            step = "remove pin-value, and type the PIN or use pin-source=FILE; change the PIN if it was exposed"
             refuse(
                 "PKCS11-01", "pin-value exposes the PIN to all users of this machine and to the shell's history", step
             )

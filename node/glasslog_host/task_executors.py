@@ -66,7 +66,8 @@ class Executor(Protocol):
 def in_order(tasks: Iterable[Task[_T]], prefetch: Callable[[], int]) -> Iterator[_T]:
     """Yield the results of tasks in order, while keeping ``prefetch()`` more tasks in flight.
 
-    An error in creating a task is raised in its turn, so the first error does not depend on the number of workers.
+    An error in creating a task is raised after all earlier results, so the first error does not depend on the number of
+    workers.
     """
     in_flight, upcoming = deque[Task[_T]](), iter(tasks)
     failure: Exception | None = None
@@ -117,7 +118,7 @@ class ThreadExecutor:
 
 
 class ClusterExecutor:
-    """The workers of a Dask cluster, which may join and leave. ``patience`` is how long to wait while none is there."""
+    """The workers of a Dask cluster, which may join and leave. ``patience`` is how long to wait with no workers."""
 
     def __init__(
         self, dask: futures.Executor, count_threads: Callable[[], int], patience: float = NO_WORKERS_SECONDS
@@ -127,7 +128,7 @@ class ClusterExecutor:
 
     @property
     def prefetch(self) -> int:
-        """Two tasks for each worker thread that the cluster has now."""
+        """The number of tasks to keep in flight: two for each worker thread that the cluster has now."""
         if time.monotonic() - self._polled_at > POLL_SECONDS:
             self._poll()
         return min(_PREFETCH_MAX, 2 * self._threads + 2)

@@ -37,7 +37,7 @@ _OUTPUT = "Write the Signed Statement together with its receipts, as a Transpare
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """An entry's bytes and log index according to at least one receipt, and the smallest log size of those.
+    """An entry's bytes and log index as claimed by at least one receipt, and those receipts' smallest log size.
 
     A faulty validator may have invented the entry, and the same attestation may be in the log twice.
     """
@@ -62,7 +62,7 @@ class ReceiptCollector:
         self._deadline = time.monotonic() + seconds
 
     def find(self, entry: str, leaf: bytes | None) -> list[Candidate]:
-        """Return the candidates for an entry that trusted keys vouch for, the best supported first.
+        """Return the versions of an entry that receipts with trusted keys confirm, the best supported first.
 
         ``entry`` is an entry id (E2); ``leaf`` is the entry's bytes, if they are already known.
 
@@ -180,7 +180,9 @@ def command(
         if not candidate.leaf.startswith(SIGNED_START):
             fact = f"entry {candidate.index} is not a Signed Statement, so it cannot carry receipts"
             step = format_command("log", "prove", candidate.index, "-o", output, node=validators[0])
-            raise RequestError("RECEIPT-10", fact, f"get its bundle, which proves more: {step}", status=0)
+            raise RequestError(
+                "RECEIPT-10", fact, f"get the entry's proof bundle instead, which proves more: {step}", status=0
+            )
         write_atomically(output, TransparentStatement(candidate.leaf, receipts).encode())
     value, lines = describe(candidate.leaf, signers, trust.bft)
     used = describe_policy(policy)

@@ -74,7 +74,7 @@ def prepare_downgrade(config: ConfigOption, json: JsonFlag = False) -> None:
     if member.vote_key is None or member.author_key is None:
         fact = f"{settings.name} is not a validator with an author key, so it has declared no voting rules"
         step = (
-            "stop the node; after lost state, once it shows a new height: "
+            "stop the node; if it lost its state, first wait until its status shows a new height: "
             f"{format_command('node', 'status', node=config)}"
         )
         raise OperatingError("CONFIG-21", fact, step)

@@ -60,7 +60,7 @@ def _wait_for_recovery(node: NodeClient) -> dict[str, Any]:
 
 
 def describe_recovery(status: dict[str, Any]) -> list[str]:
-    """Return lines on a recovery: its cause, each validator's answer and the next step (A10)."""
+    """Describe a node's recovery from lost state: the cause, each validator's answer and the next step (A10)."""
     recovery: dict[str, Any] | None = status["recovery"]
     if recovery is None:
         return [f"{status['name']} has not lost its state: there is nothing to recover"]

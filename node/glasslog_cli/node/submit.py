@@ -65,7 +65,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     if Path(file).is_dir():
         if key is not None:
             raise RequestError(
-                "SUBMIT-11", "--key cannot be used with a spool folder: each file has its own key", status=0
+                "SUBMIT-11", "--key cannot be used with a spool folder: each file has its own idempotency key", status=0
             )
         address, token = locate(config, url, token_file)
         from glasslog_cli.publish.destination import submit_spool

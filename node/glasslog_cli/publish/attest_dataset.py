@@ -22,16 +22,24 @@ IndexFile = Annotated[
 ]
 FromIndex = Annotated[Path | None, typer.Option(help="Attest an existing index instead of reading the dataset.")]
 NormalFields = Annotated[
-    list[str] | None, typer.Option(help="Build each record's normal form from this field only. Default: all fields.")
+    list[str] | None,
+    typer.Option(
+        help="Build each record's normal form (format-independent content) from this field only. Default: all fields."
+    ),
 ]
 NormalForms = Annotated[
     bool,
-    typer.Option("--normal/--no-normal", help="Also commit to the records' normal forms, which survive reformatting."),
+    typer.Option(
+        "--normal/--no-normal",
+        help="Also commit to a normalised form of each record, which stays the same if the file is reformatted.",
+    ),
 ]
 Plain = Annotated[
     bool,
     typer.Option(
-        "--plain", help="Use no secret. Anyone can then recompute the root and test guesses about the records."
+        "--plain",
+        help="Do not blind the records with a secret. Anyone can then recompute the root and test guesses about "
+        "the records.",
     ),
 ]
 DerivedFrom = Annotated[
@@ -79,7 +87,10 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
     source: Annotated[
         list[str] | None, typer.Option(help="The source category: public-dataset, crawled, synthetic and so on.")
     ] = None,
-    size: Annotated[list[str] | None, typer.Option(help="text=TOKENS, image=COUNT ... Published as a range.")] = None,
+    size: Annotated[
+        list[str] | None,
+        typer.Option(help="The dataset's size: text=TOKENS, image=COUNT ... Only a range is published."),
+    ] = None,
     consent: Annotated[str | None, typer.Option(help="The legal basis for personal data in the dataset.")] = None,
     origin: Annotated[list[str] | None, typer.Option(help="A country that the data comes from: DE, FR ...")] = None,
     language: Annotated[list[str] | None, typer.Option(help="A language in the dataset: en, de ...")] = None,

@@ -43,7 +43,10 @@ class DataOptions:
     reading: Annotated[
         int,
         typer.Option(
-            min=1, max=READING, help="The reading version: 1 gives the roots of release 0.1.0, 2 those of 0.2.0."
+            min=1,
+            max=READING,
+            help="The version of the rules that split files into records: 1 gives the roots of release 0.1.0, 2 "
+            "those of 0.2.0.",
         ),
     ] = READING
     croissant: Annotated[

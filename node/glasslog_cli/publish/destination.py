@@ -97,7 +97,7 @@ class Destination:
     as_is: AsIs = False
     waive: Waivers = None
     from_environment: set[str] = field(default_factory=set[str], compare=False)
-    """Not an option: the fields that environment variables set, until the user has been notified."""
+    """Not an option: the fields that were set by environment variables and not yet reported to the user."""
 
     @property
     def is_named(self) -> bool:
@@ -105,7 +105,7 @@ class Destination:
         return self.show_public or any(target is not None for target in (self.output, self.spool, self.node))
 
     def find_sources(self, log: str | None, policy: Path | None) -> LookupSources:
-        """Return the sources in which a command looks up references. Their notes go to standard error."""
+        """Return the log, node and spool in which a command looks up references. Lookup notes go to standard error."""
         from glasslog_api.attest.attestation_lookup import LookupSources
 
         return LookupSources(log, policy, self.node, self.token_file, self.spool, print_error)
@@ -187,7 +187,7 @@ def _read_waivers(to: Destination) -> frozenset[str]:
 
 
 def _warn_of_contradictions(statements: Sequence[Statement], to: Destination, *, apart: bool) -> None:
-    """Print warnings about contradictions. Segments sent by ``attest run --follow`` are too frequent to check."""
+    """Warn about contradictory attestations, except for the frequent segments of ``attest run --follow``."""
     from glasslog_api.attest.submission import list_warnings
 
     if not apart or any(":training-segment:" not in str(statement["predicateType"]) for statement in statements):
@@ -208,7 +208,7 @@ def _report_implicit_destination(receipts: Sequence[Receipt], to: Destination) -
 
 
 def find_rules(to: Destination) -> Rules:
-    """Ask the node for the log's protocol rules; without a node, return the first version.
+    """Ask the node which version of the protocol rules the log uses; without a node, return the first version.
 
     Raises:
         OperatingError: CLIENT-03 or CLIENT-06 for an unusable node; RULES-01 if the rules are newer than this release.
@@ -228,7 +228,7 @@ def find_rules(to: Destination) -> Rules:
 
 
 def _encode(statements: Sequence[Statement], to: Destination) -> list[bytes]:
-    """Encode statements for the log. The node is asked for its rules only if the first version rejects them.
+    """Encode statements for the log. The node is asked for its rules version only if version 1 rejects them.
 
     Raises:
         ProtocolError: STMT-nn if a statement cannot be encoded.

@@ -128,7 +128,9 @@ def _sign_statement(
 
     if len(statements) != 1:
         step = "sign one at a time: FILE/0 is the first attestation in FILE"
-        raise OperatingError("EXPORT-01", f"{len(statements)} attestations were given, and an envelope holds one", step)
+        raise OperatingError(
+            "EXPORT-01", f"{len(statements)} attestations were given, but a DSSE envelope holds only one", step
+        )
     envelope = make_envelope(to_json(statements[0]).encode(), keys, keyids=keyids)
     for entry in logged:
         signature = entry.describe_signature([VerifyingKey(key.public_key()).fingerprint for key in keys])

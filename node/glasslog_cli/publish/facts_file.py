@@ -1,4 +1,4 @@
-"""Read facts files and subjects, build a statement from them, and print facts templates.
+"""Build a statement from a facts file (its fields in TOML or JSON) and subjects, and print facts templates.
 
 Each error names the field, its rule and an example.
 """

@@ -38,7 +38,9 @@ def import_(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     ] = None,
     model: Annotated[
         Path | None,
-        typer.Option(help="The attestation of the model that the document describes, to add its fields to."),
+        typer.Option(
+            help="The attestation of the model that the document describes. The document's fields are added to it."
+        ),
     ] = None,
     same_model: Annotated[
         bool,
@@ -107,7 +109,7 @@ def _describe_withheld(names: Sequence[str]) -> list[str]:
         return []
     more = f" and {len(names) - _NAMES_SHOWN} more" if names[_NAMES_SHOWN:] else ""
     shown = ", ".join(name[:_NAME_SHOWN] for name in names[:_NAMES_SHOWN]) + more
-    step = "add --publish NAME for each that may be public for ever"
+    step = "add --publish NAME for each value that may be public permanently"
     return [f"not published: {len(names)} of its names and values: {shown}. Next: {step}"]
 
 

@@ -142,7 +142,7 @@ def _reporting(*, json: bool) -> Generator[None]:
 
 
 class _Terminal:
-    """Standard error, shared by progress bars, notes and prompts. The bar is removed first, so it hides nothing."""
+    """Standard error, shared by progress bars, notes and prompts. A bar is cleared before any other output."""
 
     def __init__(self) -> None:
         self._bar, self._lock = ExitStack(), Lock()

@@ -60,12 +60,20 @@ StepProofFile = Annotated[
     Path | None, typer.Option(help="With --run: where to write the proof that the run recorded this step.")
 ]
 RecipeFile = Annotated[
-    Path | None, typer.Option(help="With --run or --made-from: where to write the recipe of the derivation.")
+    Path | None,
+    typer.Option(
+        help="With --run or --made-from: where to write the recipe, from which others can recompute the derivation."
+    ),
 ]
 Digests = Annotated[list[str] | None, typer.Option(help="Compute only this digest: sha256, blake3 or tensors.")]
 KeptUnder = Annotated[str | None, typer.Option(help="The checkpoint key that holds the model, such as ema.")]
 Reading = Annotated[
-    int, typer.Option(min=1, max=2, help="The reading version: 1 gives the roots of releases 0.1.0 and 0.2.0.")
+    int,
+    typer.Option(
+        min=1,
+        max=2,
+        help="The version of the rules for reading tensors: 1 gives the roots of releases 0.1.0 and 0.2.0.",
+    ),
 ]
 Manifest = Annotated[
     Path | None, typer.Option(help="Where to write the list of files, if it is too long for the attestation.")
@@ -150,7 +158,9 @@ def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
 
 def diff(
     first: Annotated[str, location_argument("Weights, a list of tensors (.cbor), or an attestation (.json).")],
-    second: Annotated[str, location_argument("The model to compare with, in any of these forms.")],
+    second: Annotated[
+        str, location_argument("The model to compare with: weights, a list of tensors, or an attestation.")
+    ],
     main: Main = None,
     follow_links: FollowLinks = False,
     cache: UseCache = True,

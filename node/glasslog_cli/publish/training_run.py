@@ -72,7 +72,9 @@ _DatasetOption = Annotated[
 def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     command: Annotated[list[str], typer.Argument(help="The training command, after --.")],
     folder: Annotated[Path, typer.Option(help="The folder for the run's journal.")] = DEFAULT_FOLDER,
-    level: Annotated[int, typer.Option(help="0 records metadata only; 2 hashes all parameters at every step.")] = 2,
+    level: Annotated[
+        int, typer.Option(help="The recording level: 0 records metadata only; 2 hashes all parameters at every step.")
+    ] = 2,
     every: Annotated[int, typer.Option(help="Steps per segment.", min=1)] = 100,
     seconds: Annotated[
         float, typer.Option(help="End a segment after this many seconds, even if it has fewer steps.", min=1)
@@ -255,7 +257,7 @@ def attest_run(
 
 
 def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | bytes]:
-    """Return the reference to a run's base model, and the base's weights or, failing that, its content root."""
+    """Return the reference to a run's base model, plus that model's weights or, failing that, its content root."""
     from glasslog.predicates.model import pin_base
     from glasslog_api.attest.attestation_lookup import find_statements
     from glasslog_api.attest.run_inputs import measure_base
@@ -342,7 +344,8 @@ def replay(
     beacon: Annotated[
         str,
         typer.Option(
-            help="The root of a checkpoint published after the run ended, in hexadecimal. It selects the segments."
+            help="The root, in hexadecimal, of a log checkpoint published after the run ended. It seeds the "
+            "choice of segments."
         ),
     ],
     count: Annotated[int, typer.Option(help="The number of segments to replay.")] = 1,

@@ -48,7 +48,12 @@ from glasslog_lab._sealing.vault import Vault, read_private
 
 EXIT_DAMAGED = 1
 Store = Annotated[
-    Path, typer.Option("--store", envvar="GLASSLOG_EVIDENCE", help="The folder that stores the originals.")
+    Path,
+    typer.Option(
+        "--store",
+        envvar="GLASSLOG_EVIDENCE",
+        help="The folder that stores the original documents that attestations cite.",
+    ),
 ]
 VAULT_HELP = "The vault's folder."
 _VAULT_LABEL = "vault"
@@ -79,7 +84,7 @@ def add_originals(
 
 
 def check_originals(store: Store, json: JsonFlag = False) -> None:
-    """Check every stored original against its digest.
+    """Check every stored original document against its digest.
 
     Exit status: 0 all intact, 1 a file is damaged or does not belong in the store.
     """
@@ -103,7 +108,7 @@ def delete_original(
     yes: Annotated[bool, typer.Option("--yes", help="Confirm. This cannot be undone.")] = False,
     json: JsonFlag = False,
 ) -> None:
-    """Delete a stored original. Attestations that cite it, and their proofs, are unaffected."""
+    """Delete a stored original document. Attestations that cite it, and their proofs, are unaffected."""
     if not yes:
         raise OperatingError("EVID-06", "erasing cannot be undone")
     if not erase_original(store, digest):
@@ -148,7 +153,9 @@ def seal(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     ] = False,
     queue: Annotated[
         bool,
-        typer.Option("--queue", help="Queue it for `glasslog vault heartbeat`, which submits one entry per period."),
+        typer.Option(
+            "--queue", help="Queue the commitment for `glasslog vault heartbeat`, which submits one entry per period."
+        ),
     ] = False,
     public: Annotated[
         bool, typer.Option("--dry-run", "--show-public", help="Print what would become public, and seal nothing.")
@@ -220,7 +227,11 @@ def reveal(
     kept = Vault.open(vault).read(entry)
     if output is None:
         fields = getattr(kept.content, "fields", {})
-        print_result({"fields": list(fields)}, fields or ["sealed as a whole: it has no separate fields"], json=json)
+        print_result(
+            {"fields": list(fields)},
+            fields or ["the entry was sealed as a whole: it has no separate fields"],
+            json=json,
+        )
         return
     openings = kept.openings(field)
     write_private(output, encode_openings(openings))

@@ -91,7 +91,10 @@ def bench_fingerprint(
             "not copies, but with a shared origin that the log does not show, with the lowest z",
             *_list_trials(found.unstruck),
             f"a fingerprint takes the processor time of {found.cost:.1f} passes of SHA-256 over a model of 94 MB",
-            f"matching that model against its fingerprint takes that of {found.trace_cost:.0f} passes",
+            (
+                f"matching that model against its fingerprint takes the processor time of {found.trace_cost:.0f} "
+                "SHA-256 passes"
+            ),
         ]
     )
 
@@ -178,4 +181,7 @@ def _print_students(results: Results) -> None:
 
 def _summarise_scores(found: ScoreSummary) -> str:
     spread = f"z {found.smallest:.1f} to {found.largest:.1f}, median {found.median:.1f}"
-    return f"{spread}; evidence against {found.if_named} of {found.students} if named before, {found.among_all} if not"
+    return (
+        f"{spread}; evidence against {found.if_named} of {found.students} with pre-registration, "
+        f"{found.among_all} without"
+    )

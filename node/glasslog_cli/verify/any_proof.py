@@ -79,7 +79,7 @@ class _ModelOptions:
 
 @dataclass(frozen=True, slots=True)
 class _RecordOptions:
-    """The options that identify the record of a record proof."""
+    """The options that say which dataset record an inclusion or exclusion proof is about."""
 
     kind: Annotated[
         str | None,
@@ -87,7 +87,10 @@ class _RecordOptions:
     ] = None
     value: Annotated[str | None, typer.Option(metavar="TEXT", help="The record's text, instead of a file.")] = None
     digest: Annotated[str | None, typer.Option(metavar="HEX", help="The record's digest, instead of a file.")] = None
-    normal: Annotated[bool, typer.Option("--normal", help="The proof is about the record's normal form.")] = False
+    normal: Annotated[
+        bool,
+        typer.Option("--normal", help="The proof is about the record's normal form (its format-independent content)."),
+    ] = False
     normal_field: Annotated[
         list[str] | None, typer.Option(help="With --root and --normal: a field that normal forms were built from.")
     ] = None

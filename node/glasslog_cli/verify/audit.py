@@ -55,7 +55,10 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     claims: Annotated[
         bool,
         typer.Option(
-            "--claims/--log-only", " /--ledger-only", help="Also check the attestations against the custody rules."
+            "--claims/--log-only",
+            " /--ledger-only",
+            help="Also check the attestations against the custody rules, which test whether their claims are "
+            "consistent.",
         ),
     ] = True,
     state: Annotated[
@@ -256,7 +259,7 @@ def describe_answers(answers: Sequence[Answer]) -> list[str]:
 
 
 def describe_judgement(judgement: Judgement, dates: Mapping[int, Date]) -> list[str]:
-    """Format the four verdicts, and every custody rule that failed or could not be decided."""
+    """Format the verdicts on log, signer, claims and real world, and each failed or undecided custody rule."""
     from glasslog.claims import Outcome
 
     lines = [

@@ -91,7 +91,7 @@ def read_steps_roots(text: str | None, statement: Path | None) -> list[bytes]:
 
 
 def _check_model(model: str, proof: StepProof, params: bytes | None) -> str:
-    """Require the weights to be the proved state, and return their location for printing."""
+    """Check that a model has the weights that the step proof records, and return its location for printing."""
     from glasslog_lab._derivation.tensor_list_guessing import is_state
     from glasslog_lab._locations import resolve
     from glasslog_lab._weights.model_digests import measure

@@ -1,4 +1,4 @@
-"""Chunks of consecutive records, the unit of parallel work, and the functions that digest them into keys."""
+"""Chunks of consecutive records, the unit of parallel work, and the functions that compute their keys (digests)."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ FILE_OPENING_BYTES = 4 << 10  # opening a file costs as much as digesting this m
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DigestOptions:
-    """The keys to compute for each record: blinded or plain, and with or without normal forms."""
+    """Which keys (digests) to compute for each record: blinded or plain, and with or without normal forms."""
 
     blinding: Blinding | None
     normal: bool
@@ -43,7 +43,7 @@ class DigestOptions:
 
     @property
     def unassigned(self) -> Callable[[int], bool] | None:
-        """The test for code points that the native extension must treat as unassigned, whatever this Python knows."""
+        """A test for code points newer than the pinned Unicode version, which the extension treats as unassigned."""
         return is_newer if self.reading >= PINNED_READING else None
 
 
@@ -57,7 +57,7 @@ class Job:
 
 
 def digest_job(job: Job) -> bytes:
-    """Return a digest of everything that keys depend on except the files: options, secret and software (D25)."""
+    """Return a digest of all that record keys depend on except the files: options, secret and software (D25)."""
     keying = job.keying
     secret = None if keying.blinding is None else hmac.digest(keying.blinding.secret, _SECRET, "sha256")
     sequences = None if keying.sequences is None else (keying.sequences.epoch, keying.sequences.one_in)
@@ -84,7 +84,7 @@ class Chunk(Protocol):
         ...
 
     def keys(self, keying: DigestOptions) -> RecordDigests:
-        """Return the same keys, and raise the same errors, as ``key_records`` on the records."""
+        """Return the records' keys (digests), with the same results and errors as ``key_records``."""
         ...
 
 
@@ -100,7 +100,7 @@ class ParsedChunk:
         return self.read[:limit]
 
     def keys(self, keying: DigestOptions) -> RecordDigests:
-        """Return the records' keys."""
+        """Return the records' keys (digests)."""
         return key_records(self.name, self.read, keying)
 
 
@@ -136,7 +136,7 @@ def join_digests(parts: Sequence[RecordDigests]) -> RecordDigests:
 
 
 def insert_digests(keyed: RecordDigests, places: Sequence[int], more: RecordDigests) -> RecordDigests:
-    """Insert each key of ``more`` after as many keys of ``keyed`` as ``places`` says. Its n-grams go last."""
+    """Insert the record keys of ``more`` into ``keyed`` at the indexes ``places``, and append its n-grams."""
 
     def insert(keys: bytes, others: bytes) -> bytes:
         between = (keys[32 * start : 32 * end] for start, end in pairwise([0, *places, len(keys) // 32]))
@@ -165,9 +165,9 @@ def _join_sequences(parts: Sequence[RecordDigests]) -> SequenceKeys | None:
 
 
 def make_native_request(keying: DigestOptions, members: Members, meant: Members, field: str | None) -> Wanted | None:
-    """Build the native extension's request for table rows; None if it is unavailable or would skip every row.
+    """Build the native extension's request to digest table rows; None if it is unavailable or would skip them all.
 
-    A record has the fields ``members``, or is ``field`` alone; its normal form has the fields ``meant``.
+    ``members`` are the fields of a record, unless ``field`` selects just one. ``meant`` are those of its normal form.
     """
     if not has_native_extension():
         return None

@@ -109,7 +109,7 @@ def _list_places(entry: DescribedFile) -> tuple[str, ...]:
 
 def _check_digests(entry: DescribedFile, own: Mapping[str, bytes] | None) -> tuple[DigestCheck, str | None]:
     if entry.path is None:
-        return DigestCheck.UNVERIFIED, "not a file beside the description"
+        return DigestCheck.UNVERIFIED, "the file is not stored next to the Croissant description"
     if own is None:
         return DigestCheck.UNVERIFIED, "the file is not there"
     if not entry.digests:

@@ -64,7 +64,7 @@ _SECRET_FILE_BYTES_MAX = 4_096
 
 
 class IndexContents(NamedTuple):
-    """The result of a dataset run: the contents of its index, its file totals and its notes."""
+    """The result of digesting a dataset: the contents of its index, its file totals and its notes."""
 
     about: IndexMetadata
     files: Sequence[DatasetFile]
@@ -102,7 +102,10 @@ class IndexCache:
         return [0 if (key := keys[source.name]) is None else key[2] for source, _ in planned]
 
     def prepare(self) -> None:
-        """Make any later write to a file change its key. Call this before the files are read."""
+        """Flush pending writes, so that any later write changes a file's ``stat``.
+
+        Call this before reading the files.
+        """
         places = (place for _, batch in self._files.in_batches() for place in batch)
         self._is_flushed = self._is_worth_keeping and flush_writes(places)
 
@@ -201,7 +204,7 @@ class NgramConsumer(Protocol):
         ...
 
     def take(self, records_root: bytes, keys: BinaryIO, found: RunSummary, writer: KeysWriter) -> None:
-        """Receive the n-grams' keys, after the dataset's own index is written."""
+        """Receive the n-grams' digests, after the dataset's own index is written."""
         ...
 
 
@@ -236,7 +239,7 @@ def measure_dataset(  # noqa: PLR0913  all but two are optional keywords
     files = find_files(storage, others, described) if isinstance(storage, Path) else find_objects(storage, described)
     if not files and not options.empty:
         if described is not None:
-            refuse("DATA-35", f"{path} holds none of the files that its description names")
+            refuse("DATA-35", f"{path} holds none of the files that its Croissant description names")
         refuse("DATA-35", f"{path} holds no file")
     job, name, last = _make_job(options, blinding, described, sequences), path.name, None
     is_cacheable = on_records is None and sequences is None and not job.wants_md5

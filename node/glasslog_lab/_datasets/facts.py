@@ -83,7 +83,7 @@ def read_facts(path: Path) -> Facts:
     if unknown := list_unknown(Dataset, cast("Map", facts)):
         refuse("DATA-28", f"{path} sets {quote(unknown[0])}, which is not a dataset field")
     if measured := sorted(facts.keys() & MEASURED):
-        refuse("DATA-28", f"{path} sets {measured[0]}, which is measured and not declared")
+        refuse("DATA-28", f"{path} sets {measured[0]}, which is measured and cannot be declared")
     if isinstance(listed := facts.get("size"), list):
         sizes = cast("list[object]", listed)
         facts["size"] = [
@@ -115,7 +115,7 @@ def read_croissant_facts(croissant: Croissant) -> tuple[Facts, list[str]]:
                 field.kind.load(value, field.name)
             except DecodeError:
                 notes.append(
-                    f"{field.name} {quote(str(value))} is left to the Croissant file: no attestation can carry it"
+                    f"{field.name} {quote(str(value))} is omitted, because it is not a valid value in an attestation"
                 )
             else:
                 found[field.name] = value
@@ -133,7 +133,7 @@ def _complete_size(size: Facts, path: Path) -> Facts:
         return size
     fits, band = size_band(modality, amount), size.get("band")
     if band not in (None, fits):
-        refuse("DATA-28", f"{path} gives the range {quote(band)} for {amount} {unit}, which is {fits}")
+        refuse("DATA-28", f"{path} gives the range {quote(band)} for {amount} {unit}, but the correct range is {fits}")
     return {**size, "band": fits}
 
 

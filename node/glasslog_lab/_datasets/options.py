@@ -146,7 +146,7 @@ class ReaderNotes:
         self.contents = set[str]()
 
     def add(self, fact: str, name: str, *, read_otherwise: bool = False) -> None:
-        """Add a note about a file, once; ``read_otherwise`` if reading version 1 read this file differently."""
+        """Add a note about a file, once. ``read_otherwise`` means that release 0.1.0 read this file differently."""
         self._files.setdefault(fact, {})[name] = None
         self.read_otherwise |= read_otherwise
 

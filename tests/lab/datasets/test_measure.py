@@ -327,7 +327,7 @@ def test_declared_digests_are_checked_and_junk_is_kept_as_unverified(data: Path)
         "b.jsonl": (DigestCheck.VERIFIED_MD5, None),
         "c.jsonl": (DigestCheck.UNVERIFIED, "the declared value is not a digest"),
         "absent.jsonl": (DigestCheck.UNVERIFIED, "the file is not there"),
-        "web": (DigestCheck.UNVERIFIED, "not a file beside the description"),
+        "web": (DigestCheck.UNVERIFIED, "the file is not stored next to the Croissant description"),
         "set": (DigestCheck.UNVERIFIED, "a file set, for which Croissant has no digest"),
     }
     assert measured.croissant is not None

@@ -92,7 +92,7 @@ class _Range(NamedTuple):
 def _key_ranges(
     job: Job, source: SourceFile, ranges: Sequence[_Range]
 ) -> tuple[bytes | None, RecordDigests | OperatingError]:
-    """On a worker, return the SHA-256 of the ranges' bytes, and their record keys or the first error."""
+    """On a worker, read byte ranges of a file; return their SHA-256, and their record keys or the first error."""
     try:
         found = [_read_range(source, byte_range.start, byte_range.size) for byte_range in ranges]
     except OperatingError as error:
@@ -158,7 +158,7 @@ class ClusterScheduler(Scheduler):
 
     @property
     def sorters(self) -> Executor:
-        """The executor that sorts and hashes keys. The native extension does that faster than the keys can be sent."""
+        """The executor that sorts and hashes record keys: local with the native extension, which beats sending them."""
         return self.machine.keying if has_native_extension() else self.cluster
 
     def start_batch(self, files: ReadPlan) -> Task[TaskResult]:
@@ -231,7 +231,7 @@ class ClusterScheduler(Scheduler):
         return wait
 
     def _find_fault(self, file: tuple[SourceFile, RecordFormat | None], worker_error: str | None) -> NoReturn:
-        """Raise the error that this machine finds in a file; if it finds none, blame the worker (CLUSTER-04)."""
+        """Raise the error that reading a file locally gives; if there is none, blame the worker (CLUSTER-04)."""
         if (fault := read_batch(self.job, [file]).fault) is not None:
             raise fault
         _refuse_other(file[0], worker_error)

@@ -47,7 +47,7 @@ class FileDigester(Protocol):
 
 @dataclass(slots=True)
 class RunSummary:
-    """The results so far, except the keys: for the finished ``files``, and up to ``mark`` in the next file."""
+    """A dataset run's results so far, without record keys: the finished ``files``, and the next up to ``mark``."""
 
     files: list[DatasetFile] = field(default_factory=list[DatasetFile])
     md5: dict[str, bytes] = field(default_factory=dict[str, bytes])
@@ -61,7 +61,7 @@ class RunSummary:
 
 
 class WorkFolder:
-    """The open work folder of a dataset run. ``keys`` has the file for each kind of key."""
+    """The open work folder of a dataset run. ``keys`` has one file for each kind of record key (digest)."""
 
     def __init__(self, index: Path, job: Job, planned: ReadPlan, stack: ExitStack) -> None:
         self._index, self._job, self._planned, self._stack = index, job, planned, stack
@@ -75,7 +75,7 @@ class WorkFolder:
         self._whole: tuple[int, FilePosition | None] = (-1, None)  # index and digest of a file that is read by seeking
 
     def resume(self, digests: FileDigester | None, on_read: OnRead) -> str | None:
-        """Restore the valid part of an earlier run's work, or nothing without ``digests``; return a status line."""
+        """Restore the valid part of an interrupted run and return a status line. Without ``digests``, start over."""
         with self.writing():
             has_left = digests is not None and self._journal.seek(0, os.SEEK_END) > 0
             lines = self._read_journal() if has_left else []
@@ -97,7 +97,7 @@ class WorkFolder:
         if not lines:
             return f"starting over instead of resuming an earlier run: {why}" if has_left else None
         message = f"resuming an earlier run, which digested {self.found.records} records"
-        return message if why is None else f"{message}; its later work is done again: {why}"
+        return message if why is None else f"{message}; the rest of that run's work is repeated: {why}"
 
     def take(self, result: TaskResult) -> None:
         """Append the next task's result; raises OperatingError FILE-08."""
@@ -182,7 +182,7 @@ class WorkFolder:
         self._saved_files, self._saved_at = at, time.monotonic()
 
     def _name(self, at: int) -> list[object]:
-        """Return the name and format of the file at an index; nothing past the last file."""
+        """Return the name and format of file number ``at``; an empty list if there is no such file."""
         return [part for source, form in self._planned[at : at + 1] for part in (source.name, form)]
 
     def _read_journal(self) -> list[_Line]:
@@ -208,7 +208,7 @@ class WorkFolder:
         return len(lines)
 
     def _count_same(self, lines: list[_Line], digests: FileDigester, on_read: OnRead) -> tuple[int, str] | None:
-        """Hash the files again. If one changed, return the number of journal lines before it, and its name."""
+        """Hash the dataset's files again. If one changed, return how many journal lines precede it, and its name."""
         files = [file for line in lines for file in line["files"]]
         named = next((at for at, file in enumerate(files) if file[:2] != self._name(at)), len(files))
         now = zip(digests.digest(named, on_read), files, strict=False)
@@ -309,7 +309,11 @@ def _lock_folder(folder: Path, stack: ExitStack) -> None:
     try:
         stack.enter_context(hold_lock(folder / "lock", wait=False))
     except BlockingIOError:
-        refuse("FILE-08", f"cannot write {folder}: another command is using it", "wait for it, or name another --index")
+        refuse(
+            "FILE-08",
+            f"cannot write {folder}: another command is using it",
+            "wait for that command to finish, or name another --index",
+        )
     except OSError as error:
         if error.errno not in {errno.ENOLCK, errno.ENOSYS, errno.EOPNOTSUPP}:  # as on Lustre and NFS without locks
             raise

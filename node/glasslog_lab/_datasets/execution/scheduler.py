@@ -43,7 +43,7 @@ PlainReadPlan: TypeAlias = list[
     tuple[str, Place, RecordFormat | None]
 ]  # name, location and format as plain tuples, which pickle fast
 FileEnd: TypeAlias = tuple[int, int, bytes, bytes | None]
-"""A finished file: the result's record count at the file's end, its size, its SHA-256, and its MD5 if needed.
+"""A finished file: the task's running record count after it, its size, its SHA-256, and its MD5 if needed.
 
 A named tuple would take six times as long to send between processes.
 """
@@ -138,7 +138,7 @@ def read_listed(job: Job, files: PlainReadPlan) -> TaskResult:
 
 
 def _read_small(job: Job, files: ReadPlan, found: TaskResult) -> bool:
-    """Digest the next small whole-file records as one chunk; return whether there were any."""
+    """Digest the next small files that are one record each, as one chunk; return whether there were any."""
     names, contents = list[str](), list[bytes]()
     for (name, place), form in islice(files, len(found.ends), None):
         if form != "files" or name in job.wants_md5 or (data := read_small_record(place)) is None:
@@ -156,9 +156,9 @@ def _read_small(job: Job, files: ReadPlan, found: TaskResult) -> bool:
 def split_file(
     job: Job, source: SourceFile, form: RecordFormat | None, behind: FilePosition | None, on_read: OnRead
 ) -> Generator[tuple[Chunk | None, TaskResult]]:
-    """Yield a file's chunks, each with a result that lacks only its keys, and then the result that ends the file.
+    """Yield a file's chunks, each with a task result still to be filled with keys, then a final result for the file.
 
-    Chunks up to ``behind`` are skipped, but their bytes are still read for the file's digest.
+    Chunks up to position ``behind`` are skipped, but their bytes are still read for the file's digest.
 
     Raises:
         OperatingError: as ``read_source`` and ``read_chunks``; DATA-12 the file changed since ``behind`` was recorded.
@@ -180,14 +180,14 @@ def split_file(
 
 
 def digest_chunk(job: Job, chunk: Chunk) -> RecordDigests:
-    """Return a chunk's keys."""
+    """Return the keys (digests) of a chunk's records."""
     return chunk.keys(job.keying)
 
 
 def digest_file(
     source: SourceFile, most: int | None = None, on_read: OnRead = lambda _count: None
 ) -> FilePosition | None:
-    """Hash a file, or its first ``most`` bytes, into a position before any chunk; None if it is unreadable."""
+    """Hash a file, or its first ``most`` bytes; return a position with zero chunks, or None if it is unreadable."""
     try:
         with open_source(source, on_read) as reading:
             while reading.size != most and reading.read(1 << 20 if most is None else min(1 << 20, most - reading.size)):
@@ -246,7 +246,7 @@ def make_batches(planned: ReadPlan, sizes: Sequence[int], batch_bytes: int, whol
 class LocalExecutors(NamedTuple):
     """The local executors: ``threads`` for tasks that release the GIL, ``processes`` for tasks that hold it.
 
-    ``keying`` is whichever of the two digests records and sorts keys.
+    ``keying`` is the one of these two that hashes records and sorts their digests.
     """
 
     threads: Executor
@@ -337,7 +337,7 @@ class Scheduler:
     def _start_all(
         self, batches: Iterable[Batch], behind: FilePosition | None, on_read: OnRead
     ) -> Generator[Task[tuple[TaskResult, ReadPlan]]]:
-        """Yield tasks that each return a result and the files of their batch that remain to be split."""
+        """Yield tasks that each return a result, plus any files of their batch that must still be split into chunks."""
         for files, whole, _ in batches:
             if whole and behind is None and self.on_records is None:
                 yield partial(_take_batch, files, self.start_batch(files), on_read)
@@ -352,7 +352,7 @@ class Scheduler:
 def open_local_executors(
     job: Job, batches: Sequence[Batch], jobs: int | None, report: Callable[[str], object]
 ) -> Generator[LocalExecutors]:
-    """Start as many of ``jobs`` workers as the batches are worth. With the native extension, threads digest chunks."""
+    """Start up to ``jobs`` workers, or none for little work. With the native extension, threads digest chunks."""
     bytes(1 << 24)  # raises glibc's trim threshold, so that memory is not returned to the system after each task
     width = 1 if sum(batch.work for batch in batches) < WORTH_BYTES else jobs or count_processors()
     processes: Executor = InlineExecutor()

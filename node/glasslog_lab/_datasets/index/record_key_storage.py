@@ -65,7 +65,7 @@ _READ_ENTRIES = 4_096
 
 
 def hash_tiles(keys: bytes) -> bytes:
-    """Return the RFC 9162 root of each tile of keys; the last tile may be short (D7)."""
+    """Return the RFC 9162 root of each tile (fixed-size group) of record keys; the last may be short (D7)."""
     if has_native_extension():
         from glasslog_kernel import key_sorting_and_merkle
 
@@ -76,7 +76,7 @@ def hash_tiles(keys: bytes) -> bytes:
 
 
 def hash_bucket_keys(blinding: Blinding | None) -> bytes | None:
-    """Return the root over a secret's bucket keys (D4); None without a secret."""
+    """Return the Merkle root over the per-bucket blinding keys derived from a secret (D4); None without one."""
     if blinding is not None and has_native_extension():
         from glasslog_kernel import key_sorting_and_merkle
 
@@ -85,7 +85,7 @@ def hash_bucket_keys(blinding: Blinding | None) -> bytes | None:
 
 
 def fold_entries(entries: bytes, bits: int) -> bytes:
-    """Return a packed ``SUBTREE`` for each ``bits``-bit prefix among sorted, distinct entries (D5)."""
+    """Hash sorted, distinct entries into one Merkle subtree per ``bits``-bit key prefix, packed as ``SUBTREE`` (D5)."""
     if has_native_extension():
         from glasslog_kernel import key_sorting_and_merkle
 
@@ -157,18 +157,18 @@ class RecordRoots:
 
     @property
     def records(self) -> bytes:
-        """The records root."""
+        """The Merkle root that commits to the dataset's records, regardless of their order."""
         return records_root(self.keys_root, self.distinct, self.total, self.tree)
 
     @property
     def order(self) -> bytes | None:
-        """The order root."""
+        """The Merkle root that commits to the order of the dataset's records."""
         return None if self.order_tree is None else order_root(self.keys_root, self.total, self.order_tree)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeysWriter:
-    """A writer of key sections. ``on_sorted`` gets progress counts, in which each key counts twice."""
+    """A writer of an index's record key sections. ``on_sorted`` gets progress counts, which count each key twice."""
 
     keys_root: bytes | None
     tmp: Path | None = None
@@ -240,7 +240,7 @@ def _fold_tops(subtrees: Iterable[tuple[bytes, int, bytes]], bits: int) -> tuple
 
 
 class KeysReader:
-    """A reader of a key section that creates proofs. Every proof is verified before it is returned."""
+    """A reader that creates proofs from an index's record keys. Every proof is verified before it is returned."""
 
     def __init__(self, part: IndexSection) -> None:
         """Open a key section.
@@ -320,7 +320,7 @@ class KeysReader:
             raise OperatingError("DATA-26", f"{self._path} is damaged: {error.fact}") from error
 
     def _find(self, key: bytes) -> tuple[bytes, int, tuple[Branch, ...]]:
-        """Return the leaf at which the path of ``key`` ends, its count, and the branches along the path."""
+        """Walk the Merkle tree along ``key``; return the leaf reached, its count, and the branches on the path."""
         tops, ends = self._read_tops()
         top, above = walk(tops, key)
         start = ends[top - 1] if top else 0
@@ -347,7 +347,7 @@ class KeysReader:
                 ends.append(end)
                 last = end
         if last != self.roots.distinct:
-            refuse("DATA-26", f"{self._path} is damaged: its table does not end with its entries")
+            refuse("DATA-26", f"{self._path} is damaged: its prefix table does not match its number of entries")
         return tops, ends
 
     def _subtree(self, low: int, high: int) -> bytes:

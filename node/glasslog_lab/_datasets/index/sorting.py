@@ -74,7 +74,7 @@ def _pack(counts: Counter[bytes]) -> bytes:
 
 
 class Shard(NamedTuple):
-    """The unmerged entries for a range of ``bits``-bit key prefixes."""
+    """A shard of the merge sort: the unmerged entries for a range of ``bits``-bit key prefixes."""
 
     entries: bytes
     bits: int
@@ -150,7 +150,7 @@ class Runs:
 
 
 def _gather(parts: Iterable[bytes]) -> Iterator[bytes]:
-    """Concatenate parts into batches of about one run."""
+    """Concatenate parts into batches of about the size of one sorted run."""
     pending, size = list[bytes](), 0
     for part in parts:
         pending.append(part)

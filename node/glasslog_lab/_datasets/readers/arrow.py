@@ -106,7 +106,7 @@ class ArrowChunk:
         return [record for batch in batches for record in self._read(batch)][:limit]
 
     def keys(self, keying: DigestOptions) -> RecordDigests:
-        """Return the records' keys."""
+        """Return the records' keys (digests)."""
         with suppress(OperatingError):  # from a row read out of order: an earlier row's error may come first
             if (digests := self._key_natively(keying)) is not None:
                 return digests
@@ -264,7 +264,10 @@ class _Bounds:
         self._total += max(size, batch.num_rows)
         self.check(self._total)
         if size > _BATCH_BYTES_MAX:
-            refuse("DATA-16", f"{quote(self._name)} has {batch.num_rows} rows of {size} bytes together")
+            refuse(
+                "DATA-16",
+                f"{quote(self._name)} has a batch that is too large: {batch.num_rows} rows of {size} bytes together",
+            )
         return batch, size
 
 

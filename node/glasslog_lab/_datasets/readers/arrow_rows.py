@@ -47,7 +47,7 @@ Convert: TypeAlias = Callable[[Any], Json]
 
 
 class _Form(Enum):
-    """The representation that a value is converted to."""
+    """The representation that an Arrow value is converted to: plain JSON, type-tagged JSON, or as exported to CSV."""
 
     PLAIN = auto()  # JSON; a value that JSON cannot express raises _Typed
     TYPED = auto()  # JSON with type tags and escaped field names
@@ -86,7 +86,7 @@ class ArrowRowConverter:
         self._members = {form: self._list_members(form) for form in _Form}
 
     def list_members(self, *, meant: bool = False) -> Members:
-        """Return the fields of a record, or of its normal form if ``meant``: each a column index or a constant."""
+        """Return each field's column index or constant value, for a record or (if ``meant``) for its normal form."""
         places = [(self.names[at], at) for at, _, _ in self._members[_Form.EXPORTED if meant else _Form.PLAIN]]
         return cast("Members", order_members([*places, *self._above.items()]))
 

@@ -1,6 +1,6 @@
-"""Classify the content of records, so that absence is claimed only where a match was possible (D29).
+"""Classify records as text, media and so on, so that absence is claimed only where a match was possible (D29).
 
-Only ``text`` and ``media`` are positive findings. Anything unrecognised is ``binary``.
+Only ``text`` and ``media`` are positively identified. Anything unrecognised is ``binary``.
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ def classify_lines(name: str, lines: Sequence[Meaning]) -> set[ContentKind]:
 
 
 def _is_mostly(pattern: re.Pattern[str], lines: Sequence[Meaning]) -> bool:
-    """Return whether at least two lines, and two thirds of all, match; the rest may be headers and comments."""
+    """Return whether a pattern matches at least two lines and two thirds of all; the rest may be headers."""
     count = sum(isinstance(line, str) and pattern.match(line, 0, HEAD_BYTES) is not None for line in lines)
     return count > 1 and 3 * count >= 2 * len(lines)
 

@@ -33,7 +33,7 @@ _AT_ONCE = 64  # rows per regex match, whose memory grows with their number
 
 
 class RowRun(NamedTuple):
-    """A run of regular rows and empty lines: its end offset, its line count, and the offset of its last row."""
+    """A run of regular (well-formed) CSV rows and empty lines: its end offset, line count and last row's offset."""
 
     end: int
     lines: int
@@ -57,7 +57,7 @@ class RegularRowSyntax:
     unspaced: bool = False
 
     def find_run(self, data: bytes, start: int, limit: int) -> RowRun:
-        """Return the run of regular rows from ``start``, a row boundary, up to at most ``limit``."""
+        """Return the run of regular (well-formed) rows from ``start``, a row boundary, up to at most ``limit``."""
         if has_native_extension():
             from glasslog_kernel.csv_records import find_run
 
@@ -80,7 +80,7 @@ class RegularRowSyntax:
         return at, last
 
     def _find_odd(self, data: bytes, start: int, end: int) -> int:
-        """Return the offset of the first bytes that no regular row can have, or ``end``."""
+        """Return the offset of the first NUL, invalid UTF-8 or forbidden space before a quote; ``end`` if none."""
         if (nul := data.find(b"\0", start, end)) >= 0:
             end = nul
         if self.unspaced and (
@@ -127,13 +127,13 @@ class ParsedRowsChunk:
         return [*map(self.making.choose_maker(), self.rows[:limit])]
 
     def keys(self, keying: DigestOptions) -> RecordDigests:
-        """Return the records' keys."""
+        """Return the records' keys (digests)."""
         return key_records(self.name, self.records(), keying)
 
 
 @dataclass(frozen=True, slots=True)
 class RegularRowsChunk:
-    """A chunk of unparsed regular rows, and empty lines, of the CSV file ``name``."""
+    """A chunk of unparsed, well-formed rows and empty lines of the CSV file ``name``."""
 
     name: str
     making: CsvRowConverter
@@ -145,7 +145,7 @@ class RegularRowsChunk:
         return [*map(self.making.choose_maker(), islice(self.read_rows(), limit))]
 
     def keys(self, keying: DigestOptions) -> RecordDigests:
-        """Return the records' keys."""
+        """Return the records' keys (digests)."""
         making = self.making
         request = make_native_request(keying, making.list_members(), making.list_members(meant=True), making.field)
         if request is None:

@@ -79,7 +79,7 @@ class CsvDialect:
     sure: bool = False  # the user specified the quoting
 
     def differs(self, usual: str) -> bool:
-        """Return whether reading version 1 would read this table differently, or refuse it."""
+        """Return whether reading version 1 (release 0.1.0) would read this table differently, or refuse it."""
         return (self.separator, self.quoting, self.skip, self.header) != (usual, _DOUBLED, 0, True)
 
 
@@ -89,7 +89,7 @@ class _Row(NamedTuple):
 
 
 class _Fit(NamedTuple):
-    """A dialect under which the file's start is a table. ``above`` counts the rows that precede the table."""
+    """A CSV dialect in which the file's start parses as a table. ``above`` counts the rows before the table."""
 
     separator: str
     quoting: Quoting
@@ -187,7 +187,10 @@ class _DialectDetector:
             for rare in _RARE:
                 if (fit := self._fit(lines, rare)) is not None and not fit.above:
                     fact = f"seems to have {name_separator(rare)} between its fields"
-                    self._ask(fact, f"use --separator {_WORDS[rare]} if it has, or --quote none if quotes are text")
+                    self._ask(
+                        fact,
+                        f"use --separator {_WORDS[rare]} if that is the separator, or --quote none if quotes are text",
+                    )
         if not rows or any(_count_named(row.cells) > 1 for row in rows):
             return _Fit(separator, quoting, [], 0)
         if self._separator is None:
@@ -223,7 +226,7 @@ class _DialectDetector:
         shown = quote(", ".join(rows[0]))
         if classify_header(rows[0], rows[1:]) is HeaderVerdict.DATA:
             step = "use --header if its first row names the columns, or --no-header if it is a record"
-            self._ask(f"begins with {shown}, which may be names or a record", step)
+            self._ask(f"begins with {shown}, which could be column names or data", step)
         if len(rows) > 1 and len(rows[0]) > 1:
             self._notes.add(f"its first row is taken for the names of its columns: {shown}", self._name)
         return 0
@@ -240,7 +243,10 @@ class _DialectDetector:
             fact = f"columns without a unique name are called {quote(', '.join(map(str, renamed)))}"
             self._notes.add(fact, self._name)
         if has_units_row(below, len(header)):
-            self._notes.add(f"its first record is unlike all others: {quote(', '.join(below[0]))}", self._name)
+            self._notes.add(
+                f"its first record is unlike all others, and may be a row of units: {quote(', '.join(below[0]))}",
+                self._name,
+            )
         counts = len(header) > 1 and header[0] in {"", "Unnamed: 0"} and 0 not in void
         return Columns(names, counts and all(row[0].isdecimal() for row in below), self._detect_decimal(below))
 
@@ -262,7 +268,8 @@ class _DialectDetector:
         line, separator_name = skip + below.line, name_separator(fit.separator)
         fields = format_count(len(above.cells), "field")
         step = (
-            f"use --skip-lines {line - 1} if line {line} names the columns; else name all in line {skip + above.line}"
+            f"use --skip-lines {line - 1} if line {line} names the columns; otherwise name all columns in line "
+            f"{skip + above.line}"
         )
         step += f", or put text that holds {separator_name} between quotation marks"
         if len(above.cells) == 1:
@@ -297,7 +304,7 @@ def make_spaced_quote_pattern(separator: str) -> str:
 
 
 def _keep_backslashes(lines: Iterable[str], separator: str) -> Iterator[str]:
-    """Double the backslashes that are data, as in the null marker of database exports."""
+    """Escape backslashes that are literal data, as in the null marker of database exports, by doubling them."""
     escaped = f'\\"{separator}'
     for line in lines:
         yield _BACKSLASH.sub(lambda found: found[0] if found[1] in escaped else f"\\{found[0]}", line)
@@ -319,7 +326,7 @@ def _parse(lines: list[str], separator: str, quoting: Quoting, *, whole: bool) -
 
 
 def _find_table(rows: Sequence[_Row]) -> int | None:
-    """Return the first row from which all rows fit its width, which must exceed 1 and that of every row above."""
+    """Return the index of the table's first row: wider than 1 and all rows above, with all later rows fitting it."""
     most = 1
     for above, (_, header) in enumerate(rows[:_ABOVE_MAX]):
         named = _count_named(header)

@@ -61,7 +61,7 @@ class CsvRowConverter:
     above: PartitionColumns
 
     def list_members(self, *, meant: bool = False) -> Members:
-        """Return the fields of a record, or of its normal form if ``meant``: each a column index or a constant."""
+        """Return each field's column index or constant value, for a record or (if ``meant``) for its normal form."""
         names = self.columns.names
         named = [(name, place) for place, name in enumerate(names) if name is not None]
         extra = [(name, value) for name, value in self.above if name not in names]
@@ -86,7 +86,7 @@ class CsvRowConverter:
         return make
 
     def count_safe_bytes(self) -> int:
-        """Return the row length up to which a record cannot be too long, even if every byte is escaped as six."""
+        """Return the longest row that surely fits the record size limit, even if every byte is escaped as six."""
         written = [*self.columns.names, *chain.from_iterable(self.above)]
         return RECORD_BYTES_MAX // 6 - sum(len((text or "").encode()) + 2 for text in written)
 

@@ -181,15 +181,19 @@ class _Rows:
         if (line := self._text.continued) and self._text.could_be_unquoted:
             if len(columns.names) > 1:
                 fact = (
-                    f"{quote(self._name)} line {line} is a row by itself, or continues a quoted field of the row above"
+                    f"{quote(self._name)} line {line} is ambiguous: it is a row by itself, or continues a quoted "
+                    "field of the row above"
                 )
                 raise OperatingError("DATA-18", fact, "use --quote none if quotation marks are text, else --quote '\"'")
             notes.add("quoted fields hold line ends; use --quote none if the quotes are text", self._name)
         if is_total(last):
-            notes.add(f"its last row is taken as a record: {quote(' '.join(filter(None, last)))}", self._name)
+            notes.add(
+                f"its last row looks like totals, but is taken as a record: {quote(' '.join(filter(None, last)))}",
+                self._name,
+            )
         if dropped:
             otherwise = not self._new and self._legacy is None
-            notes.add("rows of separators alone are left out", self._name, read_otherwise=otherwise)
+            notes.add("rows that contain only separators are left out", self._name, read_otherwise=otherwise)
         notes.read_otherwise |= self._legacy is not None and self._legacy.read_otherwise()
 
 
@@ -231,7 +235,7 @@ class _Lines:
                 self._look_at_marks(line)
 
     def take_run(self, making: CsvRowConverter) -> tuple[RegularRowsChunk, int] | None:
-        """Return the next regular rows as a chunk, with the offset of its last row; None if they are too few."""
+        """Return the next well-formed rows as an unparsed chunk, with its last row's offset; None if too few."""
         layout = self._layout
         if layout.quoting != Quoting(layout.quoting.mark) or not layout.separator.isascii():
             return None
@@ -321,7 +325,7 @@ class _Lines:
 
 
 class _LegacyParse:
-    """A parallel parse under reading version 1, to detect whether it finds different rows (D16)."""
+    """A second parse under the rules of release 0.1.0 (reading version 1), to detect differing rows (D16)."""
 
     def __init__(self, separator: str) -> None:
         self._separator = separator
@@ -334,12 +338,12 @@ class _LegacyParse:
         self._has_names = self._has_records = False
 
     def add_row(self, row: Sequence[str | None]) -> None:
-        """Add the next row as the current version reads it, beginning with the header."""
+        """Add the next row, as the current reader parsed it, to the comparison. The header comes first."""
         self._has_records, self._has_names = self._has_records or self._has_names, True
         self._compare(self._rows_now, row)
 
     def read_otherwise(self) -> bool:
-        """Return whether version 1 accepts the whole table and finds different rows."""
+        """Return whether reading version 1 accepts the whole table and finds different rows than the current reader."""
         taken = self._width > 0 and not self._refused and not self._open
         return taken and self._has_records and (self._apart or self._rows != self._rows_now)
 
@@ -358,7 +362,7 @@ class _LegacyParse:
         return True
 
     def _reads_alike(self, data: bytes, now: RegularRowSyntax) -> bool:
-        """Return whether both versions found the same rows so far, and will in ``data``."""
+        """Return whether the old and current readers found the same rows so far, and will also agree on ``data``."""
         if self._rows or self._rows_now or now.separator != self._separator:
             return False
         fields = (now.line_end.encode() + data).replace(now.separator.encode(), now.line_end.encode())
@@ -372,7 +376,7 @@ class _LegacyParse:
             self._apart = self._rows.popleft() != self._rows_now.popleft()
 
     def add(self, line: str) -> None:
-        """Parse the table's next line under version 1."""
+        """Parse the table's next line under the rules of release 0.1.0 (reading version 1)."""
         if self._refused:
             return
         text = f'"{line}' if self._open else line

@@ -125,7 +125,7 @@ def test_work_on_a_changed_file_is_done_again(
     change(runs.path / name)
     found, said = runs.finish(), runs.said
     assert said[0].startswith("resuming")
-    assert said[0].endswith(f"its later work is done again: '{named}' has changed")
+    assert said[0].endswith(f"the rest of that run's work is repeated: '{named}' has changed")
     assert found == runs.finish()
 
 

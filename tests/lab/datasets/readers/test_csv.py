@@ -86,8 +86,8 @@ def test_what_is_said_about_a_table_is_kept(data: str | bytes, said: dict[str, A
 @pytest.mark.parametrize(
     ("data", "said"),
     [
-        ("1,hello\n2,world\n", "begins with '1, hello', which may be names or a record. Next: use --header"),
-        ("good film,pos\nbad film,neg\nso so,pos\n", "may be names or a record"),
+        ("1,hello\n2,world\n", "begins with '1, hello', which could be column names or data. Next: use --header"),
+        ("good film,pos\nbad film,neg\nso so,pos\n", "could be column names or data"),
         ("a;b,c\n1;2,3\n", "use --separator comma or --separator semicolon"),
         ("id:text\n1:a\n2:b\n", "use --separator colon or --separator comma"),
         ('id\ttext\tn\n1\t"left\t0\n2\tshut"\t1\n', "--quote none if quotation marks are text"),

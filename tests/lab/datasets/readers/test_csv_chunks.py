@@ -116,8 +116,8 @@ QUOTED = b"id,text\n" + b"1,a\n" * 12 + b'2,"x, y"\r\n\n3,"one\n""two""\n4,four\
     ("tail", "told"),
     [
         (b"", "16 records"),
-        (b"Total,\n\n", "its last row is taken as a record"),
-        (b",\n7,b\n", "rows of separators alone are left out"),
+        (b"Total,\n\n", "its last row looks like totals, but is taken as a record"),
+        (b",\n7,b\n", "rows that contain only separators are left out"),
         (b"7,b,c\n", "line 22: 3 fields under 2 columns"),
         (b'7,"b\n\xff"\n', "line 23 is not UTF-8 at byte 0"),
         (b"7,\0\n", "line 22 holds a NUL"),
