@@ -48,7 +48,7 @@ def is_settled(key: PlainKey, started_ns: int) -> bool:
 
 
 def is_reusable(key: PlainKey, started_ns: int, trusted: Container[int]) -> bool:
-    """Return whether an equal key will later prove the file unchanged, if ``flush_writes`` ran before the read.
+    """Return whether equal ``stat`` fields will later prove the file unchanged, if ``flush_writes`` ran first.
 
     ``trusted`` is ``list_trusted_devices()``. A ctime without a fraction was set by an image builder.
     """

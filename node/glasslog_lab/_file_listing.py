@@ -62,7 +62,7 @@ class FileKey(NamedTuple):
 
     @classmethod
     def of(cls, status: os.stat_result) -> FileKey:
-        """Return the key for a ``stat`` result."""
+        """Return the cache key (identity, size and timestamps) of a ``stat`` result."""
         return cls._make(_read_key(status))
 
 
@@ -194,7 +194,7 @@ def _as_prefix(folder: str) -> str:
 
 
 def stat_readable(place: str | Path) -> FileKey | None:
-    """Return the key of a readable regular file, otherwise None.
+    """Return the ``stat``-based cache key of a readable regular file, otherwise None.
 
     The file is opened, because only that makes a network file system revalidate its cached attributes.
     """
@@ -232,7 +232,7 @@ def stat_all_readable(places: Iterable[str | Path], local: Collection[int]) -> l
 
 
 def lstat_all(places: Iterable[str | Path]) -> list[PlainKey | None]:
-    """Return each path's key from ``lstat``, or None if missing. Network file systems may return stale keys."""
+    """Return each path's cache key from ``lstat``, or None if missing. Network file systems may return stale keys."""
     keys = list[PlainKey | None]()
     for place in places:
         try:
@@ -273,7 +273,7 @@ def find_size(place: Place) -> int:
 
 
 def read_small_file(place: Place, *, at_place: bool = True) -> tuple[PlainKey, bytes] | None:
-    """Return the key and content of a small regular file; None for other files, or if it changed during the read.
+    """Return a small regular file's cache key and content; None for other files, or if it changed during the read.
 
     With ``at_place``, replacing the file at its path also counts as a change.
     """

@@ -322,7 +322,7 @@ def test_adapter_of_another_method_links_alone_but_not_merged(tmp_path: Path) ->
     model.save_pretrained(tmp_path / "adapter")
     model.merge_and_unload().save_pretrained(tmp_path / "merged")
     assert chain.link("adapter").fields["operations"][0].name == "adapter"
-    assert "only merges of LoRA adapters can be redone" in chain.refuse("merged")
+    assert "only merges of LoRA adapters can be recomputed" in chain.refuse("merged")
     assert "which was trained up to step 2" in chain.refuse("base")
 
 

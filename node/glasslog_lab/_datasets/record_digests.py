@@ -58,7 +58,7 @@ def in_lists(records: Iterator[Record]) -> Iterator[list[Record]]:
 
 
 def read_value(value: Json, kind: str = "json", *, meaning: Meaning | None = None) -> Record:
-    """Convert a JSON value to a record; ``meaning`` overrides the input of its normal form.
+    """Convert a JSON value to a record; ``meaning`` replaces the value when the record is normalised.
 
     Raises:
         JsonError: as ``write``; DATA-16 it is longer than 16 MiB.
@@ -146,7 +146,7 @@ def digest_normal(meaning: Meaning, fields: tuple[str, ...] = (), reading: int =
 
 
 def digest_asked(meaning: Meaning, fields: tuple[str, ...], reading: int) -> bytes:
-    """Return the normal-form digest of a query, a row or the value of the chosen field; raises as ``digest_normal``."""
+    """Return the normal-form digest of a queried row or field value; raises as ``digest_normal``."""
     return digest_normal(meaning, fields if isinstance(meaning, dict) else (), reading)
 
 

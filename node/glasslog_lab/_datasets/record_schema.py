@@ -35,7 +35,7 @@ def _shape(record: Record) -> RecordShape:
 
 
 def _normal(members: Members) -> RecordShape:
-    """Return the shape of a normal form, in which all values are strings."""
+    """Return the field names and types that a record has once normalised, when all values are strings."""
     return _NORMAL, members and tuple((name, "") for name, _ in members)
 
 
@@ -45,14 +45,14 @@ def _outline(value: Meaning) -> tuple[object, ...] | None:
 
 
 class ShapeCollector:
-    """A collector of distinct record shapes. It gives up and keeps none beyond ``SHAPES_MAX``."""
+    """A collector of distinct record shapes (field names and types). Beyond ``SHAPES_MAX`` it discards all."""
 
     def __init__(self) -> None:
         self._known: set[tuple[object, ...]] = set()
         self._shapes: set[RecordShape] | None = set()
 
     def add(self, records: Iterable[Record]) -> None:
-        """Add the shapes of records."""
+        """Collect the field names and types of these records."""
         if self._shapes is None:
             return
         for record in records:
@@ -67,7 +67,7 @@ class ShapeCollector:
                 return
 
     def merge(self, other: ShapeCollector) -> None:
-        """Add the shapes of another collector."""
+        """Merge in the record shapes (field names and types) of another collector."""
         both = None if self._shapes is None or other._shapes is None else self._shapes | other._shapes
         self._shapes = both if both is None or len(both) <= SHAPES_MAX else None
 
@@ -92,7 +92,7 @@ class ShapeCollector:
 
 @dataclass(frozen=True, slots=True)
 class RecordShapes:
-    """The shapes of a dataset's records; empty if there were too many, or the index has none."""
+    """The field names and types of a dataset's records; empty if there were too many, or the index has none."""
 
     seen: Sequence[RecordShape] = ()
     one_line: bool = False  # each record is one line, without its line end
@@ -100,13 +100,13 @@ class RecordShapes:
     def why_never(self, record: Record, *, normal: bool = False) -> str | None:
         """Return why the dataset cannot contain this record, or its normal form; None if it could."""
         if self.one_line and isinstance(record.meaning, str) and "\n" in record.meaning and not normal:
-            return "a record there is one line without its end, and this has a line end"
+            return "the dataset's records are single lines, but this record has a line end"
         kind, members = _normal(_members(record.meaning)) if normal else _shape(record)
         if not self.seen or (kind, members) in self.seen:
             return None
         if not (alike := [seen for seen_kind, seen in self.seen if seen_kind == kind]):
             kinds = sorted({seen_kind for seen_kind, _ in self.seen} - {_NORMAL})
-            return f"records there are {' or '.join(kinds)}, and this is {kind}"
+            return f"the dataset's records are {' or '.join(kinds)}, but this record is {kind}"
         return _compare(alike, members)
 
     def list_contents(self, fields: Sequence[str], *, is_field: bool) -> set[str]:
@@ -118,7 +118,7 @@ class RecordShapes:
         return {"structured"} if is_object or words & {_WORDS[list], _WORDS[dict]} else set()
 
     def lack_text(self, fields: Sequence[str]) -> bool:
-        """Return whether no record is known to be text; with one chosen field, whether that field never is."""
+        """Return whether the dataset has no known text records or, with one chosen field, no text in that field."""
         if len(fields) != 1:
             return bool(self.seen) and all(kind != "bytes" for kind, _ in self.seen)
         text = (fields[0], _WORDS[str])
@@ -128,15 +128,18 @@ class RecordShapes:
 def _compare(alike: Sequence[Members], members: Members) -> str:
     names = {tuple(name for name, _ in seen) for seen in alike if seen is not None}
     if members is None:
-        return f"records there are objects of {_show(names)}"
+        return f"the dataset's records are objects with the fields {_show(names)}"
     own = tuple(name for name, _ in members)
     if own not in names:
-        return f"records there {'have ' + _show(names) if names else 'are no objects'}, and this has {_show({own})}"
+        return (
+            f"the dataset's records {'have ' + _show(names) if names else 'are not objects'}, but this one has "
+            f"{_show({own})}"
+        )
     for at, (name, word) in enumerate(members):
         words = sorted({seen[at][1] for seen in alike if seen is not None and tuple(field for field, _ in seen) == own})
         if word not in words:
             return f"{name!r} is {' or '.join(words)} there, and {word} here"
-    return "no record there has values of these kinds together"
+    return "no record in the dataset has this combination of field types"
 
 
 def _show(names: Iterable[tuple[str, ...]]) -> str:

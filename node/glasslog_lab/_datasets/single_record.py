@@ -66,7 +66,7 @@ def read_text(text: str, kind: RecordKind) -> Record:
         OperatingError: DATA-14 to DATA-17 invalid JSON; DATA-31 a sample cannot be given as text.
     """
     if kind == "sample":
-        refuse("DATA-31", "a sample is made of files")
+        refuse("DATA-31", "a WebDataset sample is made of files and cannot be given as text")
     try:
         data = text.encode()
     except UnicodeEncodeError as error:
@@ -87,11 +87,11 @@ def read_files(files: Sequence[Where], kind: RecordKind) -> Record:
         for path in paths:
             part = split_sample_name(path.name)[1]
             if part in parts:
-                refuse("DATA-19", f"{quote(path.name)} is a part that the sample has already")
+                refuse("DATA-19", f"{quote(path.name)} duplicates a part that the sample has already")
             parts[part] = read_files([path], "bytes")
         return read_sample(parts)
     if len(paths) != 1:
-        refuse("DATA-31", f"{len(paths)} files are one record only as a sample")
+        refuse("DATA-31", f"{len(paths)} files were given, but several files form one record only as a sample")
     path = paths[0]
     with read_source(_find_file(path)) as reading:
         chunks = iter(reading.read, b"")
@@ -112,7 +112,9 @@ def classify_record_file(file: Where) -> set[ContentKind]:
 def _find_file(path: Location) -> SourceFile:
     if isinstance(storage := path.storage, Path):
         return SourceFile(path.name, storage.resolve())
-    return SourceFile(path.name, storage.single or refuse("DATA-31", f"{path} is a folder, and a record is a file"))
+    return SourceFile(
+        path.name, storage.single or refuse("DATA-31", f"{path} is a folder, but a record must be a file")
+    )
 
 
 def _read_json(data: bytes, kind: str, what: str) -> Record:

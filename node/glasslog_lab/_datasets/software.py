@@ -110,7 +110,7 @@ def _find_version(name: str) -> str:
 
 @cache
 def _digest_files(*packages: str) -> str:
-    """Digest all modules of the packages, subfolders included; between releases, a version says little."""
+    """Hash all source modules of the packages, because a version number misses changes between releases."""
     state = sha256()
     for package in packages:
         for path in sorted(Path(import_module(package).__path__[0]).rglob("*.py")):

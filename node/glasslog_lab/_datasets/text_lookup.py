@@ -59,7 +59,7 @@ class TextQuery:
 
     @property
     def digests(self) -> set[Asked]:
-        """All digests that a question about the text contains."""
+        """All digests to look up for this text."""
         return {*self.whole, *(digest for line in self.lines.values() for digest in line)}
 
 
@@ -132,7 +132,7 @@ class LookupScope:
 
     @property
     def hindrance(self) -> str | None:
-        """The reason why no answer can prove that a text is absent, if there is one."""
+        """The reason why no exclusion proof can show that a text is absent from the dataset, or None."""
         return say(f"site.text.cannot.{self.unit}") if self.unit in {"rows", "partly"} else self.explain(is_text=True)
 
     def explain(self, *, is_text: bool) -> str | None:
@@ -155,7 +155,7 @@ class TextVerdict(NamedTuple):
 
 
 def find_attested_scope(dataset: Dataset, normal_fields: tuple[str, ...] | None) -> LookupScope:
-    """Return the limits of a lookup from a dataset's attestation; ``normal_fields`` as in ``_find_scope``."""
+    """Return what a text lookup can prove, from a dataset's attestation; ``normal_fields`` as in ``_find_scope``."""
     files = [(file.name, file.bytes) for file in dataset.files]
     reach = _find_scope(dataset.record_form or "", normal_fields)
     return _add_contents(reach, dataset.record_contents, files, dataset.records)
@@ -164,7 +164,7 @@ def find_attested_scope(dataset: Dataset, normal_fields: tuple[str, ...] | None)
 def find_indexed_scope(
     about: IndexMetadata, files: Sequence[DatasetFile], records: int, *, normal: bool
 ) -> LookupScope:
-    """Return the limits of a lookup from a dataset's index; ``files`` are needed only if it lists no content kinds."""
+    """Return what a text lookup can prove, from a dataset's index; ``files`` are used if it lists no content kinds."""
     reach = _find_scope(about.record_form, about.normal_fields if normal else None)
     return _add_contents(reach, about.contents, [(file.name, file.size) for file in files], records)
 
@@ -190,7 +190,7 @@ def _add_contents(
 
 
 def _find_scope(record_form: str, normal_fields: tuple[str, ...] | None) -> LookupScope:
-    """Return the limits of a lookup; ``normal_fields`` is None if the dataset has no normal forms of our version."""
+    """Return what a text lookup can prove; ``normal_fields`` is None if the dataset has no compatible normal forms."""
     if normal_fields is not None and len(normal_fields) == 1:
         return LookupScope("field", normal_fields[0], normal=True)
     listed, has_field, field = record_form.partition(" field ")
@@ -202,7 +202,7 @@ def _find_scope(record_form: str, normal_fields: tuple[str, ...] | None) -> Look
 
 
 def interpret_answer(answer: TextAnswer, text: TextQuery, dataset: Dataset) -> TextVerdict:
-    """Interpret an answer's proofs, given the attestation that has the answer's records root."""
+    """Interpret the proofs returned for a text lookup, given the attestation with the same records root."""
     forms = dataset.normal_forms
     if forms is not None and (forms.version != NORMAL_FORM or RECORDS not in forms.root.digest):
         forms = None

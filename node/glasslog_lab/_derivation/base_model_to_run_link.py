@@ -1,4 +1,4 @@
-"""Link a run's initial state to its base model (K13)."""
+"""Prove that a training run's initial weights derive from its base model (K13)."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _SAME_BASE = (
 
 @dataclass(frozen=True)
 class Start:
-    """A run's first state as a model attestation, with its recipe. Both are None if the state is the base itself."""
+    """A model attestation and derivation recipe for a run's initial weights; both None if they equal the base."""
 
     statement: Statement | None
     recipe: bytes | None
@@ -57,9 +57,9 @@ def link_start(journal: Path, base: Weights | bytes) -> Start:
     states = () if run.first else run.list_states(files, planner.match_files(files))
     first = run.first or next((state for state in states if state.tensors.root == run.start.initial_params), None)
     if first is None and not files:
-        refuse("MODEL-12", f"{run.label} has no tensor lists, and only the content root of {label} is known")
+        refuse("MODEL-12", f"{run.label} has no tensor lists to compare, and only the content root of {label} is known")
     if first is None:
-        fact = f"{run.label} has no tensor list of its first state, and that state is not {label} as it was saved"
+        fact = f"{run.label} has no tensor list of its initial weights, and they differ from {label} as it was saved"
         refuse("MODEL-12", fact, "keep the .states folder beside the journal; glasslog before 0.3.0 wrote none")
     if isinstance(base, bytes):
         draft = _plan_backwards(run, first.sets, base, planner)
@@ -90,7 +90,7 @@ def _plan_backwards(run: Run, sets: Sequence[TensorSet], root: bytes, planner: P
 
 
 def _check_new(draft: Draft, refusal: str) -> str:
-    """Refuse a base that does not explain the state. Return a note about tensors that only count as new."""
+    """Reject a base model that the run did not start from. Return a note on tensors that cannot be checked."""
     known = {leaf for node in draft.derived.values() for leaf in node.refs()}
     known |= {leaf for leaves in draft.pairs.values() for leaf in leaves}
     spare = defaultdict[str, list[Tensor]](list)  # by layer: base tensors that the state lacks by name and content

@@ -75,7 +75,7 @@ class AdaptedWeight:
 
     @cached_property
     def layouts(self) -> list[bool]:
-        """Whether the update is transposed. A square weight allows both, the configured one first."""
+        """The possible values of ``transposed`` for the LoRA update. A square weight allows both, configured first."""
         usual = self.is_embedding or self.config.is_transposed
         return [flip for flip in (usual, not usual) if self._find_rank(flip)]
 
@@ -90,7 +90,7 @@ class AdaptedWeight:
 
 
 class Method(NamedTuple):
-    """A candidate method of a merge: the types of the weights and the update, and details that files do not record."""
+    """One way in which an adapter may have been merged: dtypes of weights and update, and unrecorded details."""
 
     dtype: str | None = None  # None: as in the source
     update: str = "F32"
@@ -161,7 +161,7 @@ def _list_weights(module: str, layer: Pool, a: Node) -> Iterator[tuple[str, Node
 
 
 class Merges:
-    """The assignment of a model's tensors to merged weights, with their expressions for each method."""
+    """A mapping from a model's tensors to LoRA-merged base weights, with an expression for each merge method."""
 
     def __init__(self, adapted: Sequence[AdaptedWeight]) -> None:
         self._adapted = adapted
@@ -176,11 +176,11 @@ class Merges:
         self._places: dict[Tensor, tuple[Node, Node]] = {}  # the weight, and the part of it
 
     def has(self, tensor: Tensor) -> bool:
-        """Return whether a tensor of the model is assigned to a merge."""
+        """Return whether a model tensor is already mapped to a LoRA-merged weight."""
         return tensor in self._places
 
     def assign_named(self, tensor: Tensor, namesakes: Sequence[Node], *, tied: bool = False) -> None:
-        """Assign a tensor to a merge if its same-name source is adapted or, with ``tied``, a copy of such a weight."""
+        """Map a tensor to a merged weight if its same-name source (with ``tied``, a copy of it) has an adapter."""
         for leaf in namesakes if tensor.dtype in FLOATS else ():
             if items := self._by_content.get(_identify(leaf)) if tied else self._by_weight.get(leaf):
                 self._places[tensor] = items[0].weight, items[0].weight
@@ -239,5 +239,5 @@ def _identify(weight: Node) -> Any:  # noqa: ANN401  only hashed
 
 
 def _replace(part: Node, old: Node, new: Node) -> Node:
-    """Return the same part of another tensor."""
+    """Return the expression ``part`` with the tensor ``old`` replaced by ``new``."""
     return new if part == old else part._replace(dtype=new.dtype, inputs=(_replace(part.inputs[0], old, new),))

@@ -1,4 +1,4 @@
-"""Link a released model to the run or the files that it derives from (K13, K15). This is the package's entry point."""
+"""Prove which training run or files a released model derives from (K13, K15); the package's entry point."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ def link_model(
 
 
 def link_found(model: Weights, found: StateMatch, files: Sequence[Weights]) -> Link:
-    """Return the link to a state that a search has found with these files."""
+    """Return the verified derivation of a model from the recorded training state that a search found."""
     if found.verdict is None:
         fields = {"recorded": (found.state.recorded,), "operations": (), "derivation": None}
         return Link(fields, None, (f"{model.label} is {found.state.describe()}",), (found.state,))
@@ -109,15 +109,15 @@ def link_found(model: Weights, found: StateMatch, files: Sequence[Weights]) -> L
 
 
 def link_files(model: Weights, base: Weights, adapter: Weights | None, planner: Planner) -> Link:
-    """Link a model to one other model, with an adapter merged into it if one is given.
+    """Verify that a model derives from a base model, with an adapter merged into it if one is given.
 
     Raises:
-        MismatchError: the files do not give the model.
+        MismatchError: the model cannot be reproduced from these files.
     """
     files = [base, *([adapter] if adapter else [])]
     source = " and ".join(weights.label for weights in files)
     if model.listed.root == base.listed.root:
-        same = f"{model.label} has exactly the tensors of {source}: nothing was cast"
+        same = f"{model.label} has exactly the tensors of {source}: nothing was cast, so there is no derivation"
         raise UnmergedError(model.label) if adapter else MismatchError(same)
     draft = planner.from_files(model.listed, base, adapter, model)
     for tensor in draft.missing:
@@ -125,12 +125,12 @@ def link_files(model: Weights, base: Weights, adapter: Weights | None, planner: 
             what = "the merge of the adapter" if adapter else f"a cast from {namesakes[0].dtype} to {tensor.dtype}"
             what = what if adapter or namesakes[0].dtype != tensor.dtype else f"the one in {source}"
             raise MismatchError(f"{quote(tensor.name)} of {model.label} is not {what}")
-        raise MismatchError(f"no tensor of {source} gives {quote(tensor.name)} of {model.label}")
+        raise MismatchError(f"no tensor of {source} reproduces {quote(tensor.name)} of {model.label}")
     return _link(model, decide(draft.list_recipes(), model, files), source, (), files)
 
 
 def link_average(model: Weights, files: Sequence[Weights], runs: Sequence[Run], planner: Planner) -> Link:
-    """Link a model to the files that it averages, or to their recorded states where runs have them.
+    """Verify that a model is the average of these files, citing each file's recorded training state if it has one.
 
     Raises:
         MismatchError: the model is not their average.
@@ -162,7 +162,7 @@ def _link(model: Weights, verdict: Verdict, source: str, states: tuple[State, ..
 
 
 class _Candidates:
-    """The weights in candidate folders, each measured when it is first needed. Adapters and late steps come first."""
+    """The weights in candidate folders, each hashed on first use. Adapters and later checkpoints come first."""
 
     def __init__(self, places: Sequence[Path], model: Weights) -> None:
         self._places, self._model = places, model
@@ -178,7 +178,7 @@ class _Candidates:
                 yield weights
 
     def explain(self, error: OperatingError) -> OperatingError:
-        """Return the error with the first candidate that could not be read, which may be the real cause."""
+        """Extend an error to mention the first unreadable candidate file, which may be the real cause."""
         for path, problem in self._measured.items():
             if isinstance(problem, OperatingError):
                 fact = f"{error.fact} ({quote(str(path))} could not be read: {problem.code} {problem.fact})"

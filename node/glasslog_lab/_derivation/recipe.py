@@ -40,7 +40,7 @@ class Node(NamedTuple):
 
     @property
     def root(self) -> bytes:
-        """The content root of the set that a ``ref`` reads."""
+        """The content root of the tensor list that a ``ref`` node reads from."""
         return bytes(self.args[0])
 
     @property
@@ -61,7 +61,7 @@ class Node(NamedTuple):
 
     @property
     def is_exact(self) -> bool:
-        """Whether the expression has exactly one correct result."""
+        """Whether the expression has exactly one correct result, regardless of the order of additions."""
         return not any(node.op in SUMS for node in self.walk())
 
 
@@ -71,7 +71,7 @@ def key_of(tensor: Tensor) -> Key:
 
 
 def ref(root: bytes, tensor: Tensor) -> Node:
-    """Return a tensor of the set with this content root."""
+    """Return a ``ref`` node for one tensor of the tensor list with this content root."""
     return Node("ref", tensor.dtype, tensor.shape, (), (root, tensor))
 
 
@@ -84,7 +84,7 @@ def cast(node: Node, dtype: str) -> Node:
 
 
 def has_whole_bytes(dtype: str) -> bool:
-    """Return whether elements of a type can be moved one by one."""
+    """Return whether a dtype's elements occupy whole bytes, so that they can be sliced and reordered."""
     return BITS.get(dtype) in (8, 16, 32, 64)
 
 
@@ -164,7 +164,7 @@ def refuse_recipe(fact: str) -> NoReturn:
 
 @dataclass(frozen=True)
 class TensorSet:
-    """A complete tensor list (K11). With ``cast_of``, the recorder's bfloat16 cast of the state with that root."""
+    """A complete tensor list (K11). If ``cast_of`` is set, it is the bfloat16 cast of the state with that root."""
 
     tensors: tuple[Tensor, ...]
     cast_of: bytes | None = None
@@ -186,7 +186,7 @@ class TensorSet:
 
     @cached_property
     def keys(self) -> frozenset[Key]:
-        """The keys of the list's tensors."""
+        """The name-independent keys of the list's tensors."""
         return frozenset(map(key_of, self.tensors))
 
 
@@ -205,7 +205,7 @@ class Recipe:
 
     @cached_property
     def sources(self) -> tuple[TensorSet, ...]:
-        """The sets that the target is derived from. The remaining ones only supply values."""
+        """The tensor lists that the target derives from. The other lists only supply values for recomputation."""
         roots = {leaf.root for node in self.derived.values() for leaf in node.refs()}
         return tuple(tensors for tensors in self.others if tensors.root in roots)
 

@@ -49,7 +49,7 @@ class Evaluator:
 
     @cached_property
     def _numbers(self) -> ModuleType:
-        """The arithmetic, loaded on first use: comparing digests needs no NumPy."""
+        """The module for tensor arithmetic, imported on first use because comparing digests needs no NumPy."""
         try:
             from glasslog_lab._derivation import rounding_bounds
         except ImportError as error:

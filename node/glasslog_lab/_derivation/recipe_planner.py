@@ -19,7 +19,7 @@ from glasslog_lab._derivation.tensor_reader import Weights
 
 @dataclass
 class Draft:
-    """A partial plan for a target: exact expressions, merges, and same-name sources for the remaining tensors."""
+    """An unfinished recipe: exact expressions, adapter merges, and same-name sources for the remaining tensors."""
 
     target: TensorSet
     sets: Sequence[TensorSet]
@@ -31,13 +31,13 @@ class Draft:
 
     @property
     def missing(self) -> list[Tensor]:
-        """The target's tensors that have no expression."""
+        """The target model's tensors for which no derivation has been found."""
         return [
             tensor for tensor in self.target.tensors if tensor.name not in self.derived and not self.merges.has(tensor)
         ]
 
     def list_recipes(self) -> Iterator[Recipe]:
-        """Yield a recipe for each way in which the merge may have been computed. Missing tensors are new in them."""
+        """Yield a recipe for each way in which the adapter may have been merged. Unexplained tensors count as new."""
         leaves = {leaf.tensor.name: leaf for leaf in self.target.refs}
         proposed = set[frozenset[Node]]()
         for merged in self.merges.list_expressions() if self.merges.weights else [dict[str, Node]()]:
@@ -110,7 +110,7 @@ class Planner:
     def from_state(
         self, model: Weights, state: TensorSet, twin: TensorSet | None, files: Sequence[Weights], *, prefer_files: bool
     ) -> Draft:
-        """Plan a model from a recorded state, whose values come from the model itself and from ``files``.
+        """Draft a recipe that derives a model from a recorded state, reading values from the model and ``files``.
 
         ``twin`` is the recorder's bfloat16 cast of the state. With ``prefer_files`` it is used only for tensors that
         cannot be recomputed; otherwise it saves reading the files.
@@ -135,7 +135,7 @@ class Planner:
         return draft
 
     def from_files(self, target: TensorSet, base: Weights, adapter: Weights | None, model: Weights | None) -> Draft:
-        """Plan a target from a base model, with an adapter merged into it if one is given."""
+        """Draft a recipe that derives a target from a base model, merged with an adapter if one is given."""
         files = [base, *([adapter] if adapter else [])]
         pool = make_pool(base.listed) if adapter is None else _overlay(base.listed, adapter.listed)
         evaluator = Evaluator([*files, *([model] if model else [])], {})
@@ -144,7 +144,7 @@ class Planner:
         return draft
 
     def from_list(self, target: TensorSet, source: TensorSet) -> Draft:
-        """Plan a target from a tensor list alone, which allows only renaming and tying."""
+        """Draft a recipe from a source's tensor list without its values, which allows only renaming and tying."""
         pool = make_pool(source)
         draft = Draft(target, [source], Evaluator((), {}), pair_by_name(target.tensors, pool))
         self._match(draft, pool, draft.pairs)
@@ -182,7 +182,7 @@ class Planner:
 
 
 def _overlay(base: TensorSet, adapter: TensorSet) -> Pool:
-    """Return a base model with an adapter loaded: under the adapter's names, and with the modules that it replaces."""
+    """Return the tensors of a base model with an adapter attached, named and replaced as the adapter requires."""
     loaded = make_pool(adapter)
     names = [
         plain(f"{lora.module}.weight") if (lora := parse_lora(leaf.tensor.name)) else name for name, leaf in loaded
@@ -196,7 +196,7 @@ def _overlay(base: TensorSet, adapter: TensorSet) -> Pool:
 
 
 def plan_average(model: Weights, terms: Sequence[tuple[Weights, Draft]]) -> Iterator[Recipe]:
-    """Yield recipes for an average of files, each given with its draft: from a recorded state, or as itself.
+    """Yield recipes that average files. Each file's draft traces it to a recorded state or to the file itself.
 
     Raises:
         MismatchError: the files do not have the model's tensors, or nothing is averaged.
@@ -207,7 +207,9 @@ def plan_average(model: Weights, terms: Sequence[tuple[Weights, Draft]]) -> Iter
         operands = list[Node]()
         for (weights, draft), named in zip(terms, pairs, strict=True):
             if not (namesakes := list_namesakes(tensor, named)):
-                raise MismatchError(f"{weights.label} has no tensor like {quote(tensor.name)} of {model.label}")
+                raise MismatchError(
+                    f"{weights.label} has no tensor with the name and shape of {quote(tensor.name)} of {model.label}"
+                )
             operands.append(draft.derived[namesakes[0].tensor.name])
             if key_of(namesakes[0].tensor) == key_of(tensor):  # buffers are taken from one of the files
                 copied.setdefault(tensor.name, operands[-1])

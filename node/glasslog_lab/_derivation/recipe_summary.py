@@ -80,7 +80,7 @@ def _describe_names(recipe: Recipe, nodes: Sequence[Node], is_start: bool) -> li
 
 
 def _find_copies(recipe: Recipe, ties: Sequence[set[str]]) -> dict[str, str]:
-    """Map each tied name that the source or the target omits to the name that it keeps."""
+    """Map each tied tensor name that the source or the target omits to the name stored in its place."""
     copies, first = dict[str, str](), dict[Node, str]()
     for name, node in sorted(recipe.derived.items(), key=lambda pair: _is_renamed(*pair)):
         if first.setdefault(node, name) != name and plain(first[node]) != plain(name):

@@ -29,7 +29,7 @@ _Span = tuple[Fraction, Fraction]
 
 
 class UnmergedError(MismatchError):
-    """The model has the base model's unchanged weights, so no adapter was merged."""
+    """The error for a model with the base model's unchanged weights, into which no adapter was merged."""
 
     def __init__(self, label: str) -> None:
         fact = f"{label} is not the merge of the adapter: it has the unchanged weights of the base model"
@@ -37,7 +37,7 @@ class UnmergedError(MismatchError):
 
 
 class PartialMergeError(MismatchError):
-    """The recipe uses only a part of an adapter."""
+    """The error for a recipe that uses only a part of an adapter."""
 
 
 @dataclass(frozen=True)
@@ -83,7 +83,7 @@ def verify(encoded: bytes, model: Weights | None, sources: Sequence[Weights]) ->
     _check_sums(sums, evaluator, label)  # first, so that a wrong guess about a merge fails early
     for leaf, node in pairs:
         if node.is_exact and evaluator.digest(node) != leaf.tensor.content:
-            raise MismatchError(f"{quote(leaf.tensor.name)} of {label} is not what its recipe gives")
+            raise MismatchError(f"{quote(leaf.tensor.name)} of {label} is not what its recipe computes")
     checked: Literal["exact", "rounding", "recorder"] = "rounding" if sums else "exact"
     if any(tensors.cast_of for tensors in (recipe.target, *recipe.sources)):
         checked = "recorder"
@@ -108,7 +108,7 @@ def _check_limits(recipe: Recipe) -> dict[Key, Fraction]:
         if (node.dtype, node.shape) != (tensor.dtype, tensor.shape):
             refuse_recipe(f"gives {quote(tensor.name)} another type or shape than it has")
     if not all(node.is_exact for node in recipe.restored.values()):
-        refuse_recipe("restores a recorded tensor by a sum")
+        refuse_recipe("restores a recorded tensor by a sum, which is not exact")
     roots = {source.root for source in recipe.sources if source.attested_root != recipe.target.attested_root}
     if any(leaf.root not in roots for _, node in results for leaf in node.refs()):
         refuse_recipe("derives the model from itself")
@@ -127,7 +127,7 @@ def _check_limits(recipe: Recipe) -> dict[Key, Fraction]:
 
 
 def _collect_spans(node: Node, spans: defaultdict[Node, set[_Span]]) -> None:
-    """Record the range of a whole tensor that an expression takes. A tensor may be split only once, outermost."""
+    """Record which slice of a source tensor an expression uses. Only one split is allowed, as the outermost step."""
     views = list[Node]()
     while node.op in ("cast", *VIEWS):
         views += [node] if node.op != "cast" else []
@@ -150,7 +150,7 @@ def _collect_spans(node: Node, spans: defaultdict[Node, set[_Span]]) -> None:
 
 
 def _check_joins(wholes: Iterable[Node]) -> None:
-    """Require that each tensor goes into at most one place of one fused tensor."""
+    """Require that each source tensor appears at most once across all fused tensors."""
     joined = set[Node]()
     for node in {inner for whole in wholes for inner in whole.walk() if inner.op in ("stack", "concat")}:
         for operand in node.inputs:
@@ -162,7 +162,7 @@ def _check_joins(wholes: Iterable[Node]) -> None:
 
 
 def _count_dropped(recipe: Recipe, used: Mapping[Key, Fraction]) -> dict[Tensor, int]:
-    """Count unused parameters. A tied copy is used with its original, and a state's tensor with its bfloat16 cast."""
+    """Count unused source parameters. Using a tensor also counts as using its tied copies and its bfloat16 cast."""
     shares: dict[tuple[bytes, str], tuple[Fraction, Tensor]] = {}
     for source in recipe.sources:
         for tensor in source.tensors:

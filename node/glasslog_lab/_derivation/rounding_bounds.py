@@ -97,7 +97,7 @@ def bound_merge(weight: Interval, a: Array, b: Array, args: tuple[float, bool, s
 
 
 def _bound_update(low: Array, high: Array, scale: float, dtype: str) -> Interval:
-    """Scale the product's interval. In a 16-bit type, processors round once and GPUs also before scaling."""
+    """Scale the interval of ``B A``. For 16-bit types, CPUs round once, and GPUs also round before scaling."""
     low, high = (low, high) if scale >= 0 else (high, low)
     once = round_to(low * scale, dtype), round_to(high * scale, dtype)
     if dtype == "F32":

@@ -1,4 +1,4 @@
-"""List a recorded run's saved or guessed states as derivation sources, and prove a step (K13, K14)."""
+"""List a recorded run's training states as derivation sources, and prove that a step is in the run (K13, K14)."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Run:
 
     @cached_property
     def places(self) -> dict[bytes, tuple[int, tuple[int, int] | None]]:
-        """For each recorded root its last step, and the segment and number of that record if the segment has ended."""
+        """Map each recorded content root to its last step and, if its segment ended, its (segment, record) index."""
         first = self.start.initial_params
         places: dict[bytes, tuple[int, tuple[int, int] | None]] = {} if first is None else {first: (0, None)}
         groups = [*(records for _, records in self.journal.segments), self.journal.open_records]
@@ -47,7 +47,7 @@ class Run:
 
     @cached_property
     def saved(self) -> dict[bytes, State]:
-        """The states whose tensor lists were saved, by root, the latest first."""
+        """The training states whose tensor lists were saved, by content root, latest first."""
         states = dict[bytes, State]()
         for state in reversed(read_states(self.path)):
             twin = None if state.bfloat16 is None else TensorSet(state.bfloat16, state.root)
@@ -56,7 +56,7 @@ class Run:
 
     @property
     def first(self) -> State | None:
-        """The state before the first step, if its list was saved."""
+        """The training state before the first step, if its tensor list was saved."""
         return self.saved.get(self.start.initial_params or b"")
 
     def list_states(self, files: Sequence[Weights], matcher: Matcher) -> Iterator[State]:
@@ -148,7 +148,7 @@ class State:
 
     @cached_property
     def trained(self) -> frozenset[str]:
-        """The names of the tensors that changed since the start; without a first list, all that may have."""
+        """The names of the tensors that training changed; if the initial state is unknown, all that it may have."""
         tensors, first = self.tensors.tensors, self.run.first
         if first is not None and first is not self:
             before = {tensor.name: key_of(tensor) for tensor in first.tensors.tensors}
@@ -176,6 +176,10 @@ class State:
             next_step = "wait until the run's next segment ends"
             if self.step == 0:
                 next_step = "use the run's own attestation, which has its initial weights"
-            refuse("MODEL-07", f"step {self.step} of {self.run.label} is in no segment", next_step)
+            refuse(
+                "MODEL-07",
+                f"step {self.step} of {self.run.label} cannot be proved, because it is in no segment",
+                next_step,
+            )
         segment, records = self.run.journal.segments[place[0]]
         return prove_step(records, place[1], self.run.ties or ""), segment

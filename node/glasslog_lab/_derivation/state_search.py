@@ -37,7 +37,7 @@ class StateMatch:
 
     @property
     def rank(self) -> tuple[bool, bool]:
-        """Higher for a link that covers the whole model, and then for a state that a run produced."""
+        """A sort key that prefers matches covering the whole model, then states after at least one training step."""
         return not self.draft.missing, self.state.step > 0
 
 
@@ -47,7 +47,7 @@ class _Failure(NamedTuple):
 
 
 class Search:
-    """A search for one model's state. It can continue with more files, and keeps the most likely cause of failure."""
+    """A resumable search for the training state that a model derives from. It keeps the likeliest cause of failure."""
 
     def __init__(self, model: Weights, runs: Sequence[Run], planner: Planner) -> None:
         self._model, self._runs, self._planner = model, runs, planner
@@ -55,11 +55,11 @@ class Search:
 
     @property
     def cause(self) -> OperatingError | None:
-        """The reason why the model has no link despite having a run's architecture; None if it resembles no run."""
+        """The reason why no recorded state matches a model with a run's architecture; None if it resembles no run."""
         return self._failure and self._failure.error
 
     def find(self, files: Sequence[Weights], base: Weights | None = None) -> StateMatch | None:
-        """Return the best link that these files allow."""
+        """Return the recorded training state that best matches the model, given these files."""
         model, found = self._model, list[StateMatch]()
         sources = [*([base] if base else []), *files]
         shapes = {tensor.shape for tensor in model.listed.tensors}
@@ -100,7 +100,7 @@ class Search:
             self._failure = failure
 
     def _check_complete(self, state: State, draft: Draft) -> None:
-        """Raise the cause if a tensor of the model has no expression, or a merge cannot be computed."""
+        """Raise an explanatory error if a model tensor has no derivation, or an adapter merge cannot be recomputed."""
         label, missing, where = self._model.label, draft.missing, f"step {state.step} of {state.run.label}"
         is_merged = has_lora(state.tensors.tensors) and not has_lora(draft.target.tensors)
         awaiting = _list_adapted(state, missing, draft) if is_merged else set[Tensor]()
@@ -119,7 +119,9 @@ class Search:
             and not has_lora(state.tensors.tensors)
         ):
             fact = f"{label} looks like a merge of the adapter trained by {state.run.label}"
-            raise OperatingError("MODEL-06", f"{fact}, and only merges of LoRA adapters can be redone", RELEASE_ADAPTER)
+            raise OperatingError(
+                "MODEL-06", f"{fact}, but only merges of LoRA adapters can be recomputed", RELEASE_ADAPTER
+            )
         if changed:
             count = (
                 f" and {len(changed) - 1} more of its {len(draft.target.tensors)} tensors differ"
@@ -130,10 +132,10 @@ class Search:
             raise OperatingError("MODEL-06", fact, _OTHER_RUN)
         if unread := [weight for weight in draft.merges.weights if not draft.evaluator.can_read(weight)]:
             name = quote(plain(unread[0].tensor.name))
-            fact = f"the merge in {label} cannot be redone: none of the given weights has {name}"
+            fact = f"the merge in {label} cannot be recomputed: none of the given weights has {name}"
             raise OperatingError("MODEL-06", f"{fact} as {state.run.label} loaded it", _NAME_BASE)
         if is_merged and missing and not draft.merges.weights:
-            fact = f"{label} looks like a merge of the adapter trained by {state.run.label}, which cannot be redone"
+            fact = f"{label} looks like a merge of the adapter trained by {state.run.label}, which cannot be recomputed"
             searched = f"no saved adapter of step {state.step} was found"
             raise OperatingError("MODEL-06", f"{fact}: {searched}", _SAVE_ADAPTER)
         if unchecked:
@@ -143,11 +145,11 @@ class Search:
             next_step = f"keep the checkpoint of step {state.step} (`attest model --made-from` names it), or {saved}"
             raise OperatingError("MODEL-06", f"{fact} without the {before} weights", next_step)
         if missing and not _is_part(state, draft):
-            fact = f"{label} is found in no recorded step: no tensor of {where} gives {quote(missing[0].name)}"
+            fact = f"{label} is found in no recorded step: no tensor of {where} reproduces {quote(missing[0].name)}"
             raise OperatingError("MODEL-06", fact, _OTHER_RUN)
 
     def _check_dropped(self, state: State, verdict: Verdict) -> None:
-        """Refuse a model that lacks what the run trained, unless that is another adapter or outside of its module."""
+        """Reject a model that lacks trained tensors, except those of another adapter or outside the saved module."""
         used = {leaf.tensor.name for node in verdict.recipe.derived.values() for leaf in node.refs()}
         where, module = f"step {state.step} of {state.run.label}", find_common_prefix(used)
         lost = [tensor.name for tensor in verdict.dropped if tensor.name in state.trained]
@@ -175,7 +177,7 @@ def _list_adapted(state: State, missing: Sequence[Tensor], draft: Draft) -> set[
 
 
 def _is_part(state: State, draft: Draft) -> bool:
-    """Return whether the state is one module of the model, and everything else is outside of that module."""
+    """Return whether the recorded state covers one module of the model, and all unexplained tensors are outside it."""
     names = {name: node.refs()[0].tensor.name for name, node in draft.derived.items()}
     prefixes = {name.removesuffix(origin) for name, origin in names.items() if name.endswith(f".{origin}")}
     if len(prefixes) != 1 or has_lora(state.tensors.tensors):
@@ -198,7 +200,7 @@ def _is_last(state: State) -> bool:
 
 
 def _rank(state: State, draft: Draft) -> tuple[float, bool, int, int]:
-    """Prefer a state whose trained tensors the model mostly has, then the last, then the best-informed attempt."""
+    """Rank a failed match: by trained tensors used (if over half), then last step first, then readable tensors."""
     used = {leaf.tensor.name for node in draft.derived.values() for leaf in node.refs()}
     share = len(used & state.trained) / max(1, len(state.trained))
     readable = sum(map(draft.evaluator.can_read, state.tensors.refs))

@@ -39,7 +39,7 @@ _PREFIXES = (
 
 
 def compute_root(tensors: Iterable[Tensor]) -> bytes:
-    """Return the content root of a guess."""
+    """Return the content root of a guessed tensor list."""
     return merkle.root(b"".join(map(_hash_leaf, sorted(tensors, key=lambda tensor: tensor.name.encode()))))
 
 
@@ -93,7 +93,7 @@ def guess_parts(saved: Tensors, ties: str | None) -> Iterator[Tensors]:
 
 
 def guess_later_state(first: Tensors, updated: Mapping[str, bytes], ties: str | None) -> Tensors:
-    """Return a run's first state with the digests of some tensors, and of those tied to them, replaced."""
+    """Return a run's initial tensor list with new digests for some tensors and for the tensors tied to them."""
     contents = dict(updated)
     for group in read_ties(ties or ""):
         if known := min(group & updated.keys(), default=None):
@@ -102,7 +102,7 @@ def guess_later_state(first: Tensors, updated: Mapping[str, bytes], ties: str | 
 
 
 def guess_parents(state: Tensors, ties: str | None) -> Iterator[Tensors]:
-    """Yield the saved models that a first state may have been loaded from: without adapters, ties, a prefix, a head."""
+    """Yield guesses of the base model's tensor list: the initial state minus adapters, ties, a prefix or a head."""
     loaded = [tensor for tensor in state if not parse_lora(tensor.name) and ".modules_to_save." not in tensor.name]
     groups = [sorted(group) for group in read_ties(ties or "")]
     for kept in range(-1, max(map(len, groups), default=0)):

@@ -29,16 +29,19 @@ from glasslog_lab._derivation.recipe_evaluation import Evaluator
 from glasslog_lab._derivation.tensor_names import find_layer, find_shift, plain
 
 Pool: TypeAlias = Sequence[tuple[str, Node]]
-"""Source tensors as ``ref`` nodes, each with its plain name."""
+"""Source tensors as ``ref`` nodes, each with its name stripped of wrappers."""
 Digests: TypeAlias = dict[Hashable, bytes]
-"""Digests of expressions, by the content of their operands: many states have most tensors in common."""
+"""A cache of expression digests, keyed by operand content, because many states share most tensors."""
 
 _EXPERT = re.compile(r"(?P<module>.*experts?)\.(?P<number>\d{1,9})\.(?P<role>.+)")
 _SIBLINGS_MAX = 6
 
 
 def make_pool(tensors: TensorSet) -> Pool:
-    """Return the pool of a set. A module that PEFT trained as a whole comes before the original that it replaces."""
+    """List source tensors by unwrapped name.
+
+    A module that PEFT fully trained precedes the original that it replaces.
+    """
     ordered = sorted(tensors.refs, key=lambda leaf: ".original_module." in leaf.tensor.name)
     return [(plain(leaf.tensor.name), leaf) for leaf in ordered]
 
@@ -119,7 +122,7 @@ class Matcher:
         return found | {name: node for key, node in first.items() for name in waiting[key]}
 
     def _convert(self, node: Node, dtype: str) -> Node | None:
-        """Return the node in a type, or None if its digest cannot be computed."""
+        """Return the node cast to a dtype, or None if its digest cannot be computed."""
         if node.dtype != dtype and not (node.dtype in FLOATS and dtype in FLOATS):
             return None
         node = cast(node, dtype)
@@ -185,7 +188,7 @@ def list_pieces(node: Node, shapes: Collection[Shape]) -> Iterator[Node]:
 
 
 def list_fused(pool: Pool) -> Iterator[tuple[str, Node]]:
-    """Yield, with their module, the stacks of one matrix of every expert, and of two matrices joined."""
+    """Yield (module, fused tensor) candidates: one matrix, or two concatenated, stacked across all experts."""
     modules = defaultdict[str, defaultdict[str, dict[int, Node]]](lambda: defaultdict(dict))
     for name, leaf in pool:
         if len(leaf.shape) == 2 and has_whole_bytes(leaf.dtype) and (found := _EXPERT.fullmatch(name)):

@@ -81,7 +81,7 @@ def find_common_prefix(names: Iterable[str]) -> str:
 
 
 class Shift(NamedTuple):
-    """A change of prefix."""
+    """A replacement of one tensor name prefix by another."""
 
     remove: str = ""
     add: str = ""

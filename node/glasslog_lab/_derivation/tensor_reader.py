@@ -30,7 +30,7 @@ class Weights:
 
     @cached_property
     def _held(self) -> Mapping[str, StoredTensor]:
-        """The location of each tensor, omitting files that were not measured."""
+        """The location of each tensor, omitting files that were not hashed."""
         names = {file.name for file in self.measured.files}
         return find_tensors(self.location, main=self.measured.main, follow=True, skip=lambda name: name not in names)
 
@@ -44,6 +44,11 @@ class Weights:
         for piece in () if stored is None else stored.read_bytes():
             data += piece
         if blake3(data).digest() != tensor.content:
-            fact = f"{quote(tensor.name)} of {self.label} is not the tensor that was measured"
-            refuse("FILE-05", fact, "try again when nothing writes to it; save weights chosen by --weights as a file")
+            fact = f"{quote(tensor.name)} of {self.label} is not the tensor that was hashed earlier"
+            refuse(
+                "FILE-05",
+                fact,
+                "try again when nothing writes to the model; if you selected weights with --weights, save them "
+                "as their own file",
+            )
         return data

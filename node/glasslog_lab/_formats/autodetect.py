@@ -66,8 +66,8 @@ def _has(*fields: str) -> frozenset[str]:
 
 _CONVERT_SPDX = "convert it to SPDX 3.0 JSON-LD with SPDX's tools-java: Convert FILE bom.jsonld"
 _UNPACK = "unpack it, and import what is in it"
-_WEIGHTS = "attest weights with `glasslog attest model`; import what describes them"
-_DATA = "attest data with `glasslog attest dataset`; import what describes them"
+_WEIGHTS = "attest weights with `glasslog attest model`; import only metadata that describes them"
+_DATA = "attest data with `glasslog attest dataset`; import only metadata that describes them"
 _KEEP = "attest its key facts manually, and store the file with `glasslog vault originals add`"
 _RUN_FOLDER = "give the folder of the run that contains it"
 _CARD = "give the README.md beside it, or attest the folder with `glasslog attest model`"
@@ -108,7 +108,7 @@ FORMAT_RULES: tuple[FormatRule, ...] = (
           _KEEP),
     FormatRule(_begins(r"\s*```"), "wrapped in a Markdown code fence", "remove the lines with ```"),
     FormatRule(_begins(r"\s*/[/*]"), "JSON with comments, which JSON does not allow", "remove the comments"),
-    FormatRule(_begins(r"eyJ[\w-]+\.[\w-]*\."), "a JSON Web Signature", "import what it signs, as a DSSE envelope"),
+    FormatRule(_begins(r"eyJ[\w-]+\.[\w-]*\."), "a JSON Web Signature", "import its payload as a DSSE envelope"),
     FormatRule(_begins(r"---[ \t]*\n(?:[^\n]*\n)*?---[ \t]*(?:\n|\Z)"), "card"),
     FormatRule(_has("mediaType", "verificationMaterial"), "sigstore"),
     FormatRule(_has("payload", "payloadType"), "dsse"),

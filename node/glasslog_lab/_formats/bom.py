@@ -178,7 +178,7 @@ def require_outputs(bom: Bom, attested: tuple[tuple[Subject, ...], TrainingRun])
 
 
 def _may_reach(segments: Sequence[TrainingSegment], ends: Sequence[bytes | str], state: RecordedState) -> bool:
-    """Return whether a segment ends at the recorded state or spans its step, or no segment was given."""
+    """Return whether a training segment ends at the recorded state or spans its step; true without segments."""
     is_inside = any(part.first_step <= state.step < part.last_step for part in segments)
     return is_inside or not segments or state.params_root.digest.get(TENSORS) in ends
 
@@ -209,7 +209,7 @@ def _warn_unused(bom: Bom, model: Model) -> Iterator[str]:
     unused = [dataset.name for number, (_, dataset) in enumerate(bom.datasets) if number not in reached]
     run = next((run for _, run in bom.runs if run.datasets), None)
     if unused and run is not None:
-        fact = f"no run or evaluation names the dataset {unused[0]!r}; the run {run.name!r} names others"
+        fact = f"no run or evaluation names the dataset {unused[0]!r}; the run {run.name!r} names other datasets"
         raise OperatingError("EXPORT-06", fact)
     for name in unused:
         yield f"{name!r} is only listed: no run or evaluation says that {model.name!r} used it"

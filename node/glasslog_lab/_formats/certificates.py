@@ -46,7 +46,9 @@ def read_roots(path: Path) -> list[x509.Certificate]:
     try:
         return x509.load_pem_x509_certificates(read_small(path, _ROOTS_BYTES_MAX))
     except (ValueError, TypeError) as error:
-        raise refusal("IMPORT-10", str(path), "contains no PEM certificate", "give the roots as PEM") from error
+        raise refusal(
+            "IMPORT-10", str(path), "contains no PEM certificate", "give the root certificates as PEM"
+        ) from error
 
 
 def list_signers(chain: Sequence[x509.Certificate]) -> list[x509.Certificate]:

@@ -90,8 +90,13 @@ def verify_envelope(envelope: DsseEnvelope, keys: Sequence[VerifyingKey], thresh
         key.fingerprint for key in keys if any(key.verifies(signature, message) for signature in envelope.signatures)
     }
     if len(signers) < max(threshold, 1):
-        fact = f"{len(signers)} of {len(keys)} given keys verify a signature over it, {max(threshold, 1)} needed"
-        raise refusal("IMPORT-08", envelope.file, fact, "check that these are the signer's keys; trust nothing in it")
+        fact = f"too few valid signatures: {len(signers)} of {len(keys)} given keys verify, {max(threshold, 1)} needed"
+        raise refusal(
+            "IMPORT-08",
+            envelope.file,
+            fact,
+            "check that these are the signer's keys; until then, trust nothing in the envelope",
+        )
     return Signing(Checked.SIGNED, tuple(sorted(signers)))
 
 

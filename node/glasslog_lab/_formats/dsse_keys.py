@@ -150,7 +150,12 @@ def check_public(public: object, where: str) -> VerifyingKey:
         return VerifyingKey(public)
     if isinstance(public, rsa.RSAPublicKey):
         if not _RSA_BITS_MIN <= public.key_size <= _RSA_BITS_MAX:
-            raise refusal("IMPORT-09", where, f"is an RSA key of {public.key_size} bits", "use 2,048 to 16,384 bits")
+            raise refusal(
+                "IMPORT-09",
+                where,
+                f"is an RSA key of {public.key_size} bits, which is an unsupported size",
+                "use 2,048 to 16,384 bits",
+            )
         return VerifyingKey(public)
     if isinstance(public, ed25519.Ed25519PublicKey):
         return VerifyingKey(public)

@@ -60,7 +60,9 @@ def check_folder(imported: Imported, folder: Where | None) -> Imported:
         return replace(imported, notes=(*imported.notes, "the folder was not used: no file is named"))
     folder = as_location(folder)
     if not folder.is_folder and any(facts.files for facts in described):
-        raise refusal("FILE-01", str(folder), "is not a folder", "give the folder of the files it describes")
+        raise refusal(
+            "FILE-01", str(folder), "is not a folder", "give the folder with the files that the document describes"
+        )
     algorithms = {name for facts in described if not facts.files for name in _strong(facts.digests)}
     present = _describe_files(folder, algorithms) if algorithms else []
     left = list[str]()

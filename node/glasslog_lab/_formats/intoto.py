@@ -240,7 +240,7 @@ def write_provenance(
     if not is_uri(builder):
         raise OperatingError("EXPORT-03", f"the builder {builder[:80]!r} is not a URI", "name the builder by a URI")
     if not outputs:
-        fact = f"the run {run.name} names no output by digest"
+        fact = f"the run {run.name} names no output by digest, which SLSA provenance requires"
         raise OperatingError("EXPORT-03", fact, "give the attestation of the model that it produced")
     definition = run.build_definition
     named = [*definition.resolved_dependencies, *run.datasets, *([run.parent] if run.parent else [])]

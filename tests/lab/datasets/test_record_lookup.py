@@ -113,11 +113,11 @@ def test_record_without_the_chosen_field_is_refused(rows: Path) -> None:
 @pytest.mark.parametrize(
     ("asked", "why"),
     [
-        (["--value", '{"id":"1","text":"yes"}'], "records there are json, and this is bytes"),
+        (["--value", '{"id":"1","text":"yes"}'], "records are json, but this record is bytes"),
         (["--as", "json", "--value", '{"id":1,"text":"yes"}'], "'id' is text there, and a number here"),
-        (["--as", "json", "--value", '{"text":"yes"}'], "records there have id, text, and this has text"),
-        (["--as", "json", "--value", '"yes"'], "records there are objects of id, text"),
-        (["--as", "json", "--normal", "--value", '{"text":"yes"}'], "records there have id, text, and this has text"),
+        (["--as", "json", "--value", '{"text":"yes"}'], "records have id, text, but this one has text"),
+        (["--as", "json", "--value", '"yes"'], "records are objects with the fields id, text"),
+        (["--as", "json", "--normal", "--value", '{"text":"yes"}'], "records have id, text, but this one has text"),
     ],
 )
 def test_absence_is_proved_only_of_what_could_be_there(tmp_path: Path, asked: list[str], why: str) -> None:
@@ -147,7 +147,7 @@ def test_line_with_its_end_is_no_record_of_lines(tmp_path: Path) -> None:
     attest(tmp_path / "a.txt", "--format", "lines")
     (tmp_path / "record").write_text("yes\n")
     said = run("prove", tmp_path / "index", tmp_path / "record", "-o", tmp_path / "proof")
-    assert "a record there is one line without its end" in said
+    assert "records are single lines, but this record has a line end" in said
 
 
 # --- an index made before, and what is checked first ----------------------------------------------

@@ -81,7 +81,7 @@ def test_data_set_that_nothing_names_is_listed_and_that_is_said(tmp_path: Path) 
     assert json.loads(done.stdout)["dependencies"][0]["dependsOn"] == []
     assert write(tmp_path, "cyclonedx", model_statement(), dataset_statement(), run_statement()).stderr == ""
     stranger = Dataset(name="wild", source_category=("other",)).statement(Subject("wild", {RECORDS: b"\7" * 32}))
-    with pytest.raises(OperatingError, match=r"EXPORT-06 .*'wild'; the run 'run 7' names others"):
+    with pytest.raises(OperatingError, match=r"EXPORT-06 .*'wild'; the run 'run 7' names other datasets"):
         write(tmp_path, "cyclonedx", model_statement(), dataset_statement(), stranger, run_statement())
 
 

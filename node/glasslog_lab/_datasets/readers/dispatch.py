@@ -1,4 +1,4 @@
-"""Pass each file to the reader for its format, and sample the kind of its content."""
+"""Pass each dataset file to the reader for its format, and classify a sample of its content."""
 
 from __future__ import annotations
 
@@ -103,10 +103,10 @@ def _classify_first(
 def _read_container(
     name: str, form: RecordFormat, reading: InputFile, options: ReadOptions, notes: ReaderNotes
 ) -> Iterator[Chunk]:
-    """Pass a file to the reader of its format, which is imported only now."""
+    """Pass a file to the reader for its format, importing that reader on first use."""
     if options.reading != 1 and form in _IN_COLUMNS and (above := read_partition(name)):
         options = replace(options, above=tuple(above.items()))
-        notes.add(f"its folders give its rows the columns {', '.join(above)}", name, read_otherwise=True)
+        notes.add(f"its partition folders add these columns to its rows: {', '.join(above)}", name, read_otherwise=True)
     compression = find_compression(name, reading.head, options.reading)
     if options.reading == 1:
         compression = format_detection.find_compression_v1(name)
@@ -140,4 +140,4 @@ def _check_content(name: str, form: RecordFormat, head: bytes) -> None:
     """Raise OperatingError DATA-13 if a file's magic bytes contradict its format, before it is read as text."""
     found = identify_format(name, head) or (None if form == "lines" else identify_error_page(name, head))
     if found is not None and not (form in {"samples", "members"} and found.what == "a tar archive"):
-        raise OperatingError("DATA-13", f"{quote(name)} is read as {form}, and is {found.what}", found.step)
+        raise OperatingError("DATA-13", f"{quote(name)} cannot be read as {form}: it is {found.what}", found.step)

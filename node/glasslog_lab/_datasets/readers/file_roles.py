@@ -76,7 +76,7 @@ _VERSIONED = {"_delta_log": "a Delta table", ".hoodie": "a Hudi table"}
 
 
 def classify_files(names: Sequence[str]) -> list[FileRole]:
-    """Return the role of each file, from its path below the folder."""
+    """Return each file's role, such as data or documentation, judging by its relative path."""
     top, roles, above = find_top(names), list[FileRole](), None
     is_temporary = is_own = is_left_folder = False
     for name in names:

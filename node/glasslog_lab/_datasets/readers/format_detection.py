@@ -75,7 +75,7 @@ _SAVED = {"dataset_dict.json", "dataset_info.json", _STATE}  # beside the Arrow 
 
 
 def plan_v1(sources: Sequence[SourceFile], form: RecordFormat, *, described: bool) -> ReadPlan:
-    """Return each file's format under reading version 1; None for a file without records of the requested format.
+    """Return each file's format as ``--reading 1`` chooses it; None if it has no records of the requested format.
 
     Raises:
         OperatingError: DATA-13 the format is ambiguous, or is Arrow or WARC.
@@ -108,24 +108,24 @@ def plan_v1(sources: Sequence[SourceFile], form: RecordFormat, *, described: boo
 
 
 def may_hold_rows(sources: Sequence[SourceFile]) -> bool:
-    """Return False if no file name suggests rows, samples or an archive, under any reading version."""
+    """Return whether any file name suggests rows, samples or an archive, under any ``--reading`` version."""
     names = "\n".join([source.name for source in sources]).lower()
     return any(suffix in names for suffix in (*BY_SUFFIX, *SHORT_TARS, ".zip"))
 
 
 def find_compression_v1(name: str) -> str:
-    """Return the suffix of a file's compression, if reading version 1 supports it: gzip and zstd."""
+    """Return a file's compression suffix if ``--reading 1`` supports it (gzip or zstd)."""
     compression = split_compression(name)[1]
     return compression if compression == ".gz" or name.lower().endswith(".zst") else ""
 
 
 def lacks_unpacker_v1(name: str) -> bool:
-    """Return whether reading version 1 cannot unpack a file, and so read its raw bytes."""
+    """Return whether ``--reading 1`` cannot decompress a file and therefore reads its raw bytes."""
     return name.lower().endswith(".zip") or find_compression_v1(name) != split_compression(name)[1]
 
 
 def is_refused_by_v1(name: str, form: RecordFormat | None) -> bool:
-    """Return whether reading version 1 refused a file for being packed. Raw bytes pass only as files or lines."""
+    """Return whether ``--reading 1`` refuses this compressed file; formats ``files`` and ``lines`` take raw bytes."""
     if form == "parquet":
         return lacks_unpacker_v1(name) or find_compression_v1(name) != ""
     return form not in {None, "files", "lines"} and lacks_unpacker_v1(name)
@@ -233,7 +233,7 @@ class _Planner:
                 continue
             listed = {f"{folder}{slash}{name}" for name in named}
             if absent := sorted(listed - there):
-                refuse("DATA-10", f"{quote(absent[0])} is not there, and {quote(source.name)} names it")
+                refuse("DATA-10", f"{quote(absent[0])} is missing, although {quote(source.name)} names it")
             stale |= {path for path in there if path.endswith(".arrow") and path.rpartition("/")[0] == folder} - listed
         for name in sorted(stale):
             self._notes.add("not listed in the state.json beside it; not part of the dataset", name)
@@ -260,7 +260,7 @@ class _Planner:
     def _detect_formats(self, data: Sequence[SourceFile]) -> Forms:
         """Detect each file's format; raises OperatingError DATA-13 if files of rows are mixed with other data."""
         if not self._is_described and (kept := find_versioned(source.name for source in data)) is not None:
-            fact = f"the folder is {kept[0]}, whose history says which of its files count"
+            fact = f"the folder is {kept[0]}, whose history determines which files are current"
             raise OperatingError("DATA-13", fact, kept[1])
         forms = self._detect_by_names(data)
         self._add_detected(data, forms)
@@ -302,7 +302,7 @@ class _Planner:
         return find_suffix(source.name, self._options.reading)
 
     def _add_detected(self, data: Sequence[SourceFile], forms: Forms) -> None:
-        """Add formats detected by content, unless they apply to only some of the files of a whole-file dataset."""
+        """Add the formats detected from content, unless the dataset's other files are each one whole record."""
         if self._options.reading < 3:
             return
         unknown = [file for file in data if forms[file.name] is None]
@@ -312,10 +312,15 @@ class _Planner:
         stays_whole = has_others and _WHOLE.issuperset(forms.values())
         for name, form in detected.items():
             if stays_whole:
-                self._notes.add(f"taken whole like the files beside it; --format {form} reads the records in it", name)
+                self._notes.add(
+                    f"taken whole as one record, like the files beside it; --format {form} reads the records in it",
+                    name,
+                )
             else:
                 forms[name] = form
-                self._notes.add(f"read as {form}, by its content; --reading 2 makes the root of release 0.2.0", name)
+                self._notes.add(
+                    f"read as {form}, by its content; --reading 2 reproduces the records root of release 0.2.0", name
+                )
 
     def _detect_all(self, sources: Sequence[SourceFile], *, skip_auxiliary: bool = False) -> Forms:
         """Detect formats by content. After one file without records, other files with its suffix are skipped."""
@@ -383,7 +388,7 @@ class _Planner:
 def _compare(
     sources: Sequence[SourceFile], options: ReadOptions, planned: ReadPlan, notes: ReaderNotes, *, is_described: bool
 ) -> None:
-    """Note whether reading version 1 would refuse these files or read them differently (D16)."""
+    """Add a note if the older rules of ``--reading 1`` would refuse these files or read them differently (D16)."""
     are_files = len(planned) == len(sources) and {form for _, form in planned} == {"files"}
     if are_files and options.format in {"auto", "files"} and not may_hold_rows(sources):
         return  # no difference
@@ -407,7 +412,7 @@ def _check_options(planned: ReadPlan, options: ReadOptions) -> None:
         allowed = _WITH_FIELDS if options.field is not None else _WITH_FIELDS | {"samples"}
         for source, form in planned:
             if form not in allowed:
-                fact = f"{quote(source.name)} is read as {form}, which have no field {quote(chosen)}"
+                fact = f"{quote(source.name)} is read as {form}, and such records have no field {quote(chosen)}"
                 step = "leave the field out, or choose a row format with --format"
                 raise OperatingError("DATA-27", fact, step)
     if options.table != CsvOptions() and forms.isdisjoint({"csv", "tsv"}):
@@ -434,7 +439,7 @@ def _read_state(source: SourceFile, opener: Opener) -> list[str] | None:
     if not isinstance(files, list):
         return None
     if state.get("_indices_data_files") or state.get("_indices_files"):
-        step = "load it, call flatten_indices(), save it again and attest that"
-        raise OperatingError("DATA-13", f"{quote(source.name)} chooses some rows of its files", step)
+        step = "load the dataset, call flatten_indices(), save it again and attest that"
+        raise OperatingError("DATA-13", f"{quote(source.name)} selects only some rows of its data files", step)
     entries = [cast("dict[str, object]", entry) for entry in cast("list[object]", files) if isinstance(entry, dict)]
     return [name for entry in entries if isinstance(name := entry.get("filename"), str)]

@@ -52,7 +52,10 @@ def read_json(name: str, stream: ByteStream, options: ReadOptions, notes: Reader
     is_array = first.startswith(b"[") and one_line
     if _is_json(first.rstrip(b" \t\r,")) and (by_line or not is_array):
         if is_array:
-            notes.add("its one line, an array, is one record; if its elements are records, name it .json", name)
+            notes.add(
+                "its only line is a JSON array and counts as one record; if its elements are records, name it .json",
+                name,
+            )
     elif first.startswith((b"[", b"{")) and (more or one_line or not by_line):
         taken_before = _is_json(first) and not converted and options.field is None
         records = _Values(name, stream, notes, taken_before=taken_before).read(reader.make)
@@ -62,7 +65,7 @@ def read_json(name: str, stream: ByteStream, options: ReadOptions, notes: Reader
 
 @dataclass(frozen=True, slots=True)
 class _JsonReader:
-    """A ``LineReader`` for JSON. ``above`` are partition columns to add; ``strict`` selects reading version 1."""
+    """A ``LineReader`` for JSON. ``above`` are partition columns to add; ``strict`` applies ``--reading 1``."""
 
     field: str | None
     above: PartitionColumns
@@ -144,18 +147,20 @@ class _Values:
             self._at += 1
             while (character := self._peek()) != "]":
                 if not character:
-                    self._refuse("the file ends in its array")
+                    self._refuse("the file ends before its JSON array is closed")
                 yield self._next()
                 character = self._peek()
                 if character == ",":
                     self._at += 1
                 elif character != "]":
                     self._refuse(
-                        "an array's elements lack a comma between them" if character else "the file ends in its array"
+                        "an array's elements lack a comma between them"
+                        if character
+                        else "the file ends before its JSON array is closed"
                     )
             self._at += 1
             if self._peek():
-                self._refuse("more follows the array that holds the records")
+                self._refuse("extra content follows the array that holds the records")
             return
         count = 0
         while self._peek():
@@ -192,7 +197,7 @@ class _Values:
                 return value, line
 
     def _fill(self) -> bool:
-        """Double the buffer, so that no value is parsed many times; return whether there was more to read."""
+        """Double the buffer to limit re-parsing of long values; return whether there was more to read."""
         if self._ended:
             return False
         line = self._find_line(self._at)

@@ -67,7 +67,7 @@ class LinesChunk:
         return [self._read(number, line) for number, line in enumerate(lines, self.first) if line.strip(_BLANK)]
 
     def keys(self, keying: DigestOptions) -> RecordDigests:
-        """Return the records' keys, from the native extension if available; Python handles the lines that it skips."""
+        """Return the records' index keys, from the native extension if available; Python handles skipped lines."""
         native = self.reader.key_natively(self.data, _want(keying)) if has_native_extension() else None
         if native is None:
             return key_records(self.name, self.records(), keying)
@@ -101,7 +101,7 @@ def _want(keying: DigestOptions) -> Wanted:
 
 
 def _read_outline(outline: bytes) -> Record:
-    """Return a dummy record with the shape that the native extension reported."""
+    """Return a dummy record with the field names and types that the native extension reported."""
     return Record(b"", "json", parse(outline)) if outline else Record(b"", "bytes", "")
 
 
@@ -159,7 +159,7 @@ def split_lines(
             piece = LinesChunk(name, number, b"".join((rest, memoryview(data)[:size])), reader)
             count, has_comma = _count_lines(piece.data, reader.end)
             if has_comma and commas is not None:
-                commas.add("commas after its records are left out", name)
+                commas.add("trailing commas after its records are ignored", name)
             number, rest = number + count, b""
             yield piece
         rest += data[size:]

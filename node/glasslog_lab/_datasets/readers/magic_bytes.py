@@ -88,12 +88,12 @@ _ZIPPED = {
     ".ods": DetectedFormat("an OpenDocument spreadsheet", _SPREADSHEET),
     ".xlsx": DetectedFormat("an Excel workbook", _SPREADSHEET),
     ".xlsm": DetectedFormat("an Excel workbook", _SPREADSHEET),
-    ".npz": DetectedFormat("a set of arrays of NumPy", _LOAD),
+    ".npz": DetectedFormat("a set of NumPy arrays", _LOAD),
 }
 
 
 def identify_format(name: str, head: bytes) -> DetectedFormat | None:
-    """Identify a file by its first bytes, or by a telling suffix; None if it could be anything else."""
+    """Identify a file's format by its first bytes or a distinctive suffix; None if neither is conclusive."""
     suffix = split_suffix(name)[1]
     if head.startswith(b"PK\x03\x04"):
         return _ZIPPED.get(suffix) or _identify_zip(head)
@@ -138,7 +138,7 @@ def _identify_zip(head: bytes) -> DetectedFormat:
 
 
 class _Head:
-    """A file's first bytes for ``recognise``, presented as a file too long to be a server's error message."""
+    """A file-like wrapper of a file's first bytes for ``recognise``, sized too large to pass for a server error."""
 
     size = HEAD_BYTES + 1  # a short row with a `message` field is still a row
 

@@ -58,7 +58,7 @@ class ByteSource(Protocol):
     size: int
 
     def read(self, size: int = CHUNK_BYTES) -> bytes:
-        """Read at most ``size`` bytes; return none at the end."""
+        """Read at most ``size`` bytes; return empty bytes at the end."""
         ...
 
 
@@ -131,7 +131,7 @@ def _unpack(
         while not member.eof:
             # bzip2 and xz buffer unconsumed input; the others return it.
             if not data and getattr(member, "needs_input", True) and not (data := reading.read()):
-                refuse("DATA-20", f"{quote(name)} ends inside its compressed data")
+                refuse("DATA-20", f"{quote(name)} is truncated: it ends inside its compressed data")
             try:
                 chunk, data = step(member, data)
             except damage as error:
@@ -168,7 +168,7 @@ SHORT_TARS = {".tgz": ".gz", ".tbz2": ".bz2", ".tbz": ".bz2", ".txz": ".xz", ".t
 
 EXPANSION_MAX = 200  # the ratio of decompressed to compressed size; real text corpora stay below 20
 EXPANSION_FREE_BYTES = 64 << 20
-MAKE_ROOM = "make room, or name another folder with --tmp"
+MAKE_ROOM = "free some disk space, or name another folder with --tmp"
 _PACKED = {*SHORT_TARS, *UNPACKERS}
 _OTHER_PACKED = (".zstd", ".gzip", ".bgz", ".bzip2", ".bz")  # known since reading version 3
 
@@ -187,7 +187,7 @@ class InputFile(ByteSource, Protocol):
 
     @property
     def head(self) -> bytes:
-        """The first bytes, before anything is read."""
+        """The file's first bytes, available before reading starts."""
         ...
 
     def borrow(self) -> AbstractContextManager[BinaryIO]:
@@ -209,7 +209,7 @@ class HashingReader:
         self.size = 0
 
     def read(self, size: int = CHUNK_BYTES) -> bytes:
-        """Read at most ``size`` bytes; return none at the end."""
+        """Read at most ``size`` bytes; return empty bytes at the end."""
         data = self._stream.read(size) or b""
         self._sha256.update(data)
         if self._md5 is not None:
@@ -273,10 +273,10 @@ def list_sources(where: Where) -> list[SourceFile]:
 
 
 def find_objects(tree: ObjectTree, described: Croissant | None = None) -> list[SourceFile]:
-    """Return a dataset's objects, sorted by name as bytes; with a description, only those that it names.
+    """Return a dataset's objects, sorted by name as bytes; only those in the Croissant description, if given.
 
     Raises:
-        OperatingError: FILE-03 or FILE-04 an object could not be a file in a folder; LOCATION-nn.
+        OperatingError: FILE-03 or FILE-04 an object cannot be represented as a local file; LOCATION-nn.
     """
     objects = tree.list_objects()
     names = objects if described is None else described.select(objects)
@@ -294,7 +294,7 @@ def preload_objects(sources: Sequence[SourceFile]) -> Sequence[SourceFile]:
 
 @contextmanager
 def _as_dataset_errors() -> Generator[None]:
-    """Report a changed object as DATA-12, like a changed file."""
+    """Report an object that changed in its object store as DATA-12, like a changed local file."""
     try:
         yield
     except OperatingError as error:
@@ -304,12 +304,12 @@ def _as_dataset_errors() -> Generator[None]:
 
 
 def name_sources(files: Listing) -> list[SourceFile]:
-    """Return listed files, sorted by name as bytes."""
+    """Convert a listing to source files, sorted by the bytes of their names."""
     return [*map(SourceFile._make, files.in_order())]
 
 
 def find_files(path: Path, apart: Sequence[Path] = (), described: Croissant | None = None) -> Listing:
-    """List a dataset's files except those in ``apart``; with a description, only those that it names.
+    """List a dataset's files except those in ``apart``; with a Croissant description, only those that it names.
 
     Raises:
         OperatingError: FILE-01 missing or unreadable; DATA-10 a name that is not UTF-8; DATA-11 a link out of the
@@ -413,7 +413,7 @@ def split_compression(name: str) -> tuple[str, str]:
 
 
 def find_compression(name: str, head: bytes, reading: int) -> str:
-    """Return a file's compression suffix: by content since reading version 3, and otherwise by name."""
+    """Return a file's compression suffix, detected from content with ``--reading`` 3 or later, else from its name."""
     named = split_compression(name)[1]
     if reading < 3:
         return named

@@ -37,7 +37,7 @@ _USUAL = re.compile(
 )  # captures the size and the checksum
 _PAX = re.compile(rb"(\d{1,7}) ([^=\n]+)=")
 _LEFT = "holds files that a tool left there, or that WebDataset skips: they are not records"
-_HAS_ROWS = "holds files of rows, each one part of a sample; unpack it to have the rows as records"
+_HAS_ROWS = "holds table files, each read as one part of a sample; unpack it to have the rows as records"
 _META = re.compile(r"__[^/]*__(?:$|/)")
 _ROWS = re.compile(r"\.(?:arrow|csv|feather|jsonl|ndjson|parquet|tsv)(?:\.[a-z0-9]{2,4})?$", re.IGNORECASE)
 
@@ -94,7 +94,7 @@ class TarReader:
                 self.read()
 
     def read(self, size: int = CHUNK_BYTES) -> bytes:
-        """Read at most ``size`` bytes of the current member; return none at its end."""
+        """Read at most ``size`` bytes of the current member; return empty bytes at its end."""
         if not self._left:
             return b""
         count = min(size, self._left)
@@ -123,7 +123,7 @@ class TarReader:
             self._refuse("ends without an end marker")
         plain = sum(header) - sum(header[148:156]) + 8 * 32
         if self._number(header[148:156]) != plain:
-            self._refuse("is not a tar archive, or is damaged: a header's sum is wrong")
+            self._refuse("is not a tar archive, or is damaged: a header's checksum is wrong")
         return header, self._number(header[124:136])
 
     def _read_small(self, size: int) -> bytes:
@@ -167,7 +167,7 @@ class TarReader:
             name = name[2:]
         name = name.rstrip("/")
         if "\0" in name or name.startswith("/") or ".." in name.split("/"):
-            self._refuse(f"holds {quote(name)}, a name that leads out of it")
+            self._refuse(f"holds {quote(name)}, a path that leads out of the archive")
         return name
 
     def _number(self, field: bytes) -> int:
@@ -277,7 +277,7 @@ def _end_sample(parts: dict[str, bytes | Record], size: int, options: ReadOption
 
 
 def _is_passed_over(name: str) -> bool:
-    """Return whether WebDataset's own loader skips a file: `__x__`, files below it, and names without a part."""
+    """Return whether WebDataset's own loader skips a file: `__x__`, files below it, and names without a suffix."""
     folder, _, last = name.rpartition("/")
     if _META.match(name) or "." not in last:
         return True
@@ -285,7 +285,7 @@ def _is_passed_over(name: str) -> bool:
 
 
 def _read_member(reader: TarReader, name: str, size: int, options: ReadOptions) -> bytes | Record:
-    """Return a member's bytes if its record's ``size`` is small; otherwise digest it here and return its record."""
+    """Return a small tar member's bytes; hash a large member while streaming it, and return its record."""
     first = reader.read(CONTENT_BYTES_MAX)
     if options.reading > 1:
         refuse_pointer(name, first)

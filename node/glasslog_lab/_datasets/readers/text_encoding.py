@@ -133,7 +133,7 @@ def refuse_encoding(name: str, line: int, data: bytes) -> OperatingError:
     if not likely:
         return OperatingError("DATA-17", fact, "fix the line, or name the file's encoding with --encoding")
     readings = ", ".join(f"{quote(text)} in {encoding}" for encoding, text in likely)
-    step = f"name the right one, as in --encoding {likely[0][0]}; if none is right, convert the file to UTF-8"
+    step = f"name the right encoding, as in --encoding {likely[0][0]}; if none is right, convert the file to UTF-8"
     return OperatingError("DATA-17", f"{fact}; there it reads {readings}", step)
 
 
@@ -159,7 +159,7 @@ def _list_likely(line: bytes, word: bytes) -> list[tuple[str, str]]:
 
 
 def _count_odd(text: str, encoding: str, common: range) -> int:
-    """Score how unlike words a text is, by its symbols, rare characters and mixed scripts."""
+    """Score how garbled a decoded text looks, by its symbols, rare characters and mixed scripts."""
     odd = 0
     for word in text.split():
         strange = [character for character in word if not character.isascii()]

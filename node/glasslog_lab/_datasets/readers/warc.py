@@ -30,7 +30,7 @@ _END, _LF_END = b"\r\n\r\n", b"\n\n"  # the standard's, and what some tools writ
 
 
 def read_warc(name: str, stream: ByteStream, options: ReadOptions, notes: ReaderNotes) -> Iterator[Chunk]:
-    """Yield the pieces of a WARC file that is already decompressed.
+    """Yield chunks of records from a decompressed WARC file.
 
     Raises:
         OperatingError: DATA-19 it is truncated or malformed, EXTRA-01 warcio is not installed.
@@ -51,7 +51,7 @@ class _WarcReader:
         self._number, self._end = 0, _END
 
     def list_payloads(self) -> Iterator[bytes | Record]:
-        """Yield small payloads as bytes, and the records of large ones."""
+        """Yield each small payload as bytes, and each large payload as an already hashed record."""
         while first := self._stream.peek(1):
             if first in b"\r\n":
                 self._stream.read(1)

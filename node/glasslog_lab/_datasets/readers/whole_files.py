@@ -41,7 +41,7 @@ class FilesChunk:
         return [self.record(at) for at in range(len(self.contents))[:limit]]
 
     def keys(self, keying: DigestOptions) -> RecordDigests:
-        """Return the records' keys."""
+        """Return the records' index keys."""
         return _key(self, self.contents, None, keying)
 
     def record(self, at: int) -> Record:
@@ -62,7 +62,7 @@ class SamplesChunk:
         return [self.record(at) for at in range(len(self.samples))[:limit]]
 
     def keys(self, keying: DigestOptions) -> RecordDigests:
-        """Return the records' keys; raises as ``key_records``."""
+        """Return the records' index keys; raises as ``key_records``."""
         return _key(self, [data for sample in self.samples for data in sample.values()], self.samples, keying)
 
     def record(self, at: int) -> Record:
@@ -73,7 +73,7 @@ class SamplesChunk:
 def _key(
     chunk: FilesChunk | SamplesChunk, contents: list[bytes], parts: list[dict[str, bytes]] | None, keying: DigestOptions
 ) -> RecordDigests:
-    """Return a chunk's keys, from the native extension if available; Python handles the records that it skips."""
+    """Return a chunk's index keys, from the native extension if available; Python handles skipped records."""
     if keying.sequences is not None or not has_native_extension():
         return key_records(chunk.name, chunk.records(), keying)
     from glasslog_kernel.file_records import key_contents
@@ -113,7 +113,7 @@ def describe_small_files(
 
 
 def note_whole(name: str, head: bytes, options: ReadOptions, notes: ReaderNotes) -> None:
-    """Add a note about a file that became one record by default."""
+    """Add a note for the user that a whole file was taken as one record by default."""
     if _is_noted(options):
         notes.add(_describe_whole(name, head), name)
 
@@ -134,7 +134,7 @@ def _describe_whole(name: str, head: bytes, *, is_sure_text: bool = False) -> st
     if not is_sure_text:  # text has no magic bytes
         found = identify_format(name, head)
     if found is not None and found.holds_rows:
-        return f"{found.what}, and one record; for what is in it, {found.step}"
+        return f"{found.what}, taken as one record; to read the records in it, {found.step}"
     if is_page_suspect and (page := identify_error_page(name, head)) is not None:
         return f"{page.what}; it is one record all the same"
     if not is_image and (is_sure_text or is_text(head)):
@@ -144,7 +144,7 @@ def _describe_whole(name: str, head: bytes, *, is_sure_text: bool = False) -> st
 
 @lru_cache(1_024)
 def _classify_name(name: str) -> tuple[bool, DetectedFormat | None, bool, bool]:
-    """Return what a file's suffixes indicate: compression, a format, a media type other than text, and an image."""
+    """Return, from a file's suffixes: whether it is compressed, its format, whether it is non-text or an image."""
     kind = guess_type(name)[0] or "text/"
     is_compressed = split_compression(name)[1] != ""
     return is_compressed, identify_format(name, b""), not kind.startswith("text/"), kind.startswith("image/")

@@ -61,7 +61,7 @@ class ZipArchive:
             raise OperatingError("DATA-19", f"{quote(shown)} is encrypted", step)
         if member.compress_type not in _READ:
             method = _METHODS.get(member.compress_type, f"method {member.compress_type}")
-            fact = f"{quote(shown)} is packed with {method}, which is not read here"
+            fact = f"{quote(shown)} is packed with {method}, which is not supported"
             raise OperatingError("DATA-19", fact, "unpack it and attest the folder")
         with closing(self._read(member, shown)) as chunks:
             yield ByteStream(chunks, self._tmp)
@@ -81,7 +81,7 @@ class ZipArchive:
         while name.startswith("./"):
             name = name[2:]
         if not name or escapes_folder(name) or re.match(r"[A-Za-z]:", name):
-            refuse("DATA-19", f"{quote(self._name)} holds {quote(name)}, a name that leads out of it")
+            refuse("DATA-19", f"{quote(self._name)} holds {quote(name)}, a path that leads out of the archive")
         if member.create_system == 3 and (member.external_attr >> 16) & _KIND == _LINK:
             refuse("DATA-19", f"{quote(self._name)} holds {quote(name)}, a symbolic link")
         return name
@@ -110,12 +110,12 @@ def open_archive(name: str, stream: BinaryIO, options: ReadOptions) -> Generator
     if not size:
         raise OperatingError("DATA-19", f"{quote(name)} is empty, not a ZIP archive")
     if (listed := _find_directory_size(stream, size)) > _DIRECTORY_BYTES_MAX:
-        refuse("DATA-19", f"{quote(name)} lists its files in {listed} bytes, at most {_DIRECTORY_BYTES_MAX} allowed")
+        refuse("DATA-19", f"{quote(name)} has a file list of {listed} bytes, at most {_DIRECTORY_BYTES_MAX} allowed")
     try:
         file = ZipFile(stream)
     except _DAMAGED as error:
         if head.startswith(b"PK\x03\x04"):
-            step = "fetch it again; `zip -FF` saves what is there"
+            step = "download the archive again, or salvage its intact files with `zip -FF`"
             raise OperatingError(
                 "DATA-19", f"{quote(name)} is cut off or damaged: its list of files is missing", step
             ) from error

@@ -104,7 +104,7 @@ class LoggedFingerprints:
 
 
 def list_fingerprints(claims: Claims, opened: Iterable[LoggedFingerprint] = ()) -> LoggedFingerprints:
-    """List a log's public fingerprints together with the revealed ones in ``opened``."""
+    """List a log's public weight fingerprints, plus the hidden ones that were revealed in ``opened``."""
     found = [
         read_logged(claims.statement(entry), entry.index, entry.author) for entry in claims.every(WeightFingerprint)
     ]

@@ -21,7 +21,7 @@ from glasslog_lab._weights.model_identity import require_tensors
 MATRICES_MAX = 24
 LEFT_MIN = 3  # minimum number of matrices for any conclusion
 PUBLIC, SEALED = 16, 2
-"""Row values per sign bit. A public fingerprint has fewer bits, so that it does not leak the rows."""
+"""The number of row values per sign bit. A public fingerprint has fewer bits, so that it does not leak the rows."""
 _READ_MAX = 64  # matrices sampled before formulas and duplicates are dropped
 
 
@@ -103,7 +103,7 @@ def _compute_signs(matrix: Matrix, sample: Sample, dimensions: int, epoch: str) 
 
 
 def _choose(found: Sequence[MatrixSigns], epoch: str) -> list[MatrixSigns]:
-    """Select the largest matrices, skipping formulas and duplicates because they prove nothing."""
+    """Select the largest matrices, skipping formula-generated and duplicate ones because they prove nothing."""
     left = list(found)
     while True:
         chosen = spread(left, MATRICES_MAX, lambda matrix: matrix.rows * matrix.columns)

@@ -1,4 +1,4 @@
-"""Report fingerprint matches as text and as findings, which are leads at most (F9, F10)."""
+"""Report fingerprint matches as text and as finding attestations, graded as leads at most, never proof (F9, F10)."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ class Suspect:
 
     @property
     def resource(self) -> Resource:
-        """The suspect as a resource of an attestation."""
+        """The suspect model as an attestation's resource descriptor."""
         return Resource(name=self.name, digest={TENSORS: self.root})
 
 

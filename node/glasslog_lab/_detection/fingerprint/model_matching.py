@@ -52,7 +52,7 @@ class Exclusion:
 
 @dataclass(frozen=True, slots=True)
 class PublicModel:
-    """A local public model that is older than the fingerprints, with its matches by log index."""
+    """A local copy of a public model that predates the fingerprints, with its matches to them by log index."""
 
     name: str
     root: bytes
@@ -95,7 +95,7 @@ class ModelMatch:
 
     @property
     def outcome(self) -> Outcome:
-        """Linked if at least three and a tenth of the remaining matrices match; inconclusive if under three remain."""
+        """The outcome: linked if at least 3 and 10% of non-excluded matrices match; inconclusive if under 3 remain."""
         if self.left < LEFT_MIN:
             return "inconclusive"
         return "linked" if self.z > MATCH else "not-linked"
@@ -211,18 +211,18 @@ class ModelMatcher:
 
 
 def _find_weakest(matches: Sequence[Match]) -> float:
-    """Return the z-score of the weakest match that a link needs, or 0 if fewer than three were compared."""
+    """Return the z-score of the weakest match needed to link two models; 0 if under three matrices were compared."""
     found = sorted((match.z for match in matches if match.tries), reverse=True)
     return found[_count_needed(len(found)) - 1] if len(found) >= LEFT_MIN else 0.0
 
 
 def _count_needed(left: int) -> int:
-    """Return the number of matches needed for a link."""
+    """Return how many matrices must match for two models to count as related."""
     return max(LEFT_MIN, ceil(LINKED_SHARE * left))
 
 
 def _is_named(fingerprint: LoggedFingerprint, other: LoggedFingerprint) -> bool:
-    """Return whether another model's matches are reported without causing an exclusion."""
+    """Return whether another logged model is only mentioned in the report, without excluding any matrices."""
     return other.root != fingerprint.root and (other.author == fingerprint.author) is (other.index < fingerprint.index)
 
 

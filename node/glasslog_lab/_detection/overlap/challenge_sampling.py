@@ -71,7 +71,7 @@ def measure_texts(data: DataFiles, on_records: OnRecords) -> bytes:
 
 
 class ChallengeSampler:
-    """A running sample of the owner's lowest-ranked n-grams, for a challenge to one index."""
+    """A running sample of the challenger's n-grams, those of lowest rank, to look up in another dataset's index."""
 
     def __init__(
         self, index: AttestedIndex, draw: bytes, count: int, public: Sequence[Path | Location], options: ReadOptions
@@ -158,7 +158,7 @@ class ChallengeSampler:
 def sample_challenge(
     data: DataFiles, case: OverlapCase, examiner: str, *, count: int, public: Sequence[Path | Location] = ()
 ) -> Challenge:
-    """Read all of the owner's dataset, and return a challenge to the other side of a case.
+    """Read the owner's whole dataset, and return n-grams to look up in the other dataset of an overlap case.
 
     The records root identifies the owner's side only at the end, so challenges to both sides are sampled.
 
@@ -169,7 +169,7 @@ def sample_challenge(
     """
     indexes = {side.root: index for side in case.sides if (index := case.find_index(side)) is not None}
     if not indexes:
-        refuse("OVERLAP-04", "no attestation in the case has an n-gram index to query")
+        refuse("OVERLAP-04", "no attestation in the overlap case has an n-gram index to query")
     drawings = {
         root: ChallengeSampler(index, case.draw_questions(index).value, count, public, data.options)
         for root, index in indexes.items()
@@ -197,7 +197,7 @@ def sample_challenge(
 
 
 def find_owner(case: OverlapCase, root: bytes, data: Path | Location) -> Side:
-    """Return the side of a case that has this records root.
+    """Return which of an overlap case's two datasets has this records root.
 
     Raises:
         OperatingError: OVERLAP-04 if neither side has it.

@@ -47,7 +47,7 @@ class SampledNgrams(NamedTuple):
 
 
 class Hasher:
-    """An n-gram hasher for one epoch and sampling rate. ``sequences`` counts all n-grams seen."""
+    """An n-gram hasher for one hash key (``epoch``) and sampling rate. ``sequences`` counts all n-grams seen."""
 
     def __init__(self, epoch: bytes, one_in: int, reading: int = PINNED_READING) -> None:
         """Raise OperatingError EXTRA-01 if NumPy is not installed."""
@@ -141,7 +141,7 @@ def find_packed(texts: bytes, epoch: bytes, largest: int, reading: int) -> Seque
 
 
 class _CharacterClasses:
-    """A cache of one class byte per code point for the native extension. Threads replace it atomically."""
+    """A cache of each code point's character class, for the native extension. Threads replace it atomically."""
 
     characters = b""
 

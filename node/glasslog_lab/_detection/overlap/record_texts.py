@@ -32,7 +32,7 @@ def list_record_texts(record: Record) -> list[str]:
 
 
 def disclose_record(record: Record, proof: bytes) -> DisclosedRecord:
-    """Return a record in disclosed form, with its inclusion proof."""
+    """Return a record's content and inclusion proof, for disclosure in an overlap challenge."""
     if isinstance(record.content, Mapping):
         parts = [_show_part(name, part) for name, part in _sort_parts(record.content)]
         return DisclosedRecord(record.kind, None, tuple(parts), proof)
@@ -106,7 +106,7 @@ class SequenceKeys:
 
 @dataclass(frozen=True, slots=True)
 class SequenceKeying:
-    """The parameters that turn n-grams into index keys: epoch, sampling rate and blinding secret (H4)."""
+    """The parameters that turn n-grams into index keys: hash key (epoch), sampling rate and blinding secret (H4)."""
 
     epoch: bytes
     one_in: int

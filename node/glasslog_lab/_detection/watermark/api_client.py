@@ -256,7 +256,7 @@ def collect_outputs(
     steps: Steps = ignore_progress,
     note: Callable[[str], None] = lambda _words: None,
 ) -> None:
-    """Save a suspect's responses to ``texts`` if the API returns their log-probabilities, or else to ``prompts``.
+    """Query a suspect's API with ``texts`` if it scores given text, else with ``prompts``, and save the responses.
 
     Only prompts without a usable output in the file are sent. Every response is appended as soon as it arrives.
 
@@ -349,7 +349,9 @@ class _Run:
     def _request_rest(self, probed: _Sample, left: list[str], steps: Steps, total: int) -> None:
         request = probed.output.request or {}
         if not probed.output.is_echo and "temperature" not in request and float(self._settings.temperature) != 1:
-            self._note("warning: the API rejects the plan's temperature, so a test can give a lead at most")
+            self._note(
+                "warning: the API rejects the plan's temperature, so a test can give a lead at most, not evidence"
+            )
         self._keep(probed)
         left.remove(probed.output.prompt)
         first = self._settle(probed.output.prompt, request, probed)
@@ -389,7 +391,10 @@ class _Run:
         return _Sample({}, Output(""), (sample and sample.rejection) or "the API ignores the request's parameters")
 
     def _settle(self, prompt: str, request: Request, first: _Sample | None = None) -> Problem | None:
-        """Request outputs for a prompt until one is usable, ``SAMPLES_MAX`` at most. Return the last one's problem."""
+        """Request up to ``SAMPLES_MAX`` outputs for a prompt until one is usable.
+
+        Return why the last is unusable, if it is.
+        """
         step, problem = self._step, None
         limit = "max_tokens" if "max_tokens" in request else "max_completion_tokens"
         try:

@@ -31,7 +31,7 @@ class ServingKey:
     quality: str | None = None  # the summary from `watermark evaluate`, once it has run
 
     def require(self, use: Use) -> None:
-        """Raise COINS-13 unless the key was made for this use."""
+        """Raise COINS-13 unless the watermark key was created for this use, such as text or labels."""
         if self.use != use:
             step = f"create one with `glasslog watermark init --use {use}`"
             refuse("COINS-13", f"the key is for {self.use}, not for {use}", step)

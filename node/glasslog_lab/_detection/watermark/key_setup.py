@@ -43,7 +43,7 @@ _FIRST_PAUSE, _LONGEST_PAUSE = 0.5, 15.0  # seconds between polls of the log
 
 @dataclass(frozen=True, slots=True)
 class KeyPurpose:
-    """The purpose of a secret, which identifies its setup when the command is repeated."""
+    """The options that a watermark secret was created with, which identify its setup when the command is repeated."""
 
     model: str
     use: Use
@@ -115,7 +115,7 @@ class KeySetup:
 
     @property
     def announced(self) -> bool:
-        """Whether the announcement is in the log."""
+        """Whether the attestation that announces the watermark secret is in the log."""
         return _ANNOUNCEMENT in self._state.places
 
     def announce(self, client: Client, policy: Policy, waive: list[str] | None = None) -> Announcement:
@@ -136,7 +136,7 @@ class KeySetup:
         bundle = _fetch(client, index)
         check_openings(bundle, kept.openings(None))
         leaf = decode_leaf(Bundle.decode(bundle).entry)
-        assert isinstance(leaf, SealedEntry), "its reveal was just verified"
+        assert isinstance(leaf, SealedEntry), "the entry must be sealed, because its reveal was just verified"
         commitment = {SEALED: leaf.commitment}
         announcement = WatermarkCommitment(
             secret=Commitment(digest=commitment),
@@ -157,7 +157,7 @@ class KeySetup:
         """
         random = b""
         if drawn is not None:
-            assert drawn.first is not None, "the caller waited for it"
+            assert drawn.first is not None, "the caller must have waited for the beacon value"
             if drawn.before is None:
                 raise _unusable_beacon(announced, f"the beacon value in log entry {drawn.first} has no predecessor")
             try:
@@ -221,7 +221,7 @@ def wait_for_beacon(
 
 def _unusable_beacon(announced: Announcement, fact: str) -> OperatingError:
     """Return the error for a beacon value that cannot be used for a key."""
-    step = f"start again with another institute, and inform {announced.predicate.institute}"
+    step = f"start again with another institute's randomness beacon, and inform {announced.predicate.institute}"
     return OperatingError("COINS-07", f"{fact}, so the key could not be verified", step)
 
 

@@ -89,7 +89,7 @@ def _follow(vocabulary: Vocabulary, passage: Passage) -> Iterator[SequenceState]
 
 
 def fit(chances: Scores, numbers: Scores, drawn: Tokens, strengths: Sequence[float] = ()) -> Fit:
-    """Compute the fit of per-token scores to tokens sampled with the given probabilities, one row per position."""
+    """Compare the scores of the sampled tokens with their expectation under the sampling probabilities."""
     sampled = np.take_along_axis(numbers, drawn[:, None], 1)[:, 0]
     expected = (chances * numbers).sum(1)
     variance = (chances * (numbers - expected[:, None]) ** 2).sum(1)
@@ -101,7 +101,7 @@ def fit(chances: Scores, numbers: Scores, drawn: Tokens, strengths: Sequence[flo
 
 @dataclass
 class KeylessMeasurement:
-    """A keyless measurement of a suspect against a reference. All three models must share a tokenizer."""
+    """A keyless distillation test. The lab's model, the suspect and the reference must share a tokenizer."""
 
     server: SamplingDistribution
     reference: Scorer
@@ -141,7 +141,7 @@ class KeylessMeasurement:
             yield Passage(passage.tokens[: min(first + places, stop)], first)
 
     def _fit(self, passage: Passage, usual: BigramCounts | None) -> Sequence[Fit]:
-        """Return the suspect's fit followed by the control statistics, or nothing if no position counts."""
+        """Return the suspect's test statistic, then the control statistics; nothing if no position is scored."""
         chances, drawn = self.server.find_chances(passage), np.array(passage.tokens[passage.first :], np.int64)
         counted = _is_shown(drawn, self.server.silent) & chances.any(1)
         if not counted.any():

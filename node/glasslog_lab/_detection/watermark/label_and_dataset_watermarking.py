@@ -50,7 +50,7 @@ def list_choices(first: Path | Location, second: Path | Location, folder: Path, 
         if (choice := find_difference(version, other)) is None:
             continue
         if not all(choice.candidates):
-            refuse("COINS-11", f"record {records} has text in one version where the other has none")
+            refuse("COINS-11", f"record {records} has text in one dataset version where the other has none")
         line = _encode_line(choice._asdict())
         if lines.setdefault(choice.identify(), line) is line:
             size += len(line)
@@ -119,7 +119,11 @@ def _read_versions(first: Path | Location, second: Path | Location, notes: Reade
     ):
         if version is ended or other is ended:
             shorter = first if version is ended else second
-            refuse("COINS-11", f"{shorter} has {number} records, and the other version has more")
+            refuse(
+                "COINS-11",
+                f"the dataset versions differ in length: {shorter} has {number} records, and the other version "
+                "has more",
+            )
         yield version, other  # type: ignore[misc]  # neither is the sentinel
 
 

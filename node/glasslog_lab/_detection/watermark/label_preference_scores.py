@@ -86,7 +86,11 @@ def _read_odds(path: Path, number: int, row: Row, choice: Choice) -> float:
     place = f"{quote(str(path))} row {number}"
     named, ready = find_field(row, "input"), find_field(row, LOG_ODDS)
     if named is not None and _plain(row[named]) != _plain(choice.input):
-        refuse("COINS-22", f"{place} has a different input than the plan", "put the rows in the plan's order")
+        refuse(
+            "COINS-22",
+            f"{place} has a different input than the test plan has at that position",
+            "put the rows in the plan's order",
+        )
     if ready is not None:
         odds = read_number(row[ready])
         if odds is not None and abs(odds) < float("inf"):

@@ -93,7 +93,7 @@ class Watermarker:
         return favoured.reshape(count, width)
 
     def _draw_row(self, previous: int, width: int) -> NDArray[np.uint8]:
-        """Return each token's g-values after ``previous``, one bit for each layer."""
+        """Return each token's g-values after the token ``previous``, one bit for each tournament layer."""
         return np.frombuffer(derive_g_values(self._key, previous, width), np.uint8) & np.uint8((1 << self._layers) - 1)
 
     def _spread(self, arrays: Array, device: object, width: int) -> Array:
@@ -103,7 +103,7 @@ class Watermarker:
 
 
 def _find_gains(masses: NDArray[Any], layers: int) -> NDArray[np.float64]:
-    """Return the logarithm of the factor by which B6 changes a probability, for each combination of g-values.
+    """Return the log of the factor by which the watermark (B6) scales a probability, per combination of g-values.
 
     Tokens with the same g-values share one factor, so the update needs only their summed probabilities.
     """

@@ -44,7 +44,7 @@ class Choice(NamedTuple):
     candidates: tuple[str, str]
 
     def identify(self) -> bytes:
-        """Return a digest of the choice that ignores the order of its candidates."""
+        """Return a digest of the input and its two candidates, regardless of their order."""
         encoded = json.dumps([self.input, sorted(self.candidates)], sort_keys=True).encode()
         return sha256(encoded).digest()
 
@@ -124,7 +124,7 @@ def _list_names(folder: Path) -> set[str]:
         for other in sorted(names - {name}) if name not in names else ():
             word = re.split(r"[^a-z0-9_]+", other.lower())
             if word[0] == stem and (suffix in word or name in (TEXTS, PROMPTS, INPUTS)):
-                fact = f"{folder} has {quote(other)}, but only the name {name} is read"
+                fact = f"{folder} has {quote(other)}, which would be ignored: only the name {name} is read"
                 refuse("COINS-10", fact, f"rename it to {name}, or remove it from the folder")
     return names
 

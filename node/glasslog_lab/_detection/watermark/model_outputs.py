@@ -184,7 +184,7 @@ def read_output(prompt: str, response: Any, length: int = 0, request: Mapping[st
 
 
 def _read_message(prompt: str, choice: Mapping[str, Any]) -> Output:
-    """Read a chat message. It is never an echo, even if it begins with the prompt."""
+    """Read the output in a chat message, which never counts as an echoed prompt even if it begins with the prompt."""
     content: Any = choice["message"].get("content") or ""
     raw = content if isinstance(content, str) else "".join(part["text"] for part in content if part["type"] == "text")
     text = raw[thinking.end() :] if (thinking := _THINKING.match(raw)) else raw
@@ -233,7 +233,7 @@ def _find_problem(output: Output, choice: Mapping[str, Any], usage: Mapping[str,
 
 
 def _read_logprobs(choice: Mapping[str, Any], before: int, text: str) -> Sequence[TopLogprobs]:
-    """Return the log-probabilities of the tokens of a text that follows ``before`` characters."""
+    """Return the token log-probabilities of a text that starts at character offset ``before``."""
     listed: Any = choice.get("logprobs") or {}
     tokens: list[str] = listed.get("tokens") or []
     tops: list[Any] = [(top or {}).items() for top in listed.get("top_logprobs") or ()]

@@ -79,7 +79,7 @@ class PairSums:
         self._waiting = 0
 
     def add(self, previous: Tokens, tokens: Tokens, values: Scores) -> None:
-        """Add one row of values per position to the pairs of its previous token and its candidates."""
+        """Add each position's values to the sums of its (previous token, candidate token) pairs."""
         pairs = previous.astype(np.uint64)[:, None] << np.uint64(32) | tokens.astype(np.uint64)
         self._pending.append((pairs.ravel(), values.ravel()))
         self._waiting += values.size
@@ -110,7 +110,7 @@ class PairSums:
 
 
 class PairMeasurement(NamedTuple):
-    """The pair sums of a suspect and of the test texts, and the number of positions measured."""
+    """The sums by token pair for a suspect and for the test texts, and the number of positions measured."""
 
     suspect: PairSums
     texts: PairSums

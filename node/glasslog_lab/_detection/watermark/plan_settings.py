@@ -60,7 +60,7 @@ class PlanConfig(NamedTuple):
 
 
 def read_settings(path: Path, data: bytes | None, *, for_inputs: bool) -> PlanConfig:
-    """Parse ``plan.toml``, or return the defaults if ``data`` is None. Plans with inputs have one layer.
+    """Parse ``plan.toml``, or return the defaults if ``data`` is None. Label plans have one watermark layer.
 
     Raises:
         OperatingError: COINS-10 for an invalid setting; FILE-01 if a reference's attestation is missing.
@@ -194,4 +194,4 @@ def _read_suspects(path: Path, table: Mapping[str, Any]) -> SuspectList | None:
 
 def _refuse_suspects(path: Path) -> NoReturn:
     step = 'write suspects = { list = "SHA-256 OF THE SALTED LIST", count = 3 }'
-    refuse("COINS-10", f"{path}: suspects needs the digest of a list and its length", step)
+    refuse("COINS-10", f"{path}: the setting `suspects` needs the digest of a list and its length", step)

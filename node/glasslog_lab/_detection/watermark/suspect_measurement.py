@@ -133,7 +133,7 @@ class Examination:
 
 
 def _digest_texts(texts: Iterable[str]) -> Commitment:
-    """Commit to texts that differ from the plan's, by the SHA-256 of their JSON Lines encoding."""
+    """Return the SHA-256 of texts as JSON Lines, to record which texts were used instead of the plan's."""
     state = sha256()
     for text in texts:
         state.update(json.dumps(text, ensure_ascii=False).encode() + b"\n")
@@ -216,7 +216,10 @@ class SuspectMeasurement:
         reference = LanguageModel.open(self.reference)
         root = reference.find_root(self.cache)
         if root.hex() not in self.plan.references:
-            self.note(f"{self.reference} is not in the plan: the log has to show that it is older than the key")
+            self.note(
+                f"{self.reference} is not in the plan's references, so the log has to show that it is older than "
+                "the key"
+            )
         return reference, root
 
     def _measure_model(self, examination: Examination) -> Table:

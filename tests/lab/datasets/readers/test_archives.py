@@ -124,17 +124,17 @@ WHOLE = zipped(ROW)
 @pytest.mark.parametrize(
     ("data", "fact"),
     [
-        (zipped(("../a.jsonl", b"{}")), "leads out of it"),
-        (zipped(("/a.jsonl", b"{}")), "leads out of it"),
-        (zipped(("C:\\a.jsonl", b"{}")), "leads out of it"),
-        (zipped(("a/..\\..\\b.jsonl", b"{}")), "leads out of it"),
+        (zipped(("../a.jsonl", b"{}")), "leads out of the archive"),
+        (zipped(("/a.jsonl", b"{}")), "leads out of the archive"),
+        (zipped(("C:\\a.jsonl", b"{}")), "leads out of the archive"),
+        (zipped(("a/..\\..\\b.jsonl", b"{}")), "leads out of the archive"),
         (zipped((link("a.jsonl"), b"/etc/passwd")), "a symbolic link"),
         (zipped(("./a.jsonl", b"{}"), ROW), "'a.jsonl' twice"),
         (zipped(("b.zip", WHOLE)), "an archive in an archive"),
         (zipped(ROW, ("b.csv", b"a\n1\n")), "holds csv and json"),
         (zipped(("a.parquet", POINTER)), "a Git LFS pointer"),
         (mark(WHOLE, 8, 1), "'a.zip/a.jsonl' is encrypted"),
-        (mark(WHOLE, 10, 93), "'a.zip/a.jsonl' is packed with zstd, which is not read here"),
+        (mark(WHOLE, 10, 93), "'a.zip/a.jsonl' is packed with zstd, which is not supported"),
         (WHOLE[:-30], "is cut off or damaged"),
         (WHOLE[:36] + b"!" + WHOLE[37:], "differ"),
         (PAGE, "is not a ZIP archive but a web page"),
@@ -222,9 +222,13 @@ def test_text_that_begins_like_another_format_is_text(tmp_path: Path, text: byte
 @pytest.mark.parametrize(
     ("name", "data", "fact"),
     [
-        ("a.xlsx", zipped(("xl/workbook.xml", b"")), "an Excel workbook, and one record; for what is in it, save"),
+        (
+            "a.xlsx",
+            zipped(("xl/workbook.xml", b"")),
+            "an Excel workbook, taken as one record; to read the records in it, save",
+        ),
         ("a.tfrecord", bytes(20), "a TFRecord file"),
-        ("rows", parquet(), "a Parquet file, and one record; for what is in it, add --format parquet"),
+        ("rows", parquet(), "a Parquet file, taken as one record; to read the records in it, add --format parquet"),
         ("a.txt", b"one\ntwo\n", "the whole file is one record; --format lines makes each of its lines one"),
         ("a.png", b"\x89PNG\x00", "the whole file is one record"),
         ("a.png", PAGE, "a web page (HTML)"),

@@ -173,7 +173,7 @@ def test_saved_folders_of_datasets_are_their_rows(tmp_path: Path) -> None:
     assert again.records_root == measured.records_root, "files of an earlier save, and results that were kept"
     assert any("not listed in the state.json" in note for note in again.notes)
     (tmp_path / "a" / "test" / "data-00000-of-00001.arrow").unlink()
-    assert "DATA-10 'test/data-00000-of-00001.arrow' is not there" in refuse(tmp_path / "a")
+    assert "DATA-10 'test/data-00000-of-00001.arrow' is missing" in refuse(tmp_path / "a")
 
 
 @pytest.mark.parametrize(

@@ -64,8 +64,8 @@ def test_long_array_is_read_in_pieces(tmp_path: Path) -> None:
         ('{"columns": ["id"], "index": [0], "data": [[1]]}', "with its records in 'data'"),
         ('[{"id": 1},\n {"id":}]', "line 2 is not JSON"),
         ('[{"id": 1}\n {"id": 2}]', "line 2: an array's elements lack a comma"),
-        ('[{"id": 1},\n', "line 2: the file ends in its array"),
-        ('[{"id": 1},\n{"id": 2}]\nx', "line 3: more follows the array"),
+        ('[{"id": 1},\n', "line 2: the file ends before its JSON array is closed"),
+        ('[{"id": 1},\n{"id": 2}]\nx', "line 3: extra content follows the array"),
         ('[{"id": 1},\n {"id": NaN}]', "line 2 holds NaN"),
     ],
 )
@@ -81,7 +81,7 @@ def test_document_is_one_record_and_said_to_be(tmp_path: Path) -> None:
     assert "one record" in " ".join(measured.notes)
     line = measure(tmp_path / "a" / "b.jsonl", json.dumps(ROWS))
     assert line.records == 1
-    assert "its one line, an array, is one record" in " ".join(line.notes)
+    assert "its only line is a JSON array and counts as one record" in " ".join(line.notes)
 
 
 def test_line_that_is_no_json_is_shown(tmp_path: Path) -> None:

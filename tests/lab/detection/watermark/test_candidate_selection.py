@@ -110,7 +110,7 @@ def test_versions_that_do_not_go_together(tmp_path: Path, versions: tuple[Path, 
     )
     assert "give both versions" in refused(versions[0], "--plan", plan)
     more = [write(tmp_path / f"{at}.jsonl", [{"text": "same"} | one]) for at, one in enumerate([{}, {"note": "new"}])]
-    assert "record 1 has text in one version" in refused(*more, "--plan", tmp_path / "more")
+    assert "record 1 has text in one dataset version" in refused(*more, "--plan", tmp_path / "more")
     assert not output.exists()
     assert not list(tmp_path.glob(".published*"))
 

@@ -112,7 +112,8 @@ def test_what_could_be_misread_is_refused_with_its_line(folder: Path, data: byte
 @pytest.mark.parametrize("name", ["prompts.jsonl.txt", "Prompts.jsonl", "prompts (1).jsonl", "plan.toml.txt"])
 def test_a_renamed_file_is_not_passed_over(folder: Path, name: str) -> None:
     (folder / name).write_text('"Once"\n')
-    assert f"has '{name}', but only the name {'plan.toml' if 'plan' in name else 'prompts.jsonl'}" in refuse(folder)
+    expected = "plan.toml" if "plan" in name else "prompts.jsonl"
+    assert f"has '{name}', which would be ignored: only the name {expected}" in refuse(folder)
 
 
 def test_labels_have_inputs_with_two_candidates(folder: Path) -> None:
@@ -171,7 +172,7 @@ def test_settings_are_read_or_refused(folder: Path, tmp_path: Path) -> None:
         ("temperature = 0,7", "is not TOML"),
         ('references = "base"', "references is not a list of strings"),
         ('references = ["texts.jsonl"]', "is not a model attestation"),
-        ("suspects = 3", "suspects needs the digest of a list"),
+        ("suspects = 3", "`suspects` needs the digest of a list"),
     ):
         settings.write_text(text)
         assert fact in refuse(folder)
