@@ -73,7 +73,7 @@ def decode(
 
 
 def read_item(data: bytes, at: int) -> tuple[Value, int]:
-    """Return the canonical item that begins at ``at``, and where it ends; what follows is not looked at.
+    """Return the canonical CBOR item at offset ``at``, and its end offset. Later bytes are ignored.
 
     Raises:
         DecodeError: as ``decode``.
@@ -98,7 +98,7 @@ def _read(data: bytes, at: int, depth: int, rules: _Rules) -> tuple[Value, int]:
 
 
 def read_head(data: bytes, at: int) -> tuple[int, int, int]:
-    """Return major type, argument and end of the head at ``at``, of data known to be canonical."""
+    """Return the major type, argument and end offset of the CBOR item header at ``at``, in canonical data."""
     initial = data[at]
     info = initial & 0x1F
     if info < 24:
@@ -493,7 +493,7 @@ class ArrayReader:
         return False
 
     def end(self) -> None:
-        """Require that every item has been read."""
+        """Raise an error if the array has unread items."""
         if self.left:
             raise DecodeError("WIRE-01", f"{self._what} has {self.left} items too many")
 

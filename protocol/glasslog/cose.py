@@ -85,12 +85,12 @@ def parse_sign1(data: bytes, rules: Rules = FIRST) -> tuple[bytes, bytes]:
 
 
 def find_rules(data: bytes) -> Rules | None:
-    """Return the version of the rules whose block headers begin like this COSE_Sign1, or None."""
+    """Return the protocol version whose block headers begin like this COSE_Sign1, or None."""
     return next((rules for rules in KNOWN if data.startswith(_FRAMES[rules.version].in_sign1)), None)
 
 
 def is_newer(data: bytes) -> bool:
-    """Return whether this block header uses a signature algorithm that no known version of the rules has."""
+    """Return whether this block header uses a signature algorithm that no known protocol version has."""
     try:
         headers = parse_signed_statement(data).headers
     except DecodeError:

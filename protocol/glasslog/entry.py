@@ -192,7 +192,7 @@ def check_entry(data: bytes, author: str, seq: int, rules: Rules = FIRST) -> Non
         raise DecodeError("ENTRY-02", f"a leaf of kind {kind.value} is not an author's entry")
     prefix = entry_prefix(kind, author, seq)
     if not data.startswith(prefix):
-        raise DecodeError("ENTRY-03", f"the entry is not number {seq} of {author}")
+        raise DecodeError("ENTRY-03", f"the entry does not have the expected author {author} and number {seq}")
     rest = data[len(prefix) :]
     if kind is LeafKind.STATEMENT:
         statement.decode_statement(rest, rules)
@@ -217,10 +217,10 @@ def leaf_kind(data: bytes) -> LeafKind:
 
 
 def read_prefix(data: bytes) -> tuple[LeafKind, str, int]:
-    """Return kind, author and number of a statement or sealed entry, reading no further.
+    """Return the kind, author and sequence number from the prefix of an attestation entry or sealed entry.
 
     Raises:
-        DecodeError: ENTRY-01, it does not begin like one.
+        DecodeError: ENTRY-01 if the data has no such prefix.
     """
     kind = leaf_kind(data)
     if not data.startswith((STATEMENT_START, SEALED_START)):

@@ -150,9 +150,9 @@ class VerifierKey:
 
     @classmethod
     def parse(cls, text: str) -> VerifierKey:
-        """Return the key of ``name+hex8+base64(type || key)``.
+        """Parse a verifier key of the form ``name+hex8+base64(type || key)``.
 
-        Raises ``DecodeError``: ``KEY-01`` form, ``KEY-02`` key id, ``KEY-03`` type or size.
+        Raises ``DecodeError``: ``KEY-01`` for a wrong form, ``KEY-02`` a wrong key id, ``KEY-03`` a wrong type or size.
         """
         name, _, rest = text.partition("+")
         key_id, plus, encoded = rest.partition("+")
@@ -164,11 +164,15 @@ class VerifierKey:
         if compute_key_id(name, blob[0], blob[1:]).hex() != key_id:
             raise DecodeError("KEY-02", f"the verifier key of {name} does not hash to its key id {key_id}")
         if KEY_BYTES.get(blob[0]) != len(blob) - 1:
-            raise DecodeError("KEY-03", f"the verifier key of {name} has type {blob[0]:#04x} and {len(blob) - 1} bytes")
+            raise DecodeError(
+                "KEY-03",
+                f"the verifier key of {name} has an invalid type or size: type {blob[0]:#04x} and {len(blob) - 1} "
+                "bytes",
+            )
         return cls(name, bytes.fromhex(key_id), blob[0], blob[1:])
 
     def format(self) -> str:
-        """Return the vkey text, the one form ``parse`` accepts."""
+        """Return the verifier key as text, in the only form that ``parse`` accepts."""
         return f"{self.name}+{self.key_id.hex()}+{b64encode(bytes((self.type,)) + self.key).decode()}"
 
     @property

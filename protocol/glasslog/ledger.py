@@ -143,14 +143,19 @@ def _admit(state: LedgerState, membership: Membership, ref: Ref, chain_of: Chain
     author = membership.author(ref.author)
     tip = state.tip(ref.author, membership.genesis_hash)
     if ref.seq <= tip.seq:
-        raise AdmissionError("HEIGHT-04", f"{ref.author} is at block {tip.seq}, not before {ref.seq}")
+        raise AdmissionError(
+            "HEIGHT-04", f"the height does not advance {ref.author}: block {ref.seq} is not after its block {tip.seq}"
+        )
     chain = chain_of(tip, ref)
     if chain is None:
         return None
     next_entry = tip.next_entry
     for block in chain:
         if block.first != next_entry:
-            raise AdmissionError("HEIGHT-05", f"{ref.author} block {block.ref.seq}: first entry is not {next_entry}")
+            raise AdmissionError(
+                "HEIGHT-05",
+                f"{ref.author} block {block.ref.seq} does not start at the author's next entry number, {next_entry}",
+            )
         next_entry = block.next_entry
     if sum(block.count for block in chain) > author.quota_entries:
         raise AdmissionError(

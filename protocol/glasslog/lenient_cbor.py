@@ -113,5 +113,5 @@ class _Reader:
         if info in _FLOATS:
             return float(struct.unpack(_FLOATS[info], self._data[at + 1 : after])[0])
         if info not in _SIMPLE:
-            raise DecodeError("CBOR-13", f"simple value without a meaning at byte {at}")
+            raise DecodeError("CBOR-13", f"unsupported CBOR simple value at byte {at}")
         return _SIMPLE[info]

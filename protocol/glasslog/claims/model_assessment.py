@@ -54,7 +54,7 @@ class Assessment:
 
     @property
     def date(self) -> Date:
-        """The date of the last height that the assessment covers."""
+        """The date of the last consensus height that the assessment covers."""
         return self.judgement.report.date(self.size - 1, self.now)
 
     @property
@@ -78,7 +78,7 @@ class Assessment:
         return 0 if judgement.ledger is Verdict.INTACT and self.result is ClaimsResult.CONSISTENT else 3
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object of a report."""
+        """Return the assessment as a JSON object for reports."""
         lineage = self.lineage.to_value(self.judgement.report.date)
         return {
             "content_root": self.root.hex(),
@@ -138,7 +138,7 @@ def assess(
 
 
 def _list_cases(own: Claims, report: Report, lineage: Lineage) -> list[Case]:
-    """Return the scopes to run the rules on: the publisher's part of the lineage, and each cited author's (Q6)."""
+    """Return the sets of attestations to check: the publisher's in the lineage, and each cited author's (Q6)."""
     scopes: dict[tuple[str | None, int | None], tuple[dict[int, Claim[Predicate]], ...]] = {}
     logged = follow(own.logged, lineage.root) if own.has_errors else None
     for traced in filter(None, (lineage, logged)):
@@ -155,7 +155,10 @@ def _list_cases(own: Claims, report: Report, lineage: Lineage) -> list[Case]:
 
 
 def _list_about(view: Claims, node: Node, lineage: Lineage) -> Iterator[Claim[Predicate]]:
-    """Yield one author's attestations about a node and those linked to them by id, but not the node's other uses."""
+    """Yield one author's attestations about a lineage node, and those linked to them by id.
+
+    Attestations of the node's other uses are omitted.
+    """
     algorithm = node.kind.algorithm
     for claim in (*view.about(algorithm, node.digest), *view.mentioning(Rights, algorithm, node.digest)):
         named = (

@@ -36,7 +36,7 @@ class Severity(Enum):
 
     @property
     def weighs(self) -> bool:
-        """Whether a failure counts for the verdict."""
+        """Whether a rule violation of this severity affects the verdict."""
         return self in (Severity.CRITICAL, Severity.MAJOR)
 
 
@@ -86,18 +86,18 @@ class RuleInstance:
         return self.fact if self.author is None else f"{self.subject}, attested by {self.author}: {self.fact}"
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object of a report, without the outcome."""
+        """Return this rule application as a JSON object for reports, without its outcome."""
         charged = {"author": self.author, "model": self.model, "subject": self.subject}
         return {"indices": list(self.indices), "fact": self.fact, **charged}
 
 
 def passed(*indices: int, note: str = "") -> RuleInstance:
-    """Return a pass, with an optional note for the reader."""
+    """Return a passing outcome of a rule, with an optional note for the reader."""
     return RuleInstance(Outcome.PASS, indices, note)
 
 
 def out_of_scope(note: str, *indices: int) -> RuleInstance:
-    """Return a note that the rule cannot check something that the log need not contain. It affects no verdict."""
+    """Return a note that a rule was not checked because optional information is absent. No verdict changes."""
     return RuleInstance(Outcome.NOT_APPLICABLE, indices, note)
 
 
@@ -114,10 +114,10 @@ def undetermined(fact: str, *indices: int) -> RuleInstance:
 def check_candidates(
     resolved: Resolution[P], check: Callable[[Candidate[P]], Iterable[RuleInstance]]
 ) -> Iterator[RuleInstance]:
-    """Check the use of a referenced source against each candidate author, so that no third party can harm it (Q6).
+    """Check the use of a referenced model or dataset against each author who may be its source (Q6).
 
-    The most favourable candidate counts, and the others' objections become notes. An attestation that only matches by
-    digest never causes a failure: if it objects, the outcome is undetermined.
+    The most favourable author's outcome counts, and the others' failures become notes, so that a third party cannot
+    cause a violation. An attestation that is matched by digest but not cited makes the outcome undetermined at worst.
     """
     results = [(candidate, list(check(candidate))) for candidate in resolved.candidates]
     best = min(results, key=lambda pair: [sum(j.outcome is bad for j in pair[1]) for bad in _BAD], default=None)
@@ -206,11 +206,10 @@ class CustodyRule:
 
 @dataclass(slots=True)
 class Result:
-    """The results of one rule over a log.
+    """The results of one rule over a log. An *instance* is one application of the rule.
 
-    ``counts`` covers all instances; ``kept`` lists the first that did not pass.
-
-    ``notes`` are remarks on instances that passed or are out of scope.
+    ``counts`` covers all instances; ``kept`` lists the first ones that did not pass. ``notes`` are remarks on instances
+    that passed or are out of scope.
     """
 
     rule: CustodyRule
@@ -220,16 +219,16 @@ class Result:
 
     @property
     def outcome(self) -> Outcome:
-        """The worst outcome of any instance; *not-applicable* if there was none."""
+        """The worst outcome of any application of the rule; *not-applicable* if it never applied."""
         for outcome in (Outcome.FAIL, Outcome.UNABLE, Outcome.PASS):
             if self.counts[outcome]:
                 return outcome
         return Outcome.NOT_APPLICABLE
 
     def add(self, instance: RuleInstance) -> None:
-        """Record one instance.
+        """Record one application of the rule.
 
-        Failures displace undetermined instances, so that a flood of those cannot hide a failure.
+        Failures displace undetermined outcomes, so that a flood of those cannot hide a failure.
         """
         self.counts[instance.outcome] += 1
         if instance.outcome in (Outcome.PASS, Outcome.NOT_APPLICABLE):
@@ -245,7 +244,7 @@ class Result:
                     return
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object of a report."""
+        """Return the rule's results as a JSON object for reports."""
         rule = self.rule
         return {
             "rule": rule.name,

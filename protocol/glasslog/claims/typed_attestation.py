@@ -128,9 +128,10 @@ def _gather(record: object, path: str, found: list[Mention]) -> None:
 
 @cache
 def _list_fields(record: Hashable) -> tuple[tuple[str, bool, bool | None], ...]:
-    """Return the fields that contain nested records, since only those can refer to anything.
+    """Return a predicate's fields that contain nested records, since only those can contain references.
 
-    Each comes with whether it is a list, and True for a reference, False for a commitment, None for another record.
+    Each field comes with two flags: whether it is a list, and its kind (True for a reference, False for a commitment,
+    None for another record).
     """
     found: list[tuple[str, bool, bool | None]] = []
     for member in list_members(cast("type[object]", record)):

@@ -108,7 +108,7 @@ class Grant:
     used: str = ""
 
     def __str__(self) -> str:
-        """Describe the grant."""
+        """Describe who granted usage terms to whom, and where that is logged."""
         stated = "" if self.by == self.author else f" as {self.author} states"
         used = f", who also {self.used} it" if self.used else ""
         return f"terms to {self.to or 'everybody'} by {self.by}{stated} (log index {self.index}){used}"
@@ -116,10 +116,10 @@ class Grant:
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """The attested source, licences and grants of a dataset or model; the lineage runs through ``author``.
+    """The attested source, licences and grants of a dataset or model. The lineage uses ``author``'s attestation.
 
-    ``licences`` maps SPDX expressions to their authors, and ``licensed_at`` to their log indices. ``grants`` are by any
-    author.
+    ``licences`` maps SPDX expressions to their authors, and ``licensed_at`` to their log indices. ``grants`` are the
+    usage terms attested by any author.
     """
 
     author: str
@@ -151,7 +151,7 @@ class Terms:
         return "; ".join([records + self.brief, *shown, *more])
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object of a report."""
+        """Return the usage terms as a JSON object for reports."""
         return {
             "records": self.records,
             "sources": list(self.sources),
@@ -207,7 +207,7 @@ def _call(organisation: Organisation, author: str = "") -> str:
 
 
 def _find_use(lineage: Lineage, digest: bytes, author: str) -> str:
-    """Return how an author itself used an artifact, because terms attested by their beneficiary are self-reported."""
+    """Return how an author itself used an artifact, so that reports can flag terms attested by their beneficiary."""
     outputs = [lineage.nodes[edge.target] for edge in lineage.edges if edge.source == digest]
     kinds = {node.kind for node in outputs if node.author == author}
     if not kinds:

@@ -1,4 +1,8 @@
-"""Run the custody rules and derive four separate verdicts: ledger, signer, claims and world (specs/claims.md, Q2)."""
+"""Run the custody rules and derive four separate verdicts (specs/claims.md, Q2).
+
+They cover the log's integrity (ledger), the signers' keys (signer), the attestations' consistency (claims) and their
+truth (world, never assessed).
+"""
 
 from __future__ import annotations
 
@@ -53,7 +57,7 @@ class ClaimsVerdict(Enum):
 
 
 class ClaimsResult(Enum):
-    """The claims verdict with its cause. *undetermined*: the log is broken or was not read completely."""
+    """The verdict on the attestations' consistency, with its cause. *undetermined*: the log is broken or partial."""
 
     CONSISTENT = "consistent"
     CONTRADICTORY = "contradictory"
@@ -138,7 +142,7 @@ class Judgement:
         return next((outcome for outcome in (Outcome.FAIL, Outcome.UNABLE) if outcome in outcomes), Outcome.PASS)
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object of a report; ``dates`` are those of all entries that a rule names."""
+        """Return the verdicts as a JSON object for reports; ``dates`` covers all entries that a rule names."""
         concerned = {index for result in self.results for instance in result.kept for index in instance.indices}
         return {
             "rule_set": RULE_SET,
@@ -174,7 +178,7 @@ def check_claims(claims: Claims, report: Report) -> Judgement:
 
 
 def check_cases(claims: Claims, report: Report, cases: Sequence[Case]) -> Judgement:
-    """Run all rules on the given scopes. With no scopes, no rule about claims applies."""
+    """Run all rules on the given sets of attestations. With no sets, the rules about attestations do not apply."""
     whole = Case(claims.effective(), report)
     within = {claim.index for case in cases for claim in case.history}
     results: list[Result] = []
@@ -205,7 +209,7 @@ def _collect(claims: Claims, rule: CustodyRule, found: Iterable[RuleInstance]) -
 
 
 def attribute_instance(claims: Claims, instance: RuleInstance) -> RuleInstance:
-    """Return a rule instance with the author and model of the attestation that it is attributed to."""
+    """Return a rule's outcome with the author and model name added, from the attestation it is attributed to."""
     index = next(iter(instance.indices), None) if instance.charged is None else instance.charged
     claim = None if index is None else claims.everyone.logged.at(index)
     if claim is None:

@@ -22,7 +22,7 @@ from glasslog.predicates.watermark import Beacon, WatermarkCommitment, Watermark
 
 @dataclass(frozen=True, slots=True)
 class CaseIndices:
-    """The log indices of a watermark case's entries; ``drawn`` and ``logged`` are as in ``Case``."""
+    """The log indices of the entries that a watermark test needs; ``drawn`` and ``logged`` are as in ``Case``."""
 
     plan: int
     commitment: int
@@ -104,7 +104,7 @@ def count_attempts(
 
 
 def _count_tables(claims: Claims, case: VerifiedCase, until: int) -> int:
-    """Count the distinct measurement tables that were committed for a watermark key or its plan."""
+    """Count the distinct score tables (suspect measurements) committed for a watermark key or its test plan."""
     found = (
         finding
         for of in (case.announced.id, case.plan_id)
@@ -133,9 +133,10 @@ def _list_beacons(claims: Claims, institute: str | None, commitment: int) -> lis
 
 
 def _list_reveals(claims: Claims, case: VerifiedCase) -> Iterator[int]:
-    """Yield the log indices that prove the secret was revealed: tests that used it, and the plaintext secret.
+    """Yield the log indices that prove a watermark secret was revealed: tests that used it, and its plaintext.
 
-    A test counts only if it names the key's digest. Otherwise anybody could fake one to protect later suspects.
+    A test counts only if it names the key's digest. Otherwise anybody could fake a test, and so invalidate tests of
+    later suspects.
     """
     if case.key is not None:
         shown = sha256(case.key).digest()
@@ -148,9 +149,9 @@ def _list_reveals(claims: Claims, case: VerifiedCase) -> Iterator[int]:
 
 
 def _find_height_start(claims: Claims, index: int) -> int:
-    """Return the first log index of a leaf's height.
+    """Return the first log index of the consensus height that contains a leaf.
 
-    Blocks are visible before a height ends, so it has no inner order.
+    Blocks are visible before a height ends, so all entries of a height count as simultaneous.
     """
 
     def find_end(at: int) -> int:

@@ -76,7 +76,7 @@ class DerivationPath:
     parameters: int | None = None
 
     def describe_new(self) -> str:
-        """Return how many parameters come from no source, as a phrase."""
+        """Return a phrase that says how many of the derived model's parameters come from no source model."""
         total = "" if self.parameters is None else f" of {self.parameters:,}"
         return f"{self.new_parameters:,}{total} parameters are new"
 
@@ -114,7 +114,10 @@ def derive_start(claims: Claims, run: Claim[TrainingRun]) -> DerivationPath | No
 
 
 def is_first_state(claims: Claims, model: Claim[Model]) -> bool:
-    """Return whether an attestation only links a run of its author to the run's parent, and publishes no model."""
+    """Return whether a model attestation exists only to derive a run's initial weights from the run's parent.
+
+    The run is by the same author, and no model is published.
+    """
     claims, root = claims.by(model.author), model.digest(TENSORS)
     if model.predicate.derivation is None or _is_trained(model.predicate) or claims.of(Release, TENSORS, root):
         return False
@@ -139,7 +142,7 @@ def _extend(path: DerivationPath, model: Claim[Model], doubt: str | None) -> Der
 
 
 def _list_sources(model: Model, *, strict: bool) -> Iterator[tuple[bytes, str | None]]:
-    """Yield a model's attested source roots, each with the reason to doubt that step, if any.
+    """Yield the content roots that a model is attested to derive from, each with a reason for doubt, if any.
 
     A ``derivation`` names all its sources, so the base model is an additional source only if the model was also
     trained.

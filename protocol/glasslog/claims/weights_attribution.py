@@ -29,7 +29,7 @@ ALGORITHMS: dict[type[Predicate], str] = {Model: TENSORS, Dataset: RECORDS, Trai
 
 
 class Basis(Enum):
-    """The way a reference was resolved, in order of precedence."""
+    """How a reference was matched to an attestation, such as by id or by digest, in order of precedence."""
 
     ID = "id"  # it carries the attestation's id
     OWN = "own"  # the citing author attests the digest itself
@@ -41,7 +41,7 @@ class Basis(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Candidate(Generic[P_co]):
-    """One author's attestations that a reference may point to, with the citing author's ``view`` of that author."""
+    """One author's attestations that a reference may point to. ``view`` is the log as it counts for the citer."""
 
     view: Claims
     attestations: tuple[Claim[P_co], ...]
@@ -202,7 +202,7 @@ class Claimant:
         return sorted(found, key=lambda claim: claim.index)
 
     def to_value(self, date: DateOf) -> dict[str, object]:
-        """Return the JSON object of a report."""
+        """Return this author's claim on the weights as a JSON object for reports."""
         return {
             "author": self.author,
             "name": self.name,

@@ -28,7 +28,7 @@ class _PendingRequest:
 
 
 class RequestQueue:
-    """The outstanding block requests, each retried at the next source until the block is no longer needed."""
+    """The outstanding block requests, each retried with the next peer until the block is no longer needed."""
 
     def __init__(self, timing: Timing) -> None:
         self._timing = timing
@@ -38,7 +38,7 @@ class RequestQueue:
         self._arrived: dict[str, tuple[int, int]] = {}  # by author: the latest block's number, and when it came
 
     def begin(self) -> None:
-        """Start a new pass. Requests that are not renewed before ``due`` are dropped."""
+        """Start listing the needed blocks again. Requests not renewed before the next call of ``due`` are dropped."""
         self._fresh.clear()
         self._named.clear()
 
@@ -61,7 +61,7 @@ class RequestQueue:
             known.ask_at = min(known.ask_at, now + grace)
 
     def is_named(self, author: str) -> bool:
-        """Return whether a proposal or certificate needs this author's blocks, which lifts the limit on forks."""
+        """Return whether a proposal or certificate needs this author's blocks; if so, any number of forks is stored."""
         return author in self._named
 
     def arrived(self, author: str, seq: int, now: int) -> None:
@@ -76,7 +76,7 @@ class RequestQueue:
                 want.ask_at = now + self._timing.fetch_retry
 
     def due(self, now: int, connected: Iterable[str]) -> tuple[list[tuple[str, BlockRequest]], int | None]:
-        """Return the requests to send now, and when to look again."""
+        """Return the block requests to send now, and the time at which more may be due."""
         if not self._wants:
             return [], None
         reachable = set(connected)
@@ -114,7 +114,7 @@ class SentBlocks:
             peers.discard(peer)
 
     def trim(self, peer: str, request: BlockRequest, now: int) -> BlockRequest | None:
-        """Return the request without the local blocks already in flight, or None if all are."""
+        """Return a peer's request minus the local blocks already sent to it, or None if all were sent."""
         for seq in range(request.first_seq, request.last_seq + 1):
             at, peers = self._sent.get(seq, (0, ()))
             if peer not in peers or now >= at + self._once:
@@ -170,7 +170,7 @@ class BlockFetcher:
         r.wake_at(wake)
 
     def _needed_proposals(self) -> list[bytes]:
-        """Return the proposals whose blocks are needed: certified, on the way to finality, or of this view."""
+        """Return the proposals whose blocks are needed: certified, about to be finalized, or of the current view."""
         r = self._r
         digests = [*r.final_path()[:LOOKAHEAD], *self._transition.wanted()]
         for view, round_ in sorted(r.tally.rounds.items()):
@@ -190,7 +190,7 @@ class BlockFetcher:
     def want(self, ref: Ref, grace: int, *, named: bool, first: str | None = None) -> bool:
         """Queue a request for the blocks missing up to *ref*, and return whether any is missing.
 
-        The sources are tried in order: *first*, validators that sent a Have, the author, and then any peer.
+        Peers are tried in order: *first*, validators that announced the blocks (Have), the author, and then any peer.
         """
         r = self._r
         tip = r.branches.tip(ref.author)

@@ -20,7 +20,7 @@ FINAL_HEADERS_MAX = 64  # per author, so that a late fork of a finalized block s
 
 @dataclass(slots=True)
 class _Author:
-    """One author's pending blocks in arrival order, each validator's last Have, and recent finalized headers."""
+    """One author's pending blocks in arrival order, the last that each validator stores, and recent final headers."""
 
     blocks: dict[bytes, BlockSummary] = field(default_factory=dict[bytes, BlockSummary])
     haves: dict[int, Ref] = field(default_factory=dict[int, Ref])
@@ -31,7 +31,7 @@ class _Author:
 
 @dataclass(slots=True)
 class Support:
-    """The Haves needed to propose a block: ``quorum`` at once, or ``some`` after ``wait_ms`` (A9)."""
+    """How many validators must store a block to propose it: ``quorum``, or ``some`` after ``wait_ms`` (A9)."""
 
     quorum: int
     some: int
@@ -39,7 +39,7 @@ class Support:
 
 
 class BlockPool:
-    """The unfinalized blocks and the validators' Haves, by author."""
+    """The unfinalized blocks by author, and which validators have announced that they store them (Have messages)."""
 
     def __init__(self, support: Support) -> None:
         self._support = support
@@ -56,7 +56,7 @@ class BlockPool:
         return found
 
     def authors(self) -> Iterator[str]:
-        """Yield every author with a pending block or a Have, sorted by name."""
+        """Yield every author with a pending block or a block that a validator announced, sorted by name."""
         return iter(sorted(self._active))
 
     def siblings(self, ref: Ref) -> list[BlockSummary]:
@@ -70,7 +70,7 @@ class BlockPool:
         return [block.leaf for block in self.siblings(ref)] + ([] if final[0] == ref.hash else [final[1]])
 
     def may_store(self, ref: Ref, tip: Tip, *, named: bool) -> bool:
-        """Return whether to store a verified block: it is new, within the window, and not a third fork (A9)."""
+        """Return whether to store a verified block: it is new, not too far ahead, and not a third fork (A9)."""
         if not tip.seq < ref.seq <= tip.seq + PENDING_BLOCKS_PER_AUTHOR_MAX or ref in self:
             return False
         return named or len(self.siblings(ref)) < FORK_SIBLINGS_MAX
@@ -90,7 +90,10 @@ class BlockPool:
         if len(chain) < ref.seq - tip.seq:
             return None
         if chain[-1].prev != tip.hash:
-            raise AdmissionError("HEIGHT-08", f"{ref.author} block {ref.seq} is on another fork than block {tip.seq}")
+            raise AdmissionError(
+                "HEIGHT-08",
+                f"{ref.author} block {ref.seq} is on another fork than the author's latest block, {tip.seq}",
+            )
         return chain[::-1]
 
     def _walk_back(self, tip: Tip, ref: Ref) -> list[BlockSummary]:
@@ -103,7 +106,9 @@ class BlockPool:
             if block is None:
                 break
             if block.ref.seq != seq:
-                raise AdmissionError("HEIGHT-09", f"{ref.author} block {seq} is linked to one numbered {block.ref.seq}")
+                raise AdmissionError(
+                    "HEIGHT-09", f"the hash link to {ref.author} block {seq} leads to block {block.ref.seq} instead"
+                )
             chain.append(block)
             next_hash, seq = block.prev, seq - 1
         return chain
@@ -164,7 +169,7 @@ class BlockPool:
         self._active = {name: author for name, author in self._active.items() if author.blocks or author.haves}
 
     def have(self, voter: int, ref: Ref, now: int) -> bool:
-        """Record that a validator stores *ref* and its ancestors. Return whether the rules must run again."""
+        """Record that a validator stores *ref* and its ancestors. Return whether the consensus rules must run again."""
         author = self._active[ref.author] = self._author(ref.author)
         known = author.haves.get(voter)
         if known is not None and ref.seq < known.seq:
@@ -177,13 +182,13 @@ class BlockPool:
         return not is_plain or len(beside) in (self._support.some, self._support.quorum)
 
     def forget_unrepeated(self, since: int) -> None:
-        """Drop the Haves not repeated *since* then: their blocks are final, or lost to a conflicting block."""
+        """Drop block announcements (Haves) last repeated before *since*: the blocks are final or were superseded."""
         for author in self._active.values():
             author.haves = {voter: ref for voter, ref in author.haves.items() if author.announced_at[voter] >= since}
         self._prune_idle_authors()
 
     def forget_haves(self, voter: int) -> None:
-        """Drop a reconnecting validator's Haves, because it may have lost its blocks."""
+        """Forget which blocks a reconnecting validator announced, because it may have lost them."""
         for author in self._authors.values():
             author.haves.pop(voter, None)
 

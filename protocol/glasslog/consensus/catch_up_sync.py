@@ -37,7 +37,10 @@ class Anchor(NamedTuple):
 
 
 class Backfill:
-    """The state of a backfill, which fetches ancestors downwards from a finalize certificate; lowest anchor last."""
+    """The state of a backfill, which fetches ancestors downwards from a finalize certificate.
+
+    It keeps a list of anchors (heights proven final), lowest last.
+    """
 
     def __init__(self) -> None:
         self._anchors: list[Anchor] = []
@@ -49,7 +52,7 @@ class Backfill:
         return self._anchors[0]
 
     def drop_finalized(self, last_final: LastFinalized) -> None:
-        """Drop the anchors that have been executed."""
+        """Drop the backfill's anchors (heights proven final) that have now been executed."""
         while self._anchors and self._anchors[-1].view <= last_final.view:
             self._anchors.pop()
 
@@ -59,9 +62,10 @@ class Backfill:
         return self._anchors[-1] if self._anchors else None
 
     def take(self, chain: Chain, last_final: LastFinalized) -> tuple[Proposal, ...]:
-        """Process a chain response. Return the unfinalized heights once they reach ``last_final``, else nothing.
+        """Process a peer's batch of ancestors. Return the heights above ``last_final`` once the batch reaches it.
 
-        Heights of an earlier epoch are skipped. The caller must check that the result extends ``last_final``.
+        Until then, nothing is returned. Heights of an earlier epoch are skipped. The caller must check that the result
+        extends ``last_final``.
 
         Raises:
             AdmissionError: RUN-01 if the heights are not consecutive.
@@ -187,7 +191,7 @@ class SyncClient:
         r.peers.ask_again_soon()
 
     def _ask_chain(self) -> None:
-        """Start or continue a backfill if forward sync has not reached a finalize certificate for a while."""
+        """Fetch ancestors backwards from a finalize certificate if forward sync has not reached one for a while."""
         r, now = self._r, self._r.now.mono
         anchor = self.backfill.next_anchor
         if anchor is None:

@@ -31,7 +31,7 @@ class Relay:
         self._waiting.append((due, certificate, None if proposal is None else proposal.size))
 
     def _notifies_observers(self, view: int) -> bool:
-        """Return whether this is one of the f+1 validators from the view's leader on, of which one is honest."""
+        """Return whether this validator is the view's leader or one of the next f, a group with an honest member."""
         r = self._r
         if r.index is None:
             return False

@@ -56,7 +56,7 @@ class DeferredCosignatures:
         return self._paid_until - self._timing.burst * self._timing.gather
 
     def keep(self, line: Cosignature) -> bool:
-        """Defer a cosignature; return False if too many of its validator's are deferred."""
+        """Defer verifying a cosignature; return False if too many from the same validator are already deferred."""
         lines = self._lines.setdefault(line.voter, [])
         if len(lines) >= LINES_MAX:
             return False
@@ -102,7 +102,7 @@ class TransitionCheckpoints:
 
     @property
     def is_opened(self) -> bool:
-        """Whether the current validators' opening checkpoint is stored locally, or none is needed."""
+        """Whether the checkpoint that the current validators signed at the epoch's start is stored, or not needed."""
         side = self._sides.get(self._epoch.members.epoch)
         return side is None or side.published is not None
 
@@ -155,10 +155,10 @@ class CheckpointPublisher:
 
     @property
     def _awaits_opening(self) -> bool:
-        """Whether larger sizes must wait until the epoch's opening checkpoint is stored (Y11).
+        """Whether cosigning larger log sizes must wait until the epoch's first checkpoint is stored (Y11).
 
         Cosignatures are only in memory until then, and a validator that has cosigned a larger size cannot repeat its
-        own. If a larger size is published, an honest validator has stored the opening checkpoint.
+        own. If a larger size is published, an honest validator has stored the epoch's first checkpoint.
         """
         r = self._r
         return not self._handover.is_opened and r.publication.published_size <= self._handover.size
@@ -174,7 +174,7 @@ class CheckpointPublisher:
         return r.recovered_at + r.config.timing.cosign_rest if has_to else 0
 
     def cosign(self, state: LedgerState, time: int) -> None:
-        """Persist an intent and cosign a finalized height, preceded by the epoch's starting size if due (Y11)."""
+        """Persist an intent to cosign, then cosign a finalized height, after the epoch's starting size if due (Y11)."""
         r = self._r
         if not r.may_cosign or r.now.mono < self._cosign_from:
             return
@@ -194,7 +194,7 @@ class CheckpointPublisher:
                 self.sign(intent)
 
     def sign(self, intent: CosignIntent) -> None:
-        """Ask the I/O layer to cosign a persisted intent with this epoch's keys."""
+        """Ask the I/O layer to cosign a checkpoint with this epoch's keys, once the intent to do so is persisted."""
         self._r.emit(Cosign(intent.size, intent.root, intent.time, self._r.membership.epoch))
 
     def cosign_heartbeat(self) -> None:
@@ -275,7 +275,10 @@ class CheckpointPublisher:
         self._publish_due()
 
     def heard(self, peer: str, status: Status) -> bool:
-        """Return whether a peer's status newly shows a larger checkpoint. Older peers cannot ask, so are sent ours."""
+        """Return whether a peer's status newly shows a larger checkpoint than the local one.
+
+        Peers with older software cannot request a checkpoint, so the local one is sent to them.
+        """
         r = self._r
         if status.clock is None:
             self.answer(peer, status.published)

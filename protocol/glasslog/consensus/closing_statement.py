@@ -1,7 +1,7 @@
-"""Closing statements, by which validators leave an epoch and determine its last height (specs/epochs.md).
+"""Closing statements: the signed final states with which validators leave an epoch (specs/epochs.md).
 
-A validator that has closed signs nothing more in that epoch (Y5). Every node derives the same tip from the closing
-statements (Y6).
+A validator that has closed signs nothing more in that epoch (Y5). Every node derives the same tip, the epoch's last
+height, from the closing statements (Y6).
 """
 
 from __future__ import annotations
@@ -40,11 +40,11 @@ class ClosingStatement:
     signature: bytes = b""
 
     def to_value(self) -> codec.Value:
-        """Return the closing statement as a CBOR array."""
+        """Return this closing statement (a validator's final state in an epoch) as a CBOR array."""
         return [*self._fields(), self.signature]
 
     def encode(self) -> bytes:
-        """Return the canonical bytes (stores and files keep it this way)."""
+        """Return the closing statement's canonical encoding, as used in stores and files."""
         return codec.encode(self.to_value())
 
     def signed_bytes(self, genesis_hash: bytes) -> bytes:
@@ -113,7 +113,7 @@ class EpochTip:
 
 
 def find_tip(statements: Sequence[ClosingStatement], present: Membership) -> EpochTip:
-    """Return the epoch's last height according to verified closing statements."""
+    """Return the epoch's last height according to the validators' verified closing statements (final states)."""
     named = [statement.certificate for statement in statements if statement.certificate is not None]
     kept = {statement.name for statement in statements if statement.kept}
     tip = max(named, key=lambda certificate: (certificate.view, certificate.kind), default=None)
@@ -121,16 +121,20 @@ def find_tip(statements: Sequence[ClosingStatement], present: Membership) -> Epo
 
 
 def check_tip(tip: EpochTip, final: Certificate | None) -> None:
-    """Check that no locally finalized height is above the tip, which would show a missing closing statement.
+    """Check that no locally finalized height is above the epoch's last height as the validators reported it.
 
-    The check is skipped if too few validators kept their state.
+    A higher one would show that a closing statement is missing. The check is skipped if too few validators kept their
+    state.
 
     Raises:
         AdmissionError: CLOSING-02.
     """
     view = 0 if tip.certificate is None else tip.certificate.view
     if final is not None and final.view > view and not tip.by_copies:
-        raise AdmissionError("CLOSING-02", f"a height of view {final.view} is finalized, but the tip is of view {view}")
+        raise AdmissionError(
+            "CLOSING-02",
+            f"a height of view {final.view} is finalized, but the closing statements end the epoch at view {view}",
+        )
 
 
 def list_claims(statements: Iterable[ClosingStatement], size: int) -> tuple[str, ...]:

@@ -56,7 +56,7 @@ class Timing:
 
     @property
     def timeout(self) -> int:
-        """The base view timeout: the fetch budget plus three message delays (A6)."""
+        """The base view timeout: the time allowed for fetching blocks plus three message delays (A6)."""
         return self.fetch + 3 * self.delay
 
     def timeout_at(self, depth: int) -> int:

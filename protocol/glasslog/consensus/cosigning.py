@@ -71,7 +71,7 @@ class Cosigners:
         return format_checkpoint(Checkpoint(self.origin, size, root), list(map(self._lines, cosignatures)), own=own)
 
     def read_note(self, data: bytes) -> list[Cosignature]:
-        """Return a signed checkpoint's cosignatures that have all three lines, without verifying them.
+        """Return a signed checkpoint's cosignatures that have all three of a validator's signatures, unverified.
 
         Raises:
             DecodeError: The data is not a signed checkpoint.
@@ -80,7 +80,9 @@ class Cosigners:
         note = Note.parse(data)
         checkpoint = Checkpoint.parse(note.text)
         if checkpoint.origin != self.origin:
-            raise ProofError("CHECKPOINT-05", f"a checkpoint of {checkpoint.origin!r}, not of {self.origin!r}")
+            raise ProofError(
+                "CHECKPOINT-05", f"the checkpoint belongs to the log {checkpoint.origin!r}, not to {self.origin!r}"
+            )
         by_key = {(line.name, line.key_id): line.signature for line in note.lines}
         found: list[Cosignature] = []
         for voter, keys in enumerate(self.keys):
@@ -229,7 +231,7 @@ class CosignaturePool:
         return self.published_size < size <= self._cosigning and self.index not in lines
 
     def _choose(self, lines: dict[int, Cosignature]) -> dict[int, Cosignature]:
-        """Return the cosignatures that fit a checkpoint, at least a quorum, preferring local and published ones."""
+        """Choose the cosignatures to include in a checkpoint: at least a quorum, preferring own and published ones."""
         room = max(self.membership.quorum, WHOLE_MAX)
         if len(lines) <= room:
             return lines

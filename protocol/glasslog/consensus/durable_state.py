@@ -48,7 +48,7 @@ class LastFinalized:
 
 @dataclass(frozen=True, slots=True)
 class Epoch:
-    """An epoch's members and version of the rules (Y1).
+    """An epoch's members and protocol version (Y1).
 
     ``size`` and ``root`` are the log's at the start of the epoch. The first epoch has neither.
     """
@@ -63,10 +63,10 @@ class Epoch:
 class DurableState:
     """The replica state that survives a crash. The leaves themselves stay in the store.
 
-    ``lost`` is True if votes may have been signed that are not recorded here. ``closed`` is the last view for which
-    that was so; nothing is signed up to it any more (A10). ``epochs`` lists all epochs, the current one last; a store
-    that names none is in the first (Y15). ``closing`` is this validator's closing statement (Y5). ``handover`` holds
-    the signed checkpoints at the start of the current epoch, by the epoch that cosigned them (Y11).
+    ``lost`` is True if votes may have been signed that are not recorded here. ``closed`` is the last view that may have
+    such votes; nothing more is signed up to it (A10). ``epochs`` lists all epochs, the current one last; a store that
+    lists none is in the first (Y15). ``closing`` is this validator's closing statement (Y5). ``handover`` holds the
+    signed checkpoints at the start of the current epoch, by the epoch that cosigned them (Y11).
     """
 
     genesis: tuple[bytes, ...]

@@ -55,7 +55,7 @@ class PeerMessage:
 
 @dataclass(frozen=True, slots=True)
 class OwnBlock:
-    """A block that this member's author has just built and made durable."""
+    """An event: this member has just built and persisted a block of its own entries."""
 
     block: Block
 
@@ -101,7 +101,8 @@ class RefusedAsDuplicate:
 class Drain:
     """A request to stop appending blocks (Y4), and to close the epoch once the log is idle (Y5).
 
-    ``token`` is the hash of the secret that is stored beside the rollback guard (Y10).
+    ``token`` is the hash of a secret, stored beside the rollback guard, that lets the validator vote again after state
+    loss (Y10).
     """
 
     token: bytes
@@ -167,7 +168,7 @@ class OwnVote:
 
 @dataclass(frozen=True, slots=True)
 class SavedProposal:
-    """A proposal this replica voted for, made, or needs for a certificate."""
+    """A stored proposal: one that this replica voted for, made, or needs for a certificate."""
 
     signed: SignedProposal
 
@@ -383,7 +384,10 @@ class Report:
 
 @dataclass(frozen=True, slots=True)
 class AuthorRecovered:
-    """A notice that n - f validators have reported this author's tip, so it may sign blocks after ``tip`` (A10)."""
+    """A notice that n - f validators have reported this recovering author's last block, ``tip`` (A10).
+
+    The author may now sign blocks after it.
+    """
 
     tip: Tip
 
@@ -456,7 +460,7 @@ Effect: TypeAlias = (
 
 
 def find_transition_cosign(effects: Sequence[Effect]) -> Cosign | None:
-    """Return the epoch transition's ``Cosign`` effect if this step ends an epoch with one (Y11).
+    """Return the ``Cosign`` effect for the epoch's last checkpoint, if this step ends an epoch with one (Y11).
 
     The I/O layer stores that cosignature before the step's record, because afterwards nothing shows that it was due.
     """

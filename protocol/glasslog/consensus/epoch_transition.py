@@ -81,7 +81,9 @@ def build_transition_height(
     """
     check_change(change, present, following)
     if tip.digest != change.tip:
-        raise AdmissionError("CHANGE-05", f"it does not extend height {tip.height}, the last local height")
+        raise AdmissionError(
+            "CHANGE-05", f"the reconfiguration does not extend height {tip.height}, the last local height"
+        )
     height, view, time = tip.height + 1, tip.view + 1, tip.time + 1
     ending = encode_leaf(HeightEnd(height, view, present.epoch, time, following.membership_hash, 0))
     leaves = (change.leaf, *following.leaves(), ending)
@@ -112,7 +114,7 @@ def is_authored(message: Message, members: Membership, verify: Verify) -> bool:
 
 
 class _DrainQuorum(NamedTuple):
-    """The monotonic time and the view at which a quorum was first seen draining."""
+    """The monotonic time and the view at which a quorum was first seen draining (preparing to end the epoch)."""
 
     since: int
     view: int
@@ -153,7 +155,7 @@ class EpochTransition:
         self._is_forced = False  # close as soon as it is known which validators vote
 
     def begin(self, requests: Sequence[OperatorRequest]) -> None:
-        """Re-emit the closing statement after a start, and resume pending operator requests."""
+        """After a restart, emit this validator's closing statement again and resume pending operator requests."""
         self._heard_from = self._r.now.mono + self._r.config.timing.inactive
         if self.closing is not None:
             self._r.emit(EpochClosed(self.closing))
@@ -202,7 +204,7 @@ class EpochTransition:
             self._close(token)
 
     def _is_closed_with(self, token: bytes) -> bool:
-        """Return whether the epoch is already closed with this token; requests are repeated after each start."""
+        """Return whether this validator already closed the epoch with this token, as operator requests can repeat."""
         if self._r.index is None:
             raise AdmissionError("CLOSING-05", f"{self._r.config.name} does not vote")
         if self.closing is None:
@@ -233,16 +235,16 @@ class EpochTransition:
 
     @property
     def is_height_due(self) -> bool:
-        """Whether one more empty height must be finalized, so that the last height is newer than any recovery."""
+        """Whether one more empty height must be finalized, so that the epoch ends after any state-loss recovery."""
         return self.is_draining and self._drain_quorum is not None and not self._is_drained
 
     def finalized(self, proposal: Proposal) -> None:
-        """Record a height that was finalized while a quorum is draining."""
+        """Record a height that was finalized while a quorum is draining (preparing to end the epoch)."""
         if self._drain_quorum is not None:
             self._is_drained = not proposal.advance and proposal.view >= self._drain_quorum.view
 
     def _update_drain_quorum(self) -> None:
-        """Update whether a quorum is draining."""
+        """Update whether a quorum of validators is draining (preparing to end the epoch)."""
         r = self._r
         validators = range(len(r.membership.validators))
         resting = (
@@ -292,7 +294,7 @@ class EpochTransition:
         r.broadcast(r.status(), Audience.MEMBERS)
 
     def on_certificate(self, certificate: Certificate) -> None:
-        """Update the closing statement with a higher certificate, which votes in flight can still complete."""
+        """Update this validator's closing statement if votes in flight have since completed a higher certificate."""
         self._halt_if_final_above_tip()
         known = self.closing
         if known is None or certificate.kind is VoteKind.NULLIFY:
@@ -309,7 +311,7 @@ class EpochTransition:
 
     @property
     def _has_kept(self) -> bool:
-        """Whether this validator kept its state, or recovered it before a locally finalized height (Y5)."""
+        """Whether this validator never lost its state, or recovered it before a locally finalized height (Y5)."""
         r = self._r
         return r.recovery is None and (not r.closed or r.branches.last_final.view > r.closed)
 
@@ -382,7 +384,9 @@ class EpochTransition:
     def _check(self, decision: Decision, run: tuple[Proposal, ...]) -> None:
         change, present = decision.change, self._r.membership
         if (change.genesis_hash, change.members_before) != (present.genesis_hash, present.membership_hash):
-            raise AdmissionError("CHANGE-05", "it is for another network, or starts from other members")
+            raise AdmissionError(
+                "CHANGE-05", "the reconfiguration is for another network, or starts from other members"
+            )
         check_approvals(change, decision.approvals, present, self._r.config.verify)
         if run and check_links(run)[-1] != change.tip:
             raise AdmissionError("RUN-02", "the reconfiguration is not for the last height")
@@ -410,7 +414,10 @@ class EpochTransition:
         self._halt_if_final_above_tip()
 
     def _halt_if_final_above_tip(self) -> None:
-        """Halt if a height above the approved tip has a finalize certificate, as after a repair from copies (Y6)."""
+        """Halt if a height beyond the epoch's approved end has a finalize certificate (Y6).
+
+        That can happen after a repair from copies of the log.
+        """
         r, approved, final = self._r, self._approved, self._r.finalize_certificate
         if approved is None or final is None:
             return
@@ -429,7 +436,10 @@ class EpochTransition:
         return [] if self._approved is None or self._r.halted is not None else self._path() or []
 
     def _waits_for_operator(self, approved: _ApprovedReconfiguration, following: Membership) -> bool:
-        """Return whether a recovering node that the next quorum needs must wait for the operator's token (Y10)."""
+        """Return whether this recovering node must wait for the operator's token, which lets it vote again (Y10).
+
+        That applies only if the next epoch's quorum needs the node.
+        """
         r = self._r
         if r.recovery is None or approved.is_token_shown or self._token is None:
             return False

@@ -93,10 +93,12 @@ def verify_evidence(evidence: Evidence, membership: Membership, verify: Verify) 
             raise AdmissionError("EVIDENCE-05", "a vote of another validator")
         message = vote_bytes(membership.genesis_hash, vote.epoch, vote.view, vote.kind, vote.digest)
         if not verify(membership.vote_key(vote.voter), message, vote.signature):
-            raise AdmissionError("EVIDENCE-06", "a vote that the accused did not sign")
+            raise AdmissionError("EVIDENCE-06", "the evidence contains a vote that the accused did not sign")
     vote_a, vote_b = votes
     if vote_a.view != vote_b.view or fault_of(vote_a, vote_b) is not evidence.fault:
-        raise AdmissionError("EVIDENCE-07", f"an honest validator may sign both: no {evidence.fault.value}")
+        raise AdmissionError(
+            "EVIDENCE-07", f"an honest validator may sign both votes, so they do not prove {evidence.fault.value}"
+        )
 
 
 def fault_of(vote: Vote, other: Vote) -> Fault | None:

@@ -156,7 +156,10 @@ class FinalizedRun:
 
 @dataclass(frozen=True, slots=True)
 class EndingRun:
-    """The heights up to an epoch's end, finalized by an approved reconfiguration (Y13). ``NextMembers`` follows."""
+    """The heights up to an epoch's end, finalized by an approved reconfiguration (Y13).
+
+    A ``NextMembers`` message follows this one.
+    """
 
     proposals: tuple[Proposal, ...]
     decision: Decision
@@ -164,7 +167,7 @@ class EndingRun:
 
 @dataclass(frozen=True, slots=True)
 class NextMembers:
-    """The membership leaves of an epoch, sent after the run that ends the one before it (Y13)."""
+    """The log leaves that list an epoch's members, sent after the last heights of the previous epoch (Y13)."""
 
     epoch: int
     leaves: tuple[bytes, ...]
@@ -231,7 +234,7 @@ class Status:
 
 @dataclass(frozen=True, slots=True)
 class RecoveryRequest:
-    """A request, by a member that may have lost state, for what it must not contradict (A10).
+    """A request by a member that may have lost state, to learn what it may already have signed (A10).
 
     ``nonce`` identifies this start. ``goal`` is the view that the member waits for, or 0 while that is unknown.
     """

@@ -34,7 +34,7 @@ class Clocks:
         self._heard[index] = None if wall is None else wall - now.mono, now.mono
 
     def common(self, now: Now) -> int:
-        """Return the common clock in ms: the local wall clock, unless more clocks agree with the peers' median."""
+        """Return the network's common time in ms: the local wall clock, or the peers' median if more clocks agree."""
         clocks = sorted(self._walls(now).values())
         if not clocks:
             return now.wall
@@ -58,7 +58,7 @@ class Clocks:
         return beside + mute > self.faults
 
     def offsets(self, now: Now) -> dict[int, int]:
-        """Return how far each validator's clock is ahead of the common one (ms)."""
+        """Return how far each validator's clock is ahead of the network's common time (ms)."""
         common = self.common(now)
         return {index: wall - common for index, wall in self._walls(now).items()}
 
@@ -67,7 +67,7 @@ class Clocks:
         return {index: offset for index, offset in self.offsets(now).items() if abs(offset) > CLOCK_SKEW_MS_MAX}
 
     def own_error(self, now: Now) -> int:
-        """Return how far the own wall clock is ahead of the common one (ms); 0 where they agree within 10 s."""
+        """Return how far the local wall clock is ahead of the network's common time (ms); 0 if within 10 s."""
         error = now.wall - self.common(now)
         return 0 if abs(error) <= CLOCK_SKEW_MS_MAX else error
 
@@ -206,7 +206,7 @@ class RecoveryReplies:
     tips: dict[int, Ref] = field(default_factory=dict[int, Ref])
 
     def add(self, voter: int, reply: RecoveryReply, tip: Ref | None) -> None:
-        """Count a reply to this start's request. The caller has verified its certificates and ``tip``."""
+        """Count a reply to the current recovery request. The caller has verified its certificates and ``tip``."""
         if reply.nonce == self.nonce and not self.is_answered:
             self.replies[voter] = reply
             if tip is not None:
@@ -214,7 +214,7 @@ class RecoveryReplies:
 
     @property
     def is_answered(self) -> bool:
-        """Whether n - f other validators have answered."""
+        """Whether n - f other validators have answered the recovery request."""
         return len(self.replies) >= self.needed
 
     @property
@@ -233,7 +233,7 @@ class RecoveryReplies:
 
     @property
     def final_view(self) -> int:
-        """The highest view that a reply proved final, which covers all of this author's logged blocks."""
+        """The highest view that a recovery reply proved final; none of this author's logged blocks is later."""
         return max((reply.final.view for reply in self.replies.values() if reply.final is not None), default=0)
 
     @property

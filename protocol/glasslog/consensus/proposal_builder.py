@@ -33,7 +33,7 @@ class Penalties:
         self._until.pop(author, None)
 
     def is_back(self, author: str, view: int) -> bool:
-        """Return whether the author is selected last in *view*."""
+        """Return whether the author is penalised in *view*, so that its blocks are selected last."""
         return self._until.get(author, 0) > view
 
 

@@ -52,13 +52,19 @@ class ProposalTree:
         if digest == self.last_final.digest:
             last_final = self.last_final
             if view != last_final.view:
-                raise AdmissionError("PROPOSAL-01", f"the parent is of view {last_final.view}, not {view}")
+                raise AdmissionError(
+                    "PROPOSAL-01",
+                    f"the proposal names view {view} for its parent, but the parent is of view {last_final.view}",
+                )
             return Parent(last_final.view, last_final.height, last_final.time, digest, self.state)
         proposal = self.proposals.get(digest)
         if proposal is None:
             return None
         if proposal.view != view:
-            raise AdmissionError("PROPOSAL-01", f"the parent is of view {proposal.view}, not {view}")
+            raise AdmissionError(
+                "PROPOSAL-01",
+                f"the proposal names view {view} for its parent, but the parent is of view {proposal.view}",
+            )
         plan = self.evaluate(digest)
         return None if plan is None else Parent(view, proposal.height, proposal.time, digest, plan.state)
 
@@ -110,7 +116,10 @@ class ProposalTree:
         if parent is None:
             return None
         if proposal.height != parent.height + 1:
-            raise AdmissionError("PROPOSAL-03", f"height {proposal.height} on top of height {parent.height}")
+            raise AdmissionError(
+                "PROPOSAL-03",
+                f"the proposal's height {proposal.height} does not follow its parent's height {parent.height}",
+            )
         if proposal.time <= parent.time:
             raise AdmissionError("PROPOSAL-04", "the proposal's time is not later than its parent's")
         place = HeightPosition(proposal.height, proposal.view, proposal.epoch, proposal.time)
@@ -136,7 +145,9 @@ class ProposalTree:
                 return None
             path.append(digest)
             if proposal.parent_view < self.last_final.view or proposal.height <= self.last_final.height:
-                raise AdmissionError("PROPOSAL-06", f"the chain passes below the finalized view {self.last_final.view}")
+                raise AdmissionError(
+                    "PROPOSAL-06", f"the proposal's ancestors bypass the finalized view {self.last_final.view}"
+                )
             digest = proposal.parent_digest
         return path[::-1]
 

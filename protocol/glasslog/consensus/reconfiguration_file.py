@@ -63,7 +63,7 @@ class ChangeFile:
         """The decoded genesis leaf."""
         founded = decode_leaf(self.genesis)
         if not isinstance(founded, Genesis):
-            raise DecodeError("CHANGE-01", "its first leaf is not a genesis leaf")
+            raise DecodeError("CHANGE-01", "the reconfiguration file's first leaf is not a genesis leaf")
         return founded
 
     @cached_property
@@ -93,10 +93,10 @@ class ChangeFile:
             AdmissionError: CHANGE-05 if the other file has another network, epoch, membership or decision.
         """
         if (other.genesis, other.present) != (self.genesis, self.present):
-            fact = f"it reconfigures epoch {other.present.epoch} of {other.founded.network}"
+            fact = f"the other file reconfigures epoch {other.present.epoch} of {other.founded.network}"
             raise AdmissionError("CHANGE-05", fact)
         if self.change is not None and other.change not in (None, self.change):
-            raise AdmissionError("CHANGE-05", "it decides something else")
+            raise AdmissionError("CHANGE-05", "the other file decides something else")
         joined = self.ask(*other.candidates, drop=other.drop, version=other.version)
         closings = {closing.encode(): closing for closing in (*joined.closings, *other.closings)}
         if len(closings) > len(joined.closings):  # another statement can lead to another tip
@@ -111,7 +111,9 @@ class ChangeFile:
         )
 
     def decide(self, run: tuple[Proposal, ...]) -> ChangeFile:
-        """Return the file with the reconfiguration that its closing statements determine; *run* ends in the tip (Y6).
+        """Return the file with the reconfiguration decided from the validators' closing statements (Y6).
+
+        *run* holds the heights up to the tip, the epoch's last height.
 
         Raises:
             ProtocolError: CLOSING-nn or CERT-nn for an invalid closing statement; CHANGE-nn or MEMBER-nn for an invalid
@@ -124,7 +126,9 @@ class ChangeFile:
         tip = find_tip(self.closings, self.present)
         last = run[-1].digest if run else self.present.genesis_hash
         if tip.certificate is not None and tip.certificate.digest != last:
-            raise AdmissionError("CHANGE-08", "it does not extend the highest height that a closing statement names")
+            raise AdmissionError(
+                "CHANGE-08", "the reconfiguration does not extend the highest height that a closing statement names"
+            )
         if tip.by_copies:
             check_keys_rotated(self.present, self.following)
         hashes = self.present.membership_hash, self.following.membership_hash
@@ -143,9 +147,9 @@ class ChangeFile:
             ProtocolError: CHANGE-08 if it is undecided or was altered afterwards; otherwise as ``decide``.
         """
         if self.change is None:
-            raise AdmissionError("CHANGE-08", "it is not decided: closing statements are missing")
+            raise AdmissionError("CHANGE-08", "the reconfiguration is not decided: closing statements are missing")
         if self.decide(self.run).change != self.change:
-            raise AdmissionError("CHANGE-08", "it was altered since it was decided")
+            raise AdmissionError("CHANGE-08", "the reconfiguration was altered since it was decided")
         return self.change
 
     def encode(self) -> bytes:
@@ -185,7 +189,7 @@ class ChangeFile:
         check_order([approval.name for approval in approvals], "approvals")
         file = cls(genesis, present, version, candidates, drop, closings, run, change, approvals)
         if epoch == 1 and present.membership_hash != file.founded.membership_hash:
-            raise DecodeError("CHANGE-01", "its members are not those that the genesis names")
+            raise DecodeError("CHANGE-01", "the reconfiguration file's members are not those that the genesis names")
         return file
 
     def print(self) -> str:
@@ -206,18 +210,18 @@ class ChangeFile:
         blocks = _BLOCK.findall(text)
         if len(blocks) != 1:
             fact = (
-                "it contains no reconfiguration, or is truncated"
+                "the text contains no reconfiguration, or is truncated"
                 if not blocks
-                else f"it contains {len(blocks)} reconfigurations"
+                else f"the text contains {len(blocks)} reconfigurations instead of one"
             )
             raise DecodeError("CHANGE-07", fact)
         try:
             data = base64.b64decode(_MAILED.sub("", blocks[0]), validate=True)
         except (binascii.Error, ValueError):
-            raise DecodeError("CHANGE-07", "its lines are not valid base64") from None
+            raise DecodeError("CHANGE-07", "the reconfiguration's lines are not valid base64") from None
         data, known = data[:-_SUM_BYTES], data[-_SUM_BYTES:]
         if _checksum(data) != known:
-            raise DecodeError("CHANGE-07", "it does not match its own checksum")
+            raise DecodeError("CHANGE-07", "the reconfiguration does not match its own checksum")
         return cls.decode(data)
 
 

@@ -189,7 +189,7 @@ class Replica(ReplicaState):
         return self.step_all(now, (event,))
 
     def step_all(self, now: Now, events: Sequence[Event]) -> list[Effect]:
-        """Process a batch of events like ``step``, but apply the rules only once after a run of routine messages."""
+        """Process a batch of events like ``step``, but run the consensus rules once per run of routine messages."""
         self.now = now
         is_news = False
         for event in events:
@@ -229,11 +229,11 @@ class Replica(ReplicaState):
 
     @property
     def accepts_blocks(self) -> bool:
-        """Whether the epoch is neither draining nor closed on this replica (epochs.md, Y4)."""
+        """Whether this replica has neither begun to end the epoch (draining) nor closed it (epochs.md, Y4)."""
         return self.transition.appends
 
     def _is_of_another_epoch(self, peer: str, message: Message) -> bool:
-        """Return whether an invalid message may be valid in the sender's epoch or an earlier one (epochs.md, Y13)."""
+        """Return whether a rejected message may be valid in the sender's epoch or an earlier one (epochs.md, Y13)."""
         status = self.peers.statuses.get(peer)
         if status is not None and status.epoch != self.membership.epoch:
             return True
@@ -367,7 +367,7 @@ class Replica(ReplicaState):
         return self.count_vote(vote) or vote.kind is VoteKind.NULLIFY
 
     def _on_own_vote(self, vote: Vote) -> bool:
-        """Check a vote in this validator's name for a rollback (A20). Own votes are counted only from the store."""
+        """Check a vote in this validator's name for a disk rollback (A20). Own votes count only from the store."""
         if not self.rollback_detector.is_unknown(vote):
             return False
         self.tally.verify_vote(vote)
@@ -456,7 +456,7 @@ class Replica(ReplicaState):
             self.accuse(of_headers(self.membership.epoch, ref.author, other, header))
 
     def _note_haves(self) -> None:
-        """Broadcast a Have for each author whose gapless chain of stored blocks has grown (A9)."""
+        """Announce (Have) the stored blocks of each author whose gapless local chain has grown (A9)."""
         self._has_new_blocks = False
         grown: list[Ref] = []
         for author in sorted({*self.block_pool.authors(), *self._announced}):
@@ -600,7 +600,7 @@ class Replica(ReplicaState):
     # --- periodic work ----------------------------------------------------------------------------
 
     def _send_periodic(self) -> None:
-        """Send status messages, sync requests and proofs of life when they are due."""
+        """Send status messages, sync requests and repeated cosignatures (proofs of life) when they are due."""
         now, timing = self.now.mono, self.config.timing
         if now >= self._status_at:
             self._status_at = now + timing.status
@@ -732,8 +732,8 @@ class Replica(ReplicaState):
         assert self.index is not None
         assert self.config.sign_vote is not None
         round_ = self.tally.round(view)  # asserts A5
-        assert view > self.closed, "it may have voted in this view before it lost its state (A10)"
-        assert kind not in round_.own, "signed already: resend, never sign again"
+        assert view > self.closed, "this validator may have voted in this view before it lost its state (A10)"
+        assert kind not in round_.own, "this vote is already signed: it must be resent, never signed again"
         assert kind is not VoteKind.NOTARIZE or round_.may_notarize(digest)
         assert kind is not VoteKind.FINALIZE or round_.may_finalize()
         assert kind is not VoteKind.NULLIFY or round_.may_nullify()
@@ -751,7 +751,7 @@ class Replica(ReplicaState):
         self.count_vote(vote)
 
     def _sign_finalize(self) -> bool:
-        """Vote to finalize a notarized view that this validator has not nullified (A3). It need not have notarized."""
+        """Vote to finalize a notarized view that this validator has not nullified, even without notarizing it (A3)."""
         if not self.may_sign:
             return False
         for view, round_ in sorted(self.tally.rounds.items()):
@@ -903,7 +903,7 @@ class Replica(ReplicaState):
         return len(nullify) > self.membership.faults
 
     def _has_heights_to_finish(self) -> bool:
-        """Return whether f+1 validators store new blocks (unless draining, Y4) or a view is unfinished (A12)."""
+        """Return whether f+1 validators store new blocks (unless the epoch ends, Y4) or a view is unfinished (A12)."""
         if any(round_.is_unfinished for round_ in self.tally.rounds.values()):
             return True
         return (

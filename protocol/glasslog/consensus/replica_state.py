@@ -57,7 +57,7 @@ class ReplicaState(ABC):
 
     @property
     def may_cosign(self) -> bool:
-        """Whether this replica may cosign: it is a validator, and not halted, recovering (A10) or duplicated."""
+        """Whether this replica may cosign: it is a validator, not halted or recovering (A10), and no duplicate node."""
         is_alone = len(self.duplicate_reporters) <= self.membership.faults  # f Byzantine peers cannot silence it
         return self.index is not None and self.halted is None and self.recovery is None and is_alone
 
@@ -118,7 +118,7 @@ class ReplicaState(ABC):
     @property
     @abstractmethod
     def accepts_blocks(self) -> bool:
-        """Whether the epoch is neither draining nor closed on this replica."""
+        """Whether this replica has neither begun to end the epoch (draining) nor closed it."""
 
     @abstractmethod
     def status(self) -> Status:

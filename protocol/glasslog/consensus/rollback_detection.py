@@ -28,7 +28,7 @@ class RollbackDetector:
         self.is_over = False  # the replica is finished
 
     def begin(self) -> None:
-        """Start waiting for peers' reports, unless this member does not vote."""
+        """Start waiting for peers to report this validator's highest vote, unless this member does not vote."""
         r = self._r
         self.is_listening = r.config.detects_rollback and r.may_sign
         self._listens_until = r.now.mono + r.config.timing.inactive
@@ -64,7 +64,7 @@ class RollbackDetector:
         return own is None or own.digest != vote.digest
 
     def highest_of(self, voter: int) -> Vote | None:
-        """Return the vote to send to a validator when it connects."""
+        """Return a connecting validator's own highest known vote, to send back to it."""
         return self._highest.get(voter) if self._r.config.detects_rollback else None
 
     def heard(self, voter: int) -> bool:
@@ -74,7 +74,7 @@ class RollbackDetector:
         return is_news
 
     def stop_listening(self) -> bool:
-        """Allow voting once a quorum has reported, or after a timeout (A21)."""
+        """Allow voting once a quorum has reported this validator's earlier votes, or after a timeout (A21)."""
         r = self._r
         if not self.is_listening:
             return False

@@ -36,7 +36,7 @@ class RecoveryThrottle:
     _has_named_goal: bool = False
 
     def take(self, goal: int, highest_certified_view: int, now: int, pace: int) -> None:
-        """Record a request. ``goal`` is the view that it waits for, or 0 if unknown; ``pace`` is the first pause."""
+        """Record a recovery request. ``goal`` is the view it awaits (0 if unknown); ``pace`` is the initial backoff."""
         if now - self._asked_at >= REST_MS:
             self._pause = 0
         self._asked_at = now
@@ -64,7 +64,7 @@ class Recovery:
         self._is_tip_reported = False
 
     def answer(self, peer: str, request: RecoveryRequest) -> bool:
-        """Answer a recovery request. Return True if the requester needs views to pass, which may be new work."""
+        """Answer a recovery request. Return True if the requester needs the network to advance through more views."""
         r = self._r
         if (
             r.index is None
@@ -95,7 +95,7 @@ class Recovery:
 
     @property
     def is_awaited(self) -> bool:
-        """Whether a validator waits for the current view to pass."""
+        """Whether a recovering validator is waiting for the current view to end."""
         return any(self._r.view <= asker.until for asker in self._askers.values())
 
     def question(self) -> RecoveryRequest:
@@ -121,7 +121,7 @@ class Recovery:
                 raise AdmissionError("RECOVER-01", "the certificate is of another epoch")
             r.tally.verify_certificate(certificate)
         if reply.final is not None and reply.final.kind is not VoteKind.FINALIZE:
-            raise AdmissionError("RECOVER-02", "the finalize certificate is of another kind")
+            raise AdmissionError("RECOVER-02", "the recovery reply's finalize certificate is of another kind")
         r.recovery.add(index, reply, None if reply.tip is None else self._own_tip(reply.tip))
         for certificate in certificates:
             r.learn_certificate(certificate)
@@ -132,7 +132,9 @@ class Recovery:
         r = self._r
         header = r.read_header(leaf)
         if header.author != r.config.name:
-            raise AdmissionError("RECOVER-03", f"a block of {header.author}, not of {r.config.name}")
+            raise AdmissionError(
+                "RECOVER-03", f"the recovery reply contains a block of {header.author}, not of {r.config.name}"
+            )
         return ref_of(header, leaf)
 
     def end(self) -> bool:
@@ -152,7 +154,7 @@ class Recovery:
         return True
 
     def report_tip(self) -> bool:
-        """Emit this author's recovered tip once its blocks are available. Return True if nothing is pending."""
+        """Emit this recovering author's last block once its blocks are available. Return True if nothing is pending."""
         r = self._r
         if self._is_tip_reported or r.recovery is None or r.membership.author_key(r.config.name) is None:
             return True

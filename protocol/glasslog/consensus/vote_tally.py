@@ -97,7 +97,7 @@ class Tally:
         self.rounds: dict[int, Round] = {}
 
     def round(self, view: int) -> Round:
-        """Return the round of an unfinalized view, creating it if necessary."""
+        """Return the votes, certificates and proposals of an unfinalized view, creating the record if necessary."""
         assert view > self.finalized_view, "nothing is decided at or below the last finalized view (A5)"
         found = self.rounds.get(view)
         if found is None:
@@ -116,7 +116,7 @@ class Tally:
                 yield round_.certificates[VoteKind.FINALIZE]
 
     def prune(self, finalized_view: int) -> None:
-        """Drop all rounds up to a newly finalized view, which no rule reads again (A5)."""
+        """Drop the votes of all views up to a newly finalized one, since no rule reads them again (A5)."""
         self.finalized_view = finalized_view
         self.rounds = {view: round_ for view, round_ in self.rounds.items() if view > finalized_view}
 
@@ -143,7 +143,7 @@ class Tally:
         return found is not None and found.votes[vote.kind].get(vote.voter) == vote
 
     def add_vote(self, vote: Vote) -> tuple[Certificate | None, Evidence | None]:
-        """Count a verified vote; return the certificate it completes and the evidence it makes, if any."""
+        """Count a verified vote; return the certificate it completes and any evidence of equivocation."""
         round_ = self.round(vote.view)
         evidence = self._find_evidence(round_, vote)
         if round_.votes[vote.kind][vote.voter].digest != vote.digest or vote.kind in round_.certificates:

@@ -80,7 +80,10 @@ def _refs_value(refs: tuple[Ref, ...]) -> codec.Value:
 
 
 def has_form(message: Message, link: int) -> bool:
-    """Return whether this link version can carry the message. Version 1 has no chain messages, and only epoch 1."""
+    """Return whether this peer protocol version can carry the message.
+
+    Version 1 has no chain (backfill) messages, and supports only epoch 1.
+    """
     match message:
         case ChainRequest() | Chain() | EndingRun() | NextMembers() | NoteRequest():
             return link > 1
@@ -100,10 +103,10 @@ _LINK_1_FIELDS: dict[type[Message], slice] = {
 
 
 def encode_message(message: Message, link: int = LINK_VERSION) -> bytes:
-    """Return the message's one canonical encoding in this version of the link.
+    """Return the message's canonical encoding in this version of the peer protocol.
 
     Raises:
-        ValueError: it has none (``has_form``), which is a bug of the caller.
+        ValueError: That version cannot carry the message (``has_form``), which is a bug of the caller.
     """
     if not has_form(message, link):
         raise ValueError(f"link version {link} cannot carry this {type(message).__name__}")
@@ -258,7 +261,7 @@ def _read_proposals(r: ArrayReader) -> tuple[Proposal, ...]:
 
 
 def _read_run(proposals: tuple[Proposal, ...], proof: ArrayReader, link: int) -> FinalizedRun | EndingRun:
-    """Read a run with its finality proof: an approved reconfiguration has two fields, and a certificate six."""
+    """Read consecutive heights and their finality proof: a reconfiguration (two fields) or a certificate (six)."""
     if link > 1 and proof.left == 2:
         return EndingRun(proposals, read_decision(proof))
     return FinalizedRun(proposals, read_certificate(proof))

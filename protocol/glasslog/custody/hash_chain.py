@@ -174,11 +174,11 @@ class Chain:
         return Record(self._run, self.number, self.head, event).encode()
 
     def verify(self, data: bytes) -> Record:
-        """Check that ``data`` is the next record and go on to the state after it.
+        """Check that ``data`` is the chain's next record, and append it.
 
         Raises:
             DecodeError: CBOR-nn, STEP-01.
-            ProofError: STEP-02 another run's, STEP-03 not the next, STEP-04 to STEP-08 as ``check``.
+            ProofError: STEP-02 if it is of another run; STEP-03 if it is not the next; STEP-04 to STEP-08 as ``check``.
         """
         record = Record.decode(data)
         if record.run != self._run:
@@ -192,11 +192,11 @@ class Chain:
         return record
 
     def check(self, event: Event) -> None:
-        """Check that ``event`` may come next.
+        """Check that ``event`` may come next in the run's hash chain.
 
         Raises:
-            ProofError: STEP-04 the run is closed, STEP-05 another step was due, STEP-06 a count that is not so,
-                STEP-07 parameters missing at L2, STEP-08 parameters that contradict those recorded.
+            ProofError: STEP-04 if the run is closed; STEP-05 for a wrong step number; STEP-06 for a wrong count;
+                STEP-07 if parameters are missing at L2; STEP-08 if parameters contradict those recorded.
         """
         kind, step = event.kind, event.step
         place = f"record {self.number} ({kind.name.lower()})"
@@ -205,10 +205,10 @@ class Chain:
         going_back = kind in (EventKind.RESUME, EventKind.ROLLBACK)
         due = self.step + 1 if kind in (EventKind.STEP, EventKind.SKIP, EventKind.GAP) or going_back else self.step
         if not (1 <= step <= due if going_back else step == due):
-            raise ProofError("STEP-05", f"{place} is about step {step}; step {due} was due")
+            raise ProofError("STEP-05", f"{place} is about step {step}, but step {due} was due")
         count = due - step if going_back else None if kind is EventKind.GAP else 0
         if count is not None and event.count != count:
-            raise ProofError("STEP-06", f"{place} states {event.count} steps; there are {count}")
+            raise ProofError("STEP-06", f"{place} states {event.count} steps, but the correct count is {count}")
         self._check_committed(event, place)
         recorded = (self.known[step - 1] if step else None) if going_back else self.params
         contradicts = event.params is not None and recorded is not None and event.params != recorded
@@ -288,7 +288,7 @@ def verify_run(start: RunStart, segments: Iterable[tuple[Segment, Sequence[bytes
     """Check published segments against their records, from the start on, and return the run's summary.
 
     Raises:
-        DecodeError, ProofError: as ``verify_segment``; STEP-10 a segment is not what its records make.
+        DecodeError, ProofError: as ``verify_segment``; STEP-10 if a segment does not match its records.
     """
     chain, total = Chain(start), Counts()
     for stated, records in segments:

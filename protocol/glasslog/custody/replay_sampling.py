@@ -73,5 +73,5 @@ def detection_probability(segments: int, bad: int, sampled: int) -> Fraction:
         ValueError: more bad or sampled segments than there are.
     """
     if not (0 <= bad <= segments and 0 <= sampled <= segments):
-        raise ValueError("more segments than there are")
+        raise ValueError("more bad or sampled segments than there are segments in the run")
     return 1 - Fraction(comb(segments - bad, sampled), comb(segments, sampled))

@@ -67,7 +67,7 @@ class RunStart:
 
     @property
     def run(self) -> bytes:
-        """The run's id: SHA-256 of the start's bytes under their domain."""
+        """The run's id: the domain-separated SHA-256 of its encoded start record."""
         return sha256(RUN_DOMAIN + self.encode()).digest()
 
     def encode(self) -> bytes:
@@ -129,7 +129,7 @@ class Event:
 
     @property
     def params_step(self) -> int:
-        """The step after which ``params`` were taken. For a resume or rollback, that is the one before ``step``."""
+        """The step after which the parameter root was taken: for a resume or rollback, the step before ``step``."""
         return self.step - (self.kind in (EventKind.RESUME, EventKind.ROLLBACK))
 
 
@@ -287,7 +287,10 @@ class RunEnd:
 
     @property
     def every_update_committed(self) -> bool:
-        """Whether every update is committed (C2): level L2, known initial parameters, no gap and no unbound resume."""
+        """Whether every weight update is committed (C2).
+
+        That needs level L2, known initial parameters, no gap, and no resume from uncommitted parameters.
+        """
         return self.level is Level.L2 and self.from_known and self.counts.gaps == self.counts.unbound == 0
 
 
@@ -343,7 +346,7 @@ def _read_array(data: bytes, size_max: int, length: int) -> list[codec.Value]:
 
 def _need(is_valid: bool, what: str) -> None:
     if not is_valid:
-        raise DecodeError("STEP-01", f"{what} has another type or size")
+        raise DecodeError("STEP-01", f"invalid run record: {what} has another type or size than the format allows")
 
 
 def _is_hash(value: object) -> bool:
@@ -375,6 +378,6 @@ def _read_bits(value: codec.Value) -> dict[str, float]:
     found = dict[str, float]()
     for key, item in value.items():
         if not isinstance(key, str) or not isinstance(item, bytes) or len(item) != 8:
-            raise DecodeError("STEP-01", "a value is not 8 bytes under a name")
+            raise DecodeError("STEP-01", "a recorded value, such as the loss, is not 8 bytes or has no text name")
         found[key] = unpack(">d", item)[0]
     return found

@@ -1,4 +1,4 @@
-"""Describe a graded finding from its structured fields, not the examiner's prose (specs/findings.md, Z3).
+"""Describe a test's finding from its structured fields, not the examiner's prose (specs/findings.md, Z3).
 
 A caller with the log supplies the names of the suspect and the reference. Otherwise the attestation's names are used.
 """
@@ -55,7 +55,7 @@ def describe_standalone(finding: GradedFinding, author: str, subject: str) -> st
 
 
 def describe_grade(finding: GradedFinding, supported: SupportedGrade) -> Iterator[str]:
-    """Yield the basis of a grade: overstated claims, overlap interval, p-value bound and rule results."""
+    """Yield the reasons for a finding's grade: overstated claims, overlap interval, p-value bound, rule results."""
     yield from supported.faults
     share, null = finding.share, finding.null_calibration
     if share is not None:

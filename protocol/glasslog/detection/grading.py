@@ -31,12 +31,15 @@ BEST_GRADES: Mapping[str, Grade] = {
     FINGERPRINT_TEST: "lead",
     KEYLESS_TEST: "lead",
 }
-"""The best grade of each test (Z2). Fingerprints have no proven error rate; keyless tests rely on the owner."""
+"""The highest grade that each test can reach (Z2).
+
+Fingerprints have no proven error rate, and keyless tests rely on the owner's self-reported data.
+"""
 _RULES: Mapping[str, frozenset[str]] = {
     WATERMARK_TEST: frozenset(f"COINS-0{number}" for number in range(1, 9)),
     "overlap": frozenset(("H6", "H7", "H8", "H10", "H11")),
 }
-"""The rules of each test. A rule that a finding omits counts as unchecked."""
+"""The validity rules of each detection test. A rule that a finding omits counts as unchecked."""
 _RANKS: Mapping[Grade, int] = {"nothing": 0, "lead": 1, "evidence": 2}
 _UNNAMED = TestedRule(rule="none", state="unknown")
 _MOST = 1_000_000_000  # cap on displayed odds: beyond it, some other error is more likely
@@ -90,7 +93,7 @@ def recompute_grade(finding: GradedFinding) -> SupportedGrade:
 
 
 def _grade_by_numbers(finding: GradedFinding, log10_bound: float | None, *, fits: bool) -> Grade:
-    """Grade a finding. A missing number that the test needs counts as no support."""
+    """Grade the strength of a finding. If a number that its test needs is missing, that gives no support."""
     if finding.test == "overlap":
         is_supported = fits and finding.share is not None and float(finding.share.low) > 0
     else:

@@ -17,7 +17,7 @@ Role: TypeAlias = Literal["password", "secret", "token", "key"]
 
 
 class Credential(NamedTuple):
-    """A suspected secret: its ``kind`` with an article, and the public prefix of that kind, if it has one.
+    """A suspected secret: its ``kind`` as a phrase ("a token"), and that kind's public prefix, if it has one.
 
     ``identity`` distinguishes it from other findings in the same field; the secret scan sets it.
     """
@@ -169,7 +169,10 @@ def may_hold_secret(text: str) -> bool:
 
 
 def redact(text: str, role: Role | None = None) -> tuple[str, list[Credential]]:
-    """Return a text with its secrets masked, and the secrets found. ``role`` comes from the text's field name."""
+    """Return a text with its secrets masked, and the secrets found.
+
+    ``role`` is the kind of secret that the text's field name suggests.
+    """
     found, lowered = list[Credential](), text.lower()
 
     def remove(pattern: re.Pattern[str], classify: Callable[[re.Match[str]], Credential | None], text: str) -> str:

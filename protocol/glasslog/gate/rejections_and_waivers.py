@@ -23,10 +23,10 @@ _WAIVER = re.compile(f"[0-9a-f]{{{_WAIVER_DIGITS}}}")
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """One finding: its code, its place, and a clause that begins with the place. None of them contains a secret.
+    """One problem found by the pre-submission check: its code, field path and description, free of secrets.
 
-    ``statement`` is the position of its statement in the batch, from 0. ``waiver`` is the ID that waives this finding
-    and no other; it is empty if the finding cannot be waived.
+    The description begins with the path. ``statement`` is the position of its statement in the batch, from 0.
+    ``waiver`` is the ID that waives this finding and no other; it is empty if the finding cannot be waived.
     """
 
     code: str
@@ -37,7 +37,7 @@ class Fault:
 
 
 def make_waiver(*identity: object) -> str:
-    """Return the waiver ID of the finding that these strings, numbers and tuples identify."""
+    """Derive a waiver ID, which lets one flagged value pass the check, from the values that identify the finding."""
     return sha256(ascii(("glasslog waiver v1", *identity)).encode()).hexdigest()[:_WAIVER_DIGITS]
 
 
@@ -96,5 +96,5 @@ class GateError(ProtocolError):
         self.faults = tuple(faults)
 
     def describe(self) -> list[dict[str, object]]:
-        """Return the first findings as JSON values."""
+        """Return the first problems that the pre-submission check found, as JSON values."""
         return [{**asdict(fault), "waiver": fault.waiver or None} for fault in self.faults[:LISTED_MAX]]

@@ -46,7 +46,10 @@ def search_text(text: str) -> Credential | None:
 
 
 def _search(value: object, place: Place, name: str, role: Role | None, depth: int) -> Iterator[_Found]:
-    """Search the value of the field ``name``, which has ``role``. Encoded texts are decoded ``depth`` more times."""
+    """Scan the value of the field ``name`` for secrets; ``role`` is the kind of secret that the name suggests.
+
+    Encoded texts are decoded ``depth`` more times.
+    """
     if isinstance(value, str):
         yield from _identify(_search_text(value, role, depth), value, place)
     elif len(place) > CBOR_DEPTH_MAX:
@@ -88,7 +91,7 @@ def _search_fields(fields: Mapping[object, object], place: Place, parent: str, d
 
 
 def _identify(found: list[Credential], text: str, place: Place) -> Iterator[_Found]:
-    """Tie each finding to the whole text that it was found in, so that a waiver covers no other text."""
+    """Bind each suspected secret to the whole text that contains it, so that its waiver covers no other text."""
     digest = sha256(text.encode(errors="surrogatepass")).hexdigest() if found else ""
     for number, credential in enumerate(found):
         yield place, credential._replace(identity=f"{digest}/{number}")

@@ -113,7 +113,7 @@ def _check_member(kind: ValueKind, value: Value, path: str) -> Iterator[Fault]:
 def _check_loading(load: Callable[[], object], value: Value, path: str) -> Iterator[Fault]:
     """Yield the validation error for a value.
 
-    The message may quote the value, so it is replaced if that is a secret.
+    The message is replaced if it could quote a secret.
     """
     try:
         load()
@@ -223,7 +223,7 @@ def _decode_texts(value: Value) -> object:
 
 
 class Gate:
-    """The pre-submission check, with a cache of templates that affects its speed but never its result."""
+    """The pre-submission check. It caches the layouts of passed statements, which affects only its speed."""
 
     def __init__(self) -> None:
         self._templates = dict[int, tuple[CachedTemplate, ...]]()  # by the statement's length

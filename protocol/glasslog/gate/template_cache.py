@@ -34,10 +34,10 @@ _TOGETHER = frozenset(("value", "Value", "kty", "api", "login"))
 
 @dataclass(frozen=True, slots=True)
 class CachedTemplate:
-    """The byte layout of a statement that passed. ``layout`` splits it into ``parts``, skipping digests and numbers.
+    """A template: the byte layout of a statement that passed the pre-submission check.
 
-    The parts at the positions ``texts`` may vary, and ``choose`` returns the others. ``ours`` is its glasslog predicate
-    class, if any.
+    ``layout`` splits it into ``parts``, skipping digests and numbers. The parts at the positions ``texts`` may vary,
+    and ``choose`` returns the others. ``ours`` is its glasslog predicate class, if any.
     """
 
     layout: struct.Struct

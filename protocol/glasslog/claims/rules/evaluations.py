@@ -1,4 +1,4 @@
-"""Custody rules for evaluations: thresholds are pre-registered, unchanged, revealed, answered and met."""
+"""Custody rules for evaluations: pass thresholds are pre-registered, unchanged, revealed, tested and met."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ def _is_missed(evaluation: Evaluation) -> bool:
     does_not_show="Any intent to fit the threshold to the result.",
 )
 def bar_after_result(case: Case) -> Iterator[RuleInstance]:
-    """Compare the log indices of threshold and result, and the measurement date with the threshold's date."""
+    """Check that each pass threshold was logged before its result, by log index and by measurement date."""
     for evaluation in _list_results(case):
         if evaluation.predicate.bar is None:
             continue
@@ -250,7 +250,7 @@ def _check_training(charged: Claim[Predicate], evaluation: Claim[Evaluation], ow
     does_not_show="The reason for the delay.",
 )
 def file_drawer(case: Case) -> Iterator[RuleInstance]:
-    """Check due dates against the date of the log's last height."""
+    """Check that results and threshold reveals were not overdue at the date of the log's last height."""
     claims = case.claims
     today = day_of(claims.now)
     for bar in case.ever(EvaluationBar):
@@ -285,7 +285,7 @@ def file_drawer(case: Case) -> Iterator[RuleInstance]:
     does_not_show="Any wrongdoing in releasing the model.",
 )
 def released_below_bar(case: Case) -> Iterator[RuleInstance]:
-    """Compute from value, comparator and threshold whether each named result passed.
+    """Recompute from value, comparator and threshold whether each result that a release cites passed.
 
     A result that missed a pre-registered threshold fails even if it or the release was withdrawn (Q14).
     """

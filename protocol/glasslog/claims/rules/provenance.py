@@ -42,7 +42,7 @@ from glasslog.predicates.training import TrainingSegment
     does_not_show="The non-existence of the referenced item, which may exist outside the log.",
 )
 def dangling_reference(case: Case) -> Iterator[RuleInstance]:
-    """Look up every reference. Only the referring author can supply a missing attestation afterwards (Q6)."""
+    """Check that every reference is in the log. Only the referring author can add a missing one later (Q6)."""
     claims, is_sound = case.claims, False
     for claim in case.all():
         lost = [
@@ -122,9 +122,10 @@ def orphan_weights(case: Case) -> Iterator[RuleInstance]:
     does_not_show="The order in which the artifacts were made, the lack of a licence, or the correctness of the test.",
 )
 def undeclared_derivation(case: Case) -> Iterator[RuleInstance]:
-    """Check that the lineages of each linked pair meet.
+    """Check that two artifacts that a finding links have a common node in their declared lineages.
 
-    A graded finding counts only with the grade *evidence*. An ungraded finding counts only against its own author.
+    A finding with a grade (strength of support) counts only at the top grade, *evidence*. A finding without a grade
+    counts only against its own author.
     """
     for finding in case.checks(Finding):
         suspect = digest_of(finding.predicate.suspect, TENSORS) or finding.digest(TENSORS) or b""
@@ -153,7 +154,10 @@ def undeclared_derivation(case: Case) -> Iterator[RuleInstance]:
 def _check_link(
     case: Case, finding: Claim[Predicate], pair: tuple[Node, Node], fact: str
 ) -> Iterator[tuple[str, RuleInstance]]:
-    """Yield, for each author of the suspect, whether its lineage shares a same-kind node with the reference's."""
+    """Yield, per author of the suspect artifact, whether its lineage overlaps the reference artifact's.
+
+    Only shared nodes of the artifacts' own kind, model or dataset, count.
+    """
     (suspect, reference), kind = pair, pair[0].kind
     predicate: type[Model | Dataset] = Model if kind is PartKind.MODEL else Dataset
     everyone = case.claims.everyone
@@ -190,7 +194,7 @@ def _list_above(own: Claims, node: Node) -> set[bytes]:
     does_not_show="Any fact about the examined artifact. The fault is the examiner's and counts against nobody else.",
 )
 def overstated_finding(case: Case) -> Iterator[RuleInstance]:
-    """Recompute each graded finding from its own numbers."""
+    """Recompute each finding's grade (strength of support) from the numbers that the finding reports."""
     for finding in case.checks(GradedFinding):
         faults = recompute_grade(finding.predicate).faults
         fact = f"{finding.author} overstates its finding. {' '.join(faults)}".rstrip(".")
@@ -208,7 +212,7 @@ def overstated_finding(case: Case) -> Iterator[RuleInstance]:
     does_not_show="The first holder of the weights outside the log, or any author's lack of a right to attest them.",
 )
 def same_tensors_elsewhere(case: Case) -> Iterator[RuleInstance]:
-    """Compare content roots over all authors, once for each author of a root."""
+    """Check, for each author of a set of weights, whether another author attested the same content root."""
     everyone, seen = case.claims.everyone, set[tuple[bytes, str]]()
     for model in case.every(Model):
         root = model.digest(TENSORS)

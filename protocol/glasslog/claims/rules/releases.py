@@ -31,7 +31,10 @@ THRESHOLDS = {
     10**23: "10^23, above which a model counts as general-purpose",
     10**25: "10^25, above which a model is presumed to have systemic risk",
 }
-"""FLOP: Commission guidelines C(2025) 5045, paragraph 17, and Regulation (EU) 2024/1689 Article 51(2)."""
+"""Legal thresholds of training compute, in FLOP.
+
+Sources: Commission guidelines C(2025) 5045, paragraph 17, and Regulation (EU) 2024/1689 Article 51(2).
+"""
 
 _TOLERANCE = 20  # FLOP counts are estimates, so a declared sum may be off by 1/20
 
@@ -128,13 +131,15 @@ def _check_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Line
     if stated is None:
         return undetermined(f"no compute is declared, and {gaps[0]}", *at) if gaps else passed(*at)
     if total * _TOLERANCE > declared * (_TOLERANCE + 1):
-        return failed(f"the lineage has {total} FLOP, {declared} are declared", *at)
+        return failed(f"the lineage has {total} FLOP, but only {declared} are declared", *at)
     if gaps:
         return undetermined(f"{gaps[0]}: {total} FLOP are stated so far, {declared} declared", *at)
     if declared * _TOLERANCE > total * (_TOLERANCE + 1):
         if any(not node.cited and node.kind is not PartKind.DATASET for node in lineage.nodes.values()):
-            return passed(*at, note=f"{declared - total} FLOP are left for sources that are not cited by id")
-        return failed(f"the lineage has {total} FLOP, {declared} are declared", *at)
+            return passed(
+                *at, note=f"{declared - total} of the declared FLOP may come from sources that are not cited by id"
+            )
+        return failed(f"the lineage has only {total} FLOP, but {declared} are declared", *at)
     return passed(*at)
 
 
@@ -147,7 +152,7 @@ def _check_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Line
     does_not_show="The correct version of the facts, or the absence of undeclared training data.",
 )
 def summary_mismatch(case: Case) -> Iterator[RuleInstance]:
-    """Compare the summary's categories, languages and dates with the datasets that it lists or the lineage has."""
+    """Compare a training content summary's categories, languages and dates with its listed or lineage datasets."""
     for summary in case.every(ContentSummary):
         own, found = case.claims.by(summary.author), list[RuleInstance]()
         for root in summary.digests(TENSORS):
@@ -187,12 +192,14 @@ def _compare(
         name, at = dataset.predicate.name, (summary.index, dataset.index)
         left_out = set(dataset.predicate.source_category) - {listed.category for listed in declared.sources}
         if source is None and left_out:
-            yield failed(f"{name} is {', '.join(sorted(left_out))}, a category that the summary omits", *at)
+            yield failed(
+                f"dataset {name} is in a source category that the summary omits: {', '.join(sorted(left_out))}", *at
+            )
         if source is not None and source.category not in dataset.predicate.source_category:
             yield failed(f"the summary lists {name} as {source.category}, but the dataset's attestation does not", *at)
         omitted = set(dataset.predicate.languages) - set(declared.languages)
         if declared.languages and omitted:
-            yield failed(f"{name} is in {', '.join(sorted(omitted))}, which the summary omits", *at)
+            yield failed(f"dataset {name} has a language that the summary omits: {', '.join(sorted(omitted))}", *at)
         last = None if dataset.predicate.collected is None else dataset.predicate.collected.end
         if last is not None and declared.latest_data is not None and last > declared.latest_data:
             yield failed(

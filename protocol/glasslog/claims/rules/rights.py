@@ -66,7 +66,7 @@ def _is_party(organisation: Organisation | None, author: str, operator: Organisa
 
 
 def _applies(rights: Claim[Rights], use: Claim[Predicate]) -> bool:
-    """Return whether the terms apply to this user on the day of the use."""
+    """Return whether logged usage terms apply to this user of a model or dataset on the day of the use."""
     terms, operator = rights.predicate, use.predicate.operator if isinstance(use.predicate, TrainingRun) else None
     if terms.assignee is not None and not _is_party(terms.assignee, use.author, operator):
         return False
@@ -82,7 +82,7 @@ def _applies(rights: Claim[Rights], use: Claim[Predicate]) -> bool:
     does_not_show="The lawfulness of the prohibition, or the absence of a licence outside the log that allows the use.",
 )
 def licence_forbids(case: Case) -> Iterator[RuleInstance]:
-    """Check the inputs of each run, model and dataset for prohibitions that no contract lifts."""
+    """Check the inputs of each run, model and dataset for prohibitions that no contract overrides."""
     claims = case.claims
     find_terms = lru_cache(partial(rights_in, claims.everyone))  # thousands of runs may use one dataset
     for use, kind, reference, actions in _uses(case):
@@ -106,7 +106,7 @@ def licence_forbids(case: Case) -> Iterator[RuleInstance]:
 
 @dataclass(frozen=True, slots=True)
 class _Use:
-    """An attestation's ``actions`` on a model or dataset, with all authors' ``terms`` for this user and day."""
+    """One attested use of a model or dataset: its ``actions``, and all authors' ``terms`` for that user and day."""
 
     claim: Claim[Predicate]
     digest: bytes
@@ -125,9 +125,9 @@ class _Use:
                 yield failed(fact, self.claim.index, work.index)
 
     def check_terms(self, view: Claims, *lifting: Claims) -> Iterator[RuleInstance]:
-        """Check the use against the prohibitions in one view.
+        """Check a use of a model or dataset against the prohibitions in ``view``, a subset of the attestations.
 
-        A contract in it or in a ``lifting`` view can lift them.
+        A contract in ``view`` or in a ``lifting`` view can override a prohibition.
         """
         terms = [rights for rights in self.terms if any(each.counts(rights) for each in (view, *lifting))]
         for rights, prohibition in self.list_prohibitions(terms):
@@ -144,7 +144,7 @@ class _Use:
         yield from [passed(self.claim.index, rights.index) for rights in filter(view.counts, terms)][-1:]
 
     def list_prohibitions(self, terms: Sequence[Claim[Rights]]) -> Iterator[tuple[Claim[Rights], Rule]]:
-        """Yield the prohibitions of this use that no contract among the terms lifts."""
+        """Yield the prohibitions of this use that no contract among the usage terms overrides."""
         allowed = {
             (rights.predicate.assigner.name, permission.action)
             for rights in terms
@@ -316,7 +316,7 @@ def _compare_accounts(
     does_not_show="The legal validity of a reservation, or the completeness of the search for reservations.",
 )
 def reservation_ignored(case: Case) -> Iterator[RuleInstance]:
-    """Check each crawled training dataset's reservation status against logged prohibitions of mining its sources."""
+    """Compare each crawled training dataset's declared opt-out status with logged bans on mining its sources."""
     claims = case.claims
     reserved: dict[str | None, list[Claim[Rights]]] = {}
     for rights in claims.everyone.every(Rights) if any(case.every(TrainingRun)) else ():

@@ -90,10 +90,10 @@ def split_view(case: Case) -> Iterator[RuleInstance]:
     does_not_show="Any falsehood in the entry, or the identity of its signer.",
 )
 def signed_after_compromise(case: Case) -> Iterator[RuleInstance]:
-    """Check the attestations of each author whose block key has a compromise notice.
+    """Check the attestations of each author whose block-signing key was reported as compromised.
 
-    The owner's notice counts by itself. Others' count only from f + 1 members, since fewer could discredit any key (T1,
-    Q6).
+    The key owner's report is enough. Other members' reports count only if f + 1 members agree, since fewer could
+    discredit any key (T1, Q6).
     """
     membership = case.claims.membership
     if membership is None:

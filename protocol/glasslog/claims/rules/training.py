@@ -199,7 +199,7 @@ def _list_replayed(case: Case, replay: Claim[Replay]) -> list[Claim[TrainingRun]
     does_not_show="The trainer's actual knowledge of the sample.",
 )
 def beacon_early(case: Case) -> Iterator[RuleInstance]:
-    """Find the height whose root is the beacon, and check that it comes after the run's last segment."""
+    """Check that the log root used as a replay's randomness beacon is newer than the run's last segment."""
     claims, logged = case.claims, case.claims.logged  # a withdrawn segment was still logged after the beacon
     for replay in case.checks(Replay):
         size = claims.size_at(digest_of(replay.predicate.beacon, "sha256"))
@@ -215,7 +215,10 @@ def beacon_early(case: Case) -> Iterator[RuleInstance]:
             elif size > last:
                 yield passed(replay.index, last)
             else:
-                fact = f"a replay's beacon is the root at size {size}, but the run continued at log index {last}"
+                fact = (
+                    f"a replay's beacon is the log root at size {size}, too early: the run continued at log index "
+                    f"{last}"
+                )
                 yield replace(failed(fact, replay.index, last), charged=run.index)
 
 
@@ -228,7 +231,7 @@ def beacon_early(case: Case) -> Iterator[RuleInstance]:
     does_not_show="Any change to the records between the two attestations.",
 )
 def data_committed_late(case: Case) -> Iterator[RuleInstance]:
-    """Compare log indices of run and dataset. A corrected attestation keeps the date of the first commitment."""
+    """Check that each dataset was logged before the run that uses it. A correction keeps the original's date."""
     for run in case.every(TrainingRun):
         for root in filter(None, (digest_of(reference, RECORDS) for reference in run.predicate.datasets)):
             if earlier := case.claims.by(None, run.index).logged.of(Dataset, RECORDS, root):

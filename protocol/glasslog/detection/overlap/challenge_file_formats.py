@@ -173,7 +173,7 @@ class Challenge:
     def verify(self, reading: int = PINNED_READING) -> list[int]:
         """Verify that each queried n-gram is in the owner's dataset, and return the n-gram hashes.
 
-        ``reading`` is the reading version of the queried index.
+        ``reading`` is the version of the record-parsing rules that the queried index was built with.
 
         Raises:
             ProofError: OVERLAP-02 if a record is not under the owner's root, or a question points to no n-gram, to an

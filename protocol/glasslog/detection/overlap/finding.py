@@ -37,7 +37,7 @@ METHOD = "word sequences v{} (specs/overlap.md)"
 
 @dataclass(frozen=True, slots=True)
 class ChallengeParties:
-    """The parties to a challenge: the owner of the n-grams, the other side and the queried index."""
+    """The parties to an overlap challenge: the n-grams' owner, the other dataset, and that dataset's queried index."""
 
     owner: Side
     other: Side
@@ -145,7 +145,7 @@ def _check_epoch(case: OverlapCase, index: AttestedIndex) -> TestedRule:
 
 
 def _check_sampling(case: OverlapCase, asked: ChallengeParties, questions: Challenge) -> TestedRule:
-    """Check that the other side committed to exactly one index before the challenge could be predicted (H7)."""
+    """Check that the queried dataset had exactly one committed index before the challenge was predictable (H7)."""
     first = next(index for index in asked.other.indexes if index.epoch == asked.index.epoch)
     if first.root != asked.index.root:
         note = say("finding.overlap.rule.second-index", other=asked.other)

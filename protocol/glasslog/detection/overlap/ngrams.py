@@ -106,7 +106,7 @@ def _split_unspaced(word: str) -> Iterator[str]:
 
 
 def hash_word(word: str, epoch: bytes) -> int:
-    """Return the 64-bit hash of a word, keyed with the 32-byte epoch."""
+    """Return the 64-bit hash of a word, keyed with ``epoch``, the 32-byte hash key that both datasets use."""
     return int.from_bytes(blake2b(word.encode(), digest_size=8, key=epoch).digest(), "big")
 
 

@@ -24,12 +24,12 @@ from glasslog.statement import Statement
 _EPOCH = b"glasslog/overlap-epoch/v1\0"
 _DRAW = b"glasslog/overlap-draw/v1\0"
 PUBLIC_EPOCH = sha256(_EPOCH).digest()
-"""The hash key used without a beacon. It is predictable, so it gives a lead at most (H6)."""
+"""The n-gram hash key used without a beacon. It is predictable, so a test with it is graded *lead* at most (H6)."""
 
 
 @dataclass(frozen=True, slots=True)
 class CaseAttestation:
-    """An attestation in an overlap case, with its author and position if a dated bundle proves them.
+    """An attestation given to an overlap test, with its author and log position if a dated proof bundle shows them.
 
     ``log`` is the genesis hash, ``leaf`` the log index, and ``ending`` the last log index of its height.
     """
@@ -72,7 +72,7 @@ class Side:
     indexes: tuple[AttestedIndex, ...]
 
     def __str__(self) -> str:
-        """Name the dataset for a sentence, by its log index if that is proven."""
+        """Return the dataset's name for use in a sentence, with its log index if that is proven."""
         if self.stated.leaf is None:
             return say("finding.overlap.named", name=self.name)
         return say("finding.overlap.logged", index=self.stated.leaf)
@@ -154,7 +154,7 @@ class OverlapCase:
         return BeaconSeed(draw_from(index, random), beacon)
 
     def find_index(self, side: Side) -> AttestedIndex | None:
-        """Return the index to query, preferring the beacon-derived epoch to the public epoch.
+        """Return the n-gram index to query, preferring one with a beacon-derived hash key to one with the public key.
 
         Raises:
             ProtocolError: OVERLAP-04, as ``draw_epoch``.
@@ -197,7 +197,7 @@ class OverlapCase:
 
 
 def draw_from(index: AttestedIndex, random: bytes) -> bytes:
-    """Derive the sampling seed for an index. With empty ``random`` it is predictable."""
+    """Derive the seed that samples n-grams for an index. Without a beacon value (``random``) it is predictable."""
     return sha256(_DRAW + index.root + random).digest()
 
 

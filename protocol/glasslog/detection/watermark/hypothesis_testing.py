@@ -32,7 +32,7 @@ from glasslog.timestamps import format_timestamp
 
 KEYED_TEXTS = 4.0  # z-score above which the test texts count as watermarked themselves
 _BLOCKING_RULES = frozenset({"COINS-01", "COINS-02", "COINS-03", "COINS-04", "COINS-06", "COINS-07"})
-"""The rules that must not fail for the test to run."""
+"""The validity rules whose failure stops the watermark test from running."""
 _IGNORED_FIELDS = frozenset(
     {"program", "suspects", "evidence", "references"}
 )  # plan fields that do not affect the measurement
@@ -73,7 +73,7 @@ class WatermarkResult:
 
 
 def evaluate(given: WatermarkInputs, case: VerifiedCase, counted: LogCounts | None) -> WatermarkResult:
-    """Test a score table against the key of a verified case.
+    """Test a suspect's score table against the watermark key from a verified case file.
 
     ``counted`` comes from a full copy of the log. Without it the multiple-testing factor is unknown, and the grade is a
     lead at most.
@@ -179,7 +179,7 @@ def _rule(code: str, state: State, note: str) -> TestedRule:
 
 
 def _is_about(entry: CaseEntry, digests: Mapping[str, bytes]) -> bool:
-    """Return whether an entry has the suspect as a subject, which is how the log indexes and counts it."""
+    """Return whether a log entry has the suspect model as a subject; the log indexes entries by subject."""
     return any(digests.get(name) == digest for subject in entry.subjects for name, digest in subject.digest.items())
 
 
@@ -219,7 +219,10 @@ def _check_logged(
 
 
 def _find_reveal(case: VerifiedCase, counted: LogCounts | None) -> int:
-    """Return the log index from which the secret counts as revealed: as logged, or when the case file was made."""
+    """Return the log index from which the watermark secret counts as revealed.
+
+    That is its logged reveal or the log size when the case file was made, whichever is earlier.
+    """
     return case.size if counted is None or counted.opened is None else min(case.size, counted.opened)
 
 
@@ -335,7 +338,7 @@ def _check_texts(table: Table, case: VerifiedCase) -> TestedRule:
 
 
 def _check_beacon(rule: TestedRule, case: VerifiedCase, counted: LogCounts | None) -> TestedRule:
-    """Confirm against the full log that the key's beacon value was the institute's first after the announcement."""
+    """Check in the full log that the key uses the beacon operator's first value after the key was announced."""
     if counted is None or case.beacon is None or rule.state == "broken":
         return rule
     named = {"institute": case.beacon.author, "leaf": case.beacon.index}

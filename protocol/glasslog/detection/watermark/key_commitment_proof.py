@@ -104,7 +104,7 @@ def _verify_dated(data: bytes, policy: Policy) -> tuple[Verified, Statement, Pla
 
 @dataclass(frozen=True, slots=True)
 class CaseFile:
-    """The version 2 bundles in a case file. The secret's bundle includes its reveal.
+    """The proof bundles (version 2) in a watermark case file. The secret's bundle includes its reveal.
 
     ``drawn`` holds the first beacon value after the announcement and its predecessor; it is empty for a key without a
     beacon. ``logged`` holds each suspect's first log entry and the `pending` findings logged before the reveal.
@@ -247,7 +247,7 @@ def open_case(case: CaseFile, policy: Policy) -> VerifiedCase:
 
 
 def add_entry(data: bytes, policy: Policy, case: VerifiedCase) -> VerifiedCase:
-    """Add a separately supplied bundle to a verified case.
+    """Add a separately supplied proof bundle to a verified watermark case file.
 
     Raises:
         ProtocolError: as ``verify_bundle``; COINS-14 if it is from another log or its content is hidden.

@@ -48,7 +48,7 @@ class Fit(NamedTuple):
 
     @property
     def z(self) -> float:
-        """The z-score of the surplus."""
+        """The z-score of the sampled tokens' total score, relative to its expectation under the null hypothesis."""
         if self.variance > 0:
             return self.surplus / math.sqrt(self.variance)
         return math.copysign(math.inf, self.surplus) if self.surplus else 0.0
@@ -64,7 +64,7 @@ class Fit(NamedTuple):
 
 
 def deviation(fit: Fit) -> float:
-    """Return a fit's deviation from the null hypothesis as a z-score.
+    """Return, as a z-score, how much better than chance the suspect predicts the sampled tokens.
 
     With ``gains``, the z-score is derived from the e-value, so it stays valid when a few tokens dominate.
     """
@@ -72,7 +72,7 @@ def deviation(fit: Fit) -> float:
 
 
 def sum_fits(fits: Iterable[Fit]) -> Fit:
-    """Sum the statistics of several fits."""
+    """Sum the test statistics of several sets of token positions."""
     parts = [*fits]
     gains = tuple([math.fsum(column) for column in zip(*(fit.gains for fit in parts), strict=True)])
     return Fit(
@@ -123,7 +123,7 @@ def check_day(answers: Iterable[tuple[str, str]], usage: ApiUsage, author: str, 
 
 
 def skip_day_check() -> TestedRule:
-    """Return the rule result for a test that was given no daily commitment."""
+    """Return an *unknown* rule result, for a test that was given no logged commitment to the day's outputs."""
     return TestedRule(rule="COINS-26", state="unknown", note=say("finding.draws.rule.day.unknown"))
 
 
@@ -142,7 +142,10 @@ class GroupMeasurement(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class KeylessResult:
-    """The result of a keyless test. ``difference`` is the z-score of the group against the other outputs."""
+    """The result of a keyless distillation test.
+
+    ``difference`` is the z-score of the account group's outputs against the other outputs.
+    """
 
     outcome: Outcome
     grade: Grade

@@ -52,7 +52,7 @@ def list_tries(
     *,
     named: int = 0,
 ) -> tuple[Tries, ...]:
-    """Return the factors of N.
+    """Return the counts whose product is N, the multiple-testing factor.
 
     ``entries`` are the log entries about the suspect, and ``logged`` is the finding that committed to the table.
     ``named`` is the length of the plan's suspect list if the suspect is on that list, otherwise 0.
@@ -101,7 +101,7 @@ def _count_measurements(
 
 
 def is_for_case(finding: GradedFinding, case: VerifiedCase) -> bool:
-    """Return whether a finding belongs to this case's secret or plan."""
+    """Return whether a finding is about the watermark secret or the test plan of this case file."""
     named = {
         (resource.digest or {}).get(STATEMENT) for resource in (finding.reference, finding.plan) if resource is not None
     }
