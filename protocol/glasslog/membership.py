@@ -129,7 +129,7 @@ class Membership:
         return key
 
     def author(self, name: str) -> Member:
-        """Return the member named *name*, which must be an author.
+        """Return the member named *name*, which must be an author: a member that may add entries to the log.
 
         Raises:
             AdmissionError: There is no such member, or it has no author key.

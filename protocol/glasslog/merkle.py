@@ -57,7 +57,7 @@ def hash_children(left: bytes, right: bytes) -> bytes:
 
 
 def hash_pairs(hashes: bytes) -> bytes:
-    """Return the parents of neighbouring hashes, concatenated; ``hashes`` holds an even number of them."""
+    """Return the concatenated Merkle parents of adjacent pairs in ``hashes``, which has an even number of hashes."""
     parents: list[bytes] = []
     append = parents.append
     for (pair,) in iter_unpack("64s", hashes):
@@ -70,7 +70,7 @@ def hash_pairs(hashes: bytes) -> bytes:
 def root(leaf_hashes: bytes) -> bytes:
     """Return the root over concatenated 32-byte leaf hashes (RFC 9162 2.1.1), ``EMPTY_ROOT`` over none."""
     if len(leaf_hashes) % HASH_BYTES:
-        raise ValueError("leaf hashes are not whole 32-byte hashes")
+        raise ValueError("the leaf hashes' length is not a multiple of 32 bytes")
     if not leaf_hashes:
         return EMPTY_ROOT
     level = leaf_hashes
@@ -100,7 +100,7 @@ def compact_range(start: int, end: int) -> list[tuple[int, int]]:
 
 
 def fold_compact_range(hashes: Sequence[bytes]) -> bytes:
-    """Return the root over the hashes of a compact range, in ``compact_range`` order."""
+    """Return the Merkle root over the hashes of adjacent complete subtrees, in ``compact_range`` order."""
     if not hashes:
         return EMPTY_ROOT
     result = hashes[-1]
@@ -121,7 +121,7 @@ def prove_leaf(index: int, leaf_hashes: bytes) -> list[bytes]:
 
 
 def split_path(path: bytes) -> list[bytes]:
-    """Return the hashes of a concatenated path."""
+    """Split a concatenated Merkle path into its hashes."""
     return [path[at : at + HASH_BYTES] for at in range(0, len(path), HASH_BYTES)]
 
 
@@ -196,7 +196,7 @@ def verify_subtree_consistency(
     elif proof:
         part, whole = _climb(steps, proof[0], proof[1:])
     else:
-        raise ProofError("PROOF-02", "an empty consistency proof where hashes are needed")
+        raise ProofError("PROOF-02", "the consistency proof is empty, but needs hashes")
     if part != subtree_root:
         raise ProofError("PROOF-03", f"the consistency proof does not lead to the root of [{start}, {end})")
     if whole != root:
@@ -230,7 +230,7 @@ def _base(end: int, steps: Sequence[_Step]) -> tuple[int, int] | None:
 def _climb(steps: Sequence[_Step], base: bytes, siblings: Sequence[bytes]) -> tuple[bytes, bytes]:
     """Return the subtree root and the tree root that ``siblings`` lead to from ``base``."""
     if len(siblings) != len(steps):
-        raise ProofError("PROOF-02", f"{len(siblings)} sibling hashes in a proof that needs {len(steps)}")
+        raise ProofError("PROOF-02", f"the proof has {len(siblings)} sibling hashes, but needs {len(steps)}")
     part = whole = base
     for (side, _, _), sibling in zip(reversed(steps), siblings, strict=True):
         if side == _RIGHT:

@@ -34,7 +34,7 @@ _MEMBER = re.compile(r"([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)@([A-Z]{2,8})", re.ASCI
 
 @dataclass(frozen=True, slots=True)
 class Witness:
-    """A cosigner's key under a name that is local to the file."""
+    """A witness's cosigning key, under a name that is local to the trust policy file."""
 
     name: str
     key: VerifierKey
@@ -89,7 +89,7 @@ class Bft:
 
     @property
     def keys(self) -> tuple[VerifierKey, ...]:
-        """Every key, in the canonical order of note lines."""
+        """All validators' keys, in the canonical order of a checkpoint's signature lines."""
         return tuple([key for cosigner in self.cosigners for key in cosigner])
 
 
@@ -106,10 +106,12 @@ class Policy:
 
     @classmethod
     def parse(cls, data: bytes) -> Policy:
-        """Return the policy of a file.
+        """Parse a trust policy file.
 
-        Raises ``DecodeError``: ``POLICY-01`` octets or form of a line, ``-03`` key, ``-04`` key twice, ``-05`` name,
-        ``-06`` reference, ``-07`` threshold, ``-08`` quorum line.
+        Raises:
+            DecodeError: POLICY-01 invalid byte or malformed line; POLICY-03 invalid key; POLICY-04 duplicate key;
+                POLICY-05 invalid name; POLICY-06 invalid reference; POLICY-07 invalid threshold; POLICY-08 invalid
+                quorum line.
         """
         if len(data) > POLICY_BYTES_MAX:
             raise DecodeError("POLICY-01", f"the policy has {len(data)} bytes, at most {POLICY_BYTES_MAX} allowed")
@@ -210,17 +212,23 @@ class Policy:
                 policy also names external witnesses (specs/witnessing.md, N7).
         """
         if BFT_GROUP in [group.name for group in self.groups[:-1]]:
-            raise ProofError("POLICY-12", "it names witnesses besides the log's own validators")
+            raise ProofError("POLICY-12", "the trust policy names witnesses besides the log's own validators")
         *singles, bft = self.groups or (Group("", 0, ()),)
         if self.quorum != BFT_GROUP or bft.name != BFT_GROUP:
-            raise ProofError("POLICY-10", "the quorum is not a last group named bft over one group for each validator")
+            raise ProofError(
+                "POLICY-10", "the policy's quorum must be its last group, named bft, with one subgroup per validator"
+            )
         if bft.members != tuple([group.name for group in singles]):
-            raise ProofError("POLICY-10", "bft does not name each validator's group once, in order")
+            raise ProofError("POLICY-10", "group bft does not list each validator's group once, in order")
         count = len(singles)
         if bft.threshold != quorum_size(count):
-            raise ProofError("POLICY-11", f"bft asks for {bft.threshold} of {count}, not for {quorum_size(count)}")
+            raise ProofError(
+                "POLICY-11",
+                f"group bft requires {bft.threshold} of {count} validators, but the quorum size is "
+                f"{quorum_size(count)}",
+            )
         if len(self.logs) != count or len(self.witnesses) != 2 * count:
-            fact = f"{len(self.logs)} log and {len(self.witnesses)} witness lines for {count} validators"
+            fact = f"{len(self.logs)} log and {len(self.witnesses)} witness lines do not match {count} validators"
             raise ProofError("POLICY-10", fact)
         network = self.witnesses[0].key.name.partition("/")[2]
         origin = self.logs[0][0].name
@@ -239,18 +247,18 @@ class Policy:
 
 
 def _read_member(group: Group, network: str, origin: str, lines: tuple[VerifierKey, Witness, Witness]) -> PolicyMember:
-    """Return the validator of one group, its log line and its two witness lines."""
+    """Build a validator from its policy group, its log line and its two witness lines."""
     log, ed25519, mldsa44 = lines
     label = _MEMBER.fullmatch(group.name)
     if label is None:
         raise ProofError("POLICY-10", f"group {group.name} is not named member@JURISDICTION")
     name = label[1]
     if group != Group(group.name, 1, (f"{group.name}/ed", f"{group.name}/pq")):
-        raise ProofError("POLICY-10", f"group {group.name} is not any of its two keys")
+        raise ProofError("POLICY-10", f"group {group.name} is not defined as `any` of the validator's two keys")
     if [ed25519.name, mldsa44.name] != [*group.members]:
         raise ProofError("POLICY-10", f"the witness lines of {name} are missing or out of order")
     if [log.type, ed25519.key.type, mldsa44.key.type] != [TYPE_ED25519, TYPE_COSIGNATURE_V1, TYPE_SUBTREE_V1]:
-        raise ProofError("POLICY-10", f"a key of {name} is not of the type its line is for")
+        raise ProofError("POLICY-10", f"a key of {name} has the wrong type for its policy line")
     if {ed25519.key.name, mldsa44.key.name} != {f"{name}/{network}"} or log.name != origin:
         raise ProofError("POLICY-10", f"a key of {name} is named for another member, network or log")
     return PolicyMember(name, label[2], log.key, ed25519.key.key, mldsa44.key.key)
@@ -316,7 +324,7 @@ def write_addresses(policy: Policy, addresses: Mapping[str, str]) -> Policy:
 
 
 def keep_log_line(policy: Policy, name: str) -> Policy:
-    """Return the policy with this validator's log line alone, for programs that want every listed log to have signed.
+    """Return the policy with only this validator's log line, for tools that require every listed log to sign.
 
     Raises:
         ProofError: as ``write_addresses``.
@@ -393,12 +401,16 @@ class _Parser:
         for member in members:
             self._refer(number, member)
             if member in self._members:
-                raise DecodeError("POLICY-06", f"line {number} makes {_show(member)} a member a second time")
+                raise DecodeError(
+                    "POLICY-06", f"line {number} lists {_show(member)} as a group member for the second time"
+                )
             self._members.add(member)
         words = {"any": 1, "all": len(members)}
         k = words.get(threshold) or (int(threshold) if _DECIMAL.fullmatch(threshold) else 0)
         if not 1 <= k <= len(members):
-            raise DecodeError("POLICY-07", f"line {number} asks for {_show(threshold)} of {len(members)}")
+            raise DecodeError(
+                "POLICY-07", f"line {number} has an invalid threshold: {_show(threshold)} of {len(members)}"
+            )
         self._define(number, name)
         self._groups.append(Group(name, k, tuple(members)))
 

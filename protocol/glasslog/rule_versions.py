@@ -40,7 +40,10 @@ class Rules:
         for rules in KNOWN:
             if rules.version == version:
                 return rules
-        raise AdmissionError("RULES-01", f"version {version} of the rules, where {NEWEST.version} is the newest known")
+        raise AdmissionError(
+            "RULES-01",
+            f"version {version} of the rules is unknown: this software knows versions up to {NEWEST.version}",
+        )
 
 
 FIRST = Rules(1, any_statement=False, header_epoch=False, algorithm=-8)  # EdDSA (RFC 9053)

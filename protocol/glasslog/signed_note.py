@@ -50,7 +50,7 @@ class NoteLine:
             raise DecodeError("NOTE-03", "a signature line does not begin with an em dash and a space")
         name, _, encoded = line.removeprefix(_DASH).partition(" ")
         if not is_key_name(name):
-            raise DecodeError("NOTE-03", "a signature line without a key name")
+            raise DecodeError("NOTE-03", "a signature line has no key name")
         blob = decode_base64(encoded)
         if blob is None or len(blob) <= _KEY_ID_BYTES:
             raise DecodeError(
@@ -72,9 +72,10 @@ class Note:
 
     @classmethod
     def parse(cls, data: bytes) -> Note:
-        """Return the note; nothing verified yet.
+        """Parse a signed note, without verifying its signatures.
 
-        Raises ``DecodeError``: ``NOTE-01`` size or characters, ``NOTE-02`` no text or no lines, ``NOTE-03`` a line.
+        Raises ``DecodeError``: NOTE-01 invalid size or characters; NOTE-02 no text or no signatures; NOTE-03 a bad
+        line.
         """
         if len(data) > NOTE_BYTES_MAX:
             raise DecodeError("NOTE-01", f"the signed note has {len(data)} bytes, at most {NOTE_BYTES_MAX} allowed")
@@ -83,11 +84,11 @@ class Note:
         except UnicodeDecodeError as error:
             raise DecodeError("NOTE-01", f"not UTF-8 at byte {error.start}") from error
         if len(data.translate(None, _CONTROL)) < len(data):  # a pattern would take longer than all the rest
-            raise DecodeError("NOTE-01", "a control character in the note")
+            raise DecodeError("NOTE-01", "the signed note contains a control character")
         # The last blank line divides: the text may have blank lines of its own.
         text, blank, block = whole.rpartition("\n\n")
         if not blank or not block.endswith("\n"):
-            raise DecodeError("NOTE-02", "no blank line, or no whole signature line after it")
+            raise DecodeError("NOTE-02", "the signed note has no blank line followed by a complete signature line")
         # Not str.splitlines, which also splits at other characters.
         lines = block[:-1].split("\n")
         if len(lines) > NOTE_LINES_MAX:
@@ -111,14 +112,16 @@ def verify_note(
     """
     known = {(key.name, key.key_id): place for place, key in enumerate(keys)}
     if len(known) != len(keys):
-        raise ValueError("two keys of one name and key id")
+        raise ValueError("two keys have the same name and key id")
     verified: dict[VerifierKey, None] = {}
     last = -1
     for line in note.lines:
         place = known.get((line.name, line.key_id))
         if place is None:
             if strict:
-                raise SignatureError("NOTE-04", f"a line by {line.name}, key {line.key_id.hex()}, which is not known")
+                raise SignatureError(
+                    "NOTE-04", f"the signature by {line.name} uses key {line.key_id.hex()}, which is not known"
+                )
             continue
         if strict and place <= last:
             raise SignatureError(

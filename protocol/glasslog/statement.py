@@ -148,7 +148,7 @@ def _check_digest(item: bytes | str, path: _Path) -> None:
     if not item and isinstance(item, bytes):
         raise DecodeError("STMT-13", f"{_show(path)} is empty bytes where JSON can only have empty text")
     if isinstance(item, str) and _HEX.fullmatch(item):
-        raise DecodeError("STMT-13", f"{_show(path)} is text where its hexadecimal must be bytes")
+        raise DecodeError("STMT-13", f"{_show(path)} is hexadecimal text, but must be encoded as bytes")
 
 
 def _show(path: _Path | None) -> str:

@@ -94,7 +94,7 @@ def sort_tensors(tensors: Iterable[Tensor]) -> list[Tensor]:
     """
     ordered = sorted(tensors, key=lambda tensor: tensor.name.encode())
     if len({tensor.name for tensor in ordered}) != len(ordered):
-        raise ValueError("two tensors of one name")
+        raise ValueError("two tensors have the same name")
     if any(len(tensor.content) != CONTENT_BYTES for tensor in ordered):
         raise ValueError("the digest of a tensor is not a BLAKE3-256")
     if any(side < 0 for tensor in ordered for side in tensor.shape):

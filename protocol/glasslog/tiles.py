@@ -73,7 +73,7 @@ class Edge:
         """
         count, rest = divmod(len(leaf_hashes), HASH_BYTES)
         if rest:
-            raise ValueError("leaf hashes are not whole 32-byte hashes")
+            raise ValueError("the leaf hashes' length is not a multiple of 32 bytes")
         if not count:
             return self, ()
         size = self.size
@@ -104,15 +104,15 @@ class Edge:
         return self._root[0]
 
     def encode(self) -> bytes:
-        """Return ``uint64 BE size || partials``, the one form ``decode`` accepts."""
+        """Encode the tree's right edge as ``uint64 BE size || partials``, the only form that ``decode`` accepts."""
         return self.size.to_bytes(8, "big") + b"".join(self.partials)
 
     @classmethod
     def decode(cls, data: bytes) -> Edge:
-        """Return the edge; raises ``DecodeError`` ``TILE-01`` where the length does not follow from the size."""
+        """Decode a tree's right edge; raises ``DecodeError`` TILE-01 if its length does not match the tree size."""
         size = int.from_bytes(data[:8], "big")
         if len(data) < 8 or size > SIZE_MAX:
-            raise DecodeError("TILE-01", "a tree edge without a size below 2**63")
+            raise DecodeError("TILE-01", "the tree edge does not begin with a size below 2**63")
         partials: list[bytes] = []
         at = 8
         for shift in range(0, size.bit_length(), _TILE_BITS):
@@ -120,7 +120,7 @@ class Edge:
             partials.append(data[at:end])
             at = end
         if at != len(data):
-            raise DecodeError("TILE-01", f"a tree edge of {len(data)} bytes where size {size} takes {at}")
+            raise DecodeError("TILE-01", f"the tree edge has {len(data)} bytes, but a tree of size {size} needs {at}")
         return cls(size, tuple(partials))
 
 
@@ -139,12 +139,12 @@ def _fill(partials: list[bytes], tiles: list[Tile], level: int, index: int, node
 def _frontier_of(size: int, partials: tuple[bytes, ...]) -> tuple[bytes, ...]:
     """Return the roots of the compact range's subtrees by level, with empty bytes where a level has none."""
     if len(partials) != (size.bit_length() + _TILE_BITS - 1) // _TILE_BITS:
-        raise ValueError("the partial tiles do not follow from the size")
+        raise ValueError("the partial tiles do not match the tree size")
     frontier: list[bytes] = []
     for level, partial in enumerate(partials):
         width = (size >> _TILE_BITS * level) % TILE_WIDTH
         if len(partial) != width * HASH_BYTES:
-            raise ValueError("a partial tile's width does not follow from the size")
+            raise ValueError("a partial tile's width does not match the tree size")
         end = len(partial)
         for bit in range(_TILE_BITS):
             start = end - (HASH_BYTES << bit if width >> bit & 1 else 0)
@@ -290,7 +290,7 @@ def split_entries(bundle: bytes) -> list[bytes]:
         append(bundle[at + 2 : stop])
         at = stop
     if at != end:
-        raise DecodeError("TILE-03", "the entries end inside an entry")
+        raise DecodeError("TILE-03", "the entry bundle is truncated inside an entry")
     return entries
 
 

@@ -162,7 +162,7 @@ class ClockRuleTracker:
 
     @property
     def bounded(self) -> Sequence[tuple[int, int | None]]:
-        """The leaf ranges in which heights have bounded dates: first leaf, and last leaf or None."""
+        """The log ranges whose dates a quorum guarantees: first leaf, and last leaf or None."""
         firsts, lasts = self._turns[::2], [*self._turns[1::2], None]
         return [(first + 1, last) for first, last in zip(firsts, lasts, strict=False)]
 
@@ -205,7 +205,7 @@ _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", re.ASCII)
 
 @dataclass(frozen=True, slots=True)
 class DateList:
-    """A mirror's index of the evidence for dates.
+    """A mirror's index of the clock-rule declarations and daily checkpoints that prove entries' dates.
 
     ``votes`` are the indexes of clock-rule declarations below ``size``. ``notes`` are the sizes of the retained signed
     checkpoints by day (UTC, ``YYYY-MM-DD``), oldest first.
@@ -216,13 +216,13 @@ class DateList:
     notes: Mapping[str, int] = field(default_factory=dict[str, int])
 
     def encode(self) -> bytes:
-        """Return the list as a file."""
+        """Encode the index of date evidence as a file."""
         value = {"size": self.size, "votes": list(self.votes), "notes": dict(self.notes)}
         return json.dumps(value, separators=(",", ":")).encode() + b"\n"
 
     @classmethod
     def decode(cls, data: bytes) -> DateList | None:
-        """Parse the list, or return None if it is malformed."""
+        """Parse the index of date evidence, or return None if it is malformed."""
         try:
             value: dict[str, Any] = json.loads(data) if len(data) <= DATE_LIST_BYTES_MAX else {}
             size, votes, notes = value["size"], value["votes"], value["notes"]

@@ -39,7 +39,7 @@ class TlogProof:
     def format(self) -> bytes:
         """Return the proof's bytes (C2SP tlog-proof, "Format")."""
         if self.extra == b"":
-            raise ValueError("extra data is absent, or at least a byte")
+            raise ValueError("extra data must be None or at least one byte")
         lines = [FIRST_LINE]
         if self.extra is not None:
             lines.append(f"extra {b64encode(self.extra).decode()}")
@@ -55,7 +55,10 @@ class TlogProof:
         """
         head, blank, checkpoint = data.partition(b"\n\n")
         if len(data) > PROOF_BYTES_MAX or not blank or not head.isascii():
-            raise DecodeError("PROOF-04", "not a tlog-proof: too long, without a checkpoint, or not ASCII above it")
+            raise DecodeError(
+                "PROOF-04",
+                "not a tlog-proof: it is too long, has no checkpoint, or has non-ASCII bytes before the checkpoint",
+            )
         lines = head.decode().split("\n")
         if lines[0] != FIRST_LINE:
             raise DecodeError("PROOF-04", f"the first line is not {FIRST_LINE}")
@@ -63,7 +66,7 @@ class TlogProof:
         if len(lines) > 1 and lines[1].startswith("extra "):
             extra = decode_base64(lines.pop(1).removeprefix("extra "))
             if not extra:
-                raise DecodeError("PROOF-05", "extra data that is not canonical base64 of at least a byte")
+                raise DecodeError("PROOF-05", "the extra line is empty or not canonical base64")
         index = _INDEX.fullmatch(lines[1]) if len(lines) > 1 else None
         if index is None or int(index[1]) > SIZE_MAX:
             raise DecodeError("PROOF-05", "no index line, or an index that is not a plain decimal below 2**63")
@@ -71,7 +74,7 @@ class TlogProof:
             raise DecodeError("PROOF-05", f"the path has {len(lines) - 2} hashes, at most {PATH_HASHES_MAX} allowed")
         path = [decode_base64(line) or b"" for line in lines[2:]]
         if any(len(value) != HASH_BYTES for value in path):
-            raise DecodeError("PROOF-05", "a path line that is not canonical base64 of 32 bytes")
+            raise DecodeError("PROOF-05", "a path line is not canonical base64 of 32 bytes")
         return cls(int(index[1]), tuple(path), checkpoint, extra)
 
     def verify(self, leaf_hash: bytes, policy: Policy, *, strict: bool = False) -> Evaluation:

@@ -49,7 +49,7 @@ class Shape(NamedTuple):
 
 
 class _PrefixedShape(NamedTuple):
-    """A shape with an author's prefix: entry number ``seq`` must match ``pattern + seq * unit`` under ``mask``."""
+    """A bit pattern with an author's prefix: entry ``seq`` must match ``pattern + seq * unit`` under ``mask``."""
 
     mask: int
     pattern: int
@@ -64,7 +64,7 @@ _Key: TypeAlias = tuple[int, LeafKind, int]  # version of the rules, kind, lengt
 
 
 class ShapeCache:
-    """A bounded, two-generation cache of entry shapes: used shapes move to the young generation."""
+    """A bounded, two-generation cache of valid entries' bit patterns (shapes); a hit moves to the young generation."""
 
     def __init__(self) -> None:
         self._young: dict[_Key, tuple[Shape, ...]] = {}
@@ -86,7 +86,7 @@ class ShapeCache:
                 start = stop
 
     def _check_run(self, entries: Sequence[bytes], author: str, first: int, rules: Rules) -> None:
-        """Check entries whose numbers are all encoded in the same length."""
+        """Validate entries whose sequence numbers all have the same encoded length."""
         placed: dict[int, tuple[_PrefixedShape, ...]] = {}
         learn = LEARNT_PER_CALL_MAX
         length = -1  # the entry length of the last matched shape, which the locals below hold
@@ -122,7 +122,7 @@ class ShapeCache:
             expected = pattern + seq * unit
 
     def _find(self, key: _Key | None, prefix: bytes, value: int, seq: int) -> _PrefixedShape | None:
-        """Return a cached shape that matches the entry, combined with the author's prefix."""
+        """Return a cached bit pattern that matches the entry, combined with the author's prefix."""
         if key is None:
             return None
         length = len(prefix) + key[2]
@@ -135,7 +135,7 @@ class ShapeCache:
         return None
 
     def _learn(self, key: _Key, prefix: bytes, entry: bytes, seq: int) -> _PrefixedShape:
-        """Remember the shape of an entry that has passed the full check."""
+        """Cache the bit pattern of an entry that has passed full validation."""
         shape = learn_shape(key[1], entry[len(prefix) :])
         self._remember(key, shape)
         return _place(shape, prefix, len(entry), seq)
@@ -188,7 +188,7 @@ def _matches(shape: _PrefixedShape, value: int, seq: int) -> bool:
 
 @dataclass(slots=True)
 class _ShapeBuilder:
-    """A shape builder. All bytes start as exact, and variable fields are then freed."""
+    """A builder of an entry's bit pattern. All bytes must match at first; variable fields then become wildcards."""
 
     data: bytes
     mask: bytearray
@@ -198,7 +198,7 @@ class _ShapeBuilder:
     carry_pattern: int = 0
 
     def free(self, start: int, end: int) -> None:
-        """Let the bytes in ``[start, end)`` be anything."""
+        """Make the bytes in ``[start, end)`` wildcards."""
         self.mask[start:end] = bytes(end - start)
 
     def free_ascii(self, start: int, end: int) -> None:
@@ -241,7 +241,7 @@ def learn_shape(kind: LeafKind, rest: bytes) -> Shape:
 
 
 def _learn_signed(form: _ShapeBuilder) -> None:
-    """Let payload and signature vary. The protected header stays exact, because ``cose`` validates it."""
+    """Make the payload and signature wildcards. The protected header must match, because ``cose`` validates it."""
     _, unprotected = codec.read_item(form.data, 2)
     at = unprotected + 1
     while at < len(form.data):
@@ -252,9 +252,9 @@ def _learn_signed(form: _ShapeBuilder) -> None:
 
 
 def _learn_item(form: _ShapeBuilder, at: int, *, in_digest: bool, is_digest: bool) -> int:
-    """Free what may vary in the item at ``at`` and return its end.
+    """Make the variable parts of the CBOR item at ``at`` wildcards, and return the item's end offset.
 
-    ``in_digest``: it is a value in a digest map. ``is_digest``: it is itself one if it is a map.
+    ``in_digest``: the item is a value in a digest map. ``is_digest``: the item, if it is a map, is a digest map.
     """
     major, argument, after = codec.read_head(form.data, at)
     if major <= 1:

@@ -33,7 +33,7 @@ def format_request(old_size: int, proof: Sequence[bytes], note: Note) -> bytes:
         ProofError: WITNESS-01, the log has not signed the checkpoint.
     """
     if not 0 <= old_size <= SIZE_MAX or len(proof) > PROOF_HASHES_MAX:
-        raise ValueError(f"a proof of {len(proof)} hashes from size {old_size}")
+        raise ValueError(f"the old size {old_size} is out of range, or the proof of {len(proof)} hashes is too long")
     head = "".join([f"old {old_size}\n", *[f"{b64encode(value).decode()}\n" for value in proof], "\n"]).encode()
     origin = note.text.partition("\n")[0]
     body = head + note.text.encode() + b"\n"
@@ -64,7 +64,7 @@ def read_cosignatures(answer: bytes, text: str, keys: Sequence[VerifierKey]) -> 
     lines = {(line.name, line.key_id): line for line in note.lines}
     found = tuple([lines[key.name, key.key_id] for key in keys if key in verified])
     if not found:
-        raise SignatureError("WITNESS-03", "no line is by a key of this witness")
+        raise SignatureError("WITNESS-03", "the response has no signature by a key of this witness")
     if not all(line.time for line in found):
         raise SignatureError(
             "WITNESS-03", "a cosignature has no timestamp, so it says nothing about the largest tree seen"

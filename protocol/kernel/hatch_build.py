@@ -13,10 +13,10 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 
 class CargoHook(BuildHookInterface):  # type: ignore[type-arg]  # its parameters differ between releases of hatchling
-    """The library uses nothing of Python's, so one wheel serves every Python on its platform."""
+    """A build hook for the Rust library, which uses no Python API, so one wheel serves every Python on a platform."""
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:  # noqa: ARG002  hatchling's signature
-        """Compile, and say what goes into the wheel."""
+        """Compile the Rust library, and add it to the wheel."""
         platform = sysconfig.get_platform().replace("-", "_").replace(".", "_")
         build_data["tag"], build_data["pure_python"] = f"py3-none-{platform}", False
         library = _compile(Path(self.root))
@@ -25,10 +25,10 @@ class CargoHook(BuildHookInterface):  # type: ignore[type-arg]  # its parameters
 
 def _compile(crate: Path) -> Path:
     if (cargo := shutil.which("cargo")) is None:
-        raise SystemExit("glasslog-kernel is written in Rust, and there is no cargo here. Next: install Rust")
+        raise SystemExit("glasslog-kernel is written in Rust, and cargo was not found. Next: install Rust")
     command = [cargo, "build", "--release", "--offline", "--locked", "--message-format=json-render-diagnostics"]
     done = subprocess.run(command, cwd=crate, stdout=subprocess.PIPE, check=False)  # noqa: S603  fixed words
     if done.returncode:
-        raise SystemExit("cargo could not compile glasslog-kernel: see its words above")
+        raise SystemExit("cargo could not compile glasslog-kernel: see its output above")
     made = [Path(name) for line in done.stdout.splitlines() for name in json.loads(line).get("filenames", ())]
     return next(path for path in made if path.suffix in {".so", ".dylib", ".dll"})

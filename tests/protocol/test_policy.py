@@ -237,7 +237,7 @@ def test_strict_refuses_lines_out_of_order() -> None:
 def test_strict_refuses_a_policy_of_another_shape() -> None:
     policy = Policy.parse(FILE.replace(b"group bft 3", b"group bft 2"))
     assert policy.check(NOTE).satisfied
-    with pytest.raises(ProofError, match="POLICY-11 bft asks for 2 of 4, not for 3"):
+    with pytest.raises(ProofError, match="POLICY-11 group bft requires 2 of 4 validators, but the quorum size is 3"):
         policy.check(NOTE, strict=True)
 
 
@@ -359,7 +359,7 @@ def rebuild(order: list[int], *, logs: list[int] | None = None, witnesses: list[
 def test_policy_with_lines_of_too_many_is_refused() -> None:
     assert rebuild([0, 1, 2]).bft().quorum == 3
     for policy in (rebuild([0, 1, 2], logs=[0, 1, 2, 3]), rebuild([0, 1, 2], witnesses=[0, 1, 2, 3])):
-        with pytest.raises(ProofError, match=r"POLICY-10 \d log and \d witness lines for 3 validators"):
+        with pytest.raises(ProofError, match=r"POLICY-10 \d log and \d witness lines do not match 3 validators"):
             policy.bft()
 
 

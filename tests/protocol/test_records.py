@@ -104,7 +104,7 @@ def refused(proof: RecordProof, digest: bytes, root: bytes) -> str:
 def test_digest_of_a_record_is_of_domain_kind_and_content() -> None:
     assert record_digest("json", b"{}") == sha256(b"glasslog/record/v1\x00json\x00{}").digest()
     assert len({record_digest(kind, b"{}") for kind in ("bytes", "json", "typed", "sample")}) == 4
-    with pytest.raises(ValueError, match="no kind"):
+    with pytest.raises(ValueError, match="unknown kind"):
         start_record("jso")
 
 

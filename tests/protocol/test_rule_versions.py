@@ -55,7 +55,9 @@ def _judge(leaf: bytes, entries: bytes, term: EpochRules) -> str:
 def test_versions_are_known_by_number_and_have_one_algorithm_each() -> None:
     assert [Rules.of(rules.version) for rules in KNOWN] == list(KNOWN)
     assert len({rules.algorithm for rules in KNOWN}) == len(KNOWN)
-    with pytest.raises(AdmissionError, match="RULES-01 version 3 of the rules, where 2 is the newest known"):
+    with pytest.raises(
+        AdmissionError, match="RULES-01 version 3 of the rules is unknown: this software knows versions up to 2"
+    ):
         Rules.of(3)
 
 

@@ -164,7 +164,7 @@ def test_strict_takes_the_order_of_the_keys_only(order: list[int], count: int) -
 
 
 def test_key_listed_twice_is_our_bug() -> None:
-    with pytest.raises(ValueError, match="one name and key id"):
+    with pytest.raises(ValueError, match="the same name and key id"):
         verify_note(Note(TEXT, (sign(0),)), [KEYS[0], KEYS[0]])
 
 

@@ -220,5 +220,5 @@ def test_statement_without_predicate_is_accepted() -> None:
 
 
 def test_errors_name_the_place() -> None:
-    with pytest.raises(DecodeError, match=r"predicate\.inputs\[0\]\.digest\.sha1 is text where"):
+    with pytest.raises(DecodeError, match=r"predicate\.inputs\[0\]\.digest\.sha1 is hexadecimal text"):
         encode_statement(_change(lambda s: s["predicate"]["inputs"][0]["digest"].update(sha1="abcd")))

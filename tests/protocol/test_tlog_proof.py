@@ -131,5 +131,5 @@ def test_proof_too_long_or_without_checkpoint_is_refused() -> None:
 
 
 def test_extra_of_no_bytes_is_our_bug() -> None:
-    with pytest.raises(ValueError, match="at least a byte"):
+    with pytest.raises(ValueError, match="at least one byte"):
         replace(PROOF, extra=b"").format()

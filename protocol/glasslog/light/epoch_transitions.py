@@ -203,7 +203,7 @@ class EpochTransitionProof:
         closing.checkpoint.verify_leaf(closing.checkpoint.size - 1, self.ending, self.path)
         ending = read_ending(self.ending)
         if epoch.number not in (0, ending.epoch):
-            raise LightError("LIGHT-09", f"it ends epoch {ending.epoch}, and epoch {epoch.number} is the last known")
+            raise LightError("LIGHT-09", f"it ends epoch {ending.epoch}, not the last known epoch, {epoch.number}")
         membership = Membership(ending.epoch + 1, genesis_hash, read_members(self.members, ending.epoch + 1))
         if membership.membership_hash != ending.membership_hash:
             raise LightError("LIGHT-09", "the members are not those that the height-end leaf commits to")
@@ -267,7 +267,7 @@ def _require_signed(ended: int, decided: bytes) -> None:
 
 
 def _find_number(policy: Policy, proofs: Sequence[EpochTransitionProof]) -> int:
-    """Return the policy's epoch: the last with its validators, else the first whose end they signed, else 1."""
+    """Guess a trust policy's epoch: the last with its validators, else the first whose end they signed, else 1."""
     for proof in reversed(proofs):
         with suppress(ProtocolError):
             if proof.make_policy(policy).bft().keys == policy.bft().keys:

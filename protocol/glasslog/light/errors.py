@@ -51,7 +51,7 @@ class ForkError(LightError):
 
 
 class UnknowableError(LightError):
-    """No bundle or checkpoint can prove this claim."""
+    """The caller asked for a guarantee that no proof bundle or checkpoint can give without the whole log."""
 
 
 class Claim(Enum):
@@ -73,4 +73,4 @@ UNKNOWABLE = {
     Claim.NEWEST: ("LIGHT-24", "the server may withhold a newer checkpoint"),
     Claim.ONE_HISTORY: ("LIGHT-25", "this client cannot see what other clients were shown"),
 }
-"""The error code and reason for each claim. Only CONTENT can be proved, by an opening."""
+"""The error code and reason for each unprovable claim. Only CONTENT can be proved, by revealing the entry."""

@@ -46,7 +46,9 @@ class ServedTree:
 
     def __init__(self, reader: LedgerReader, checkpoint: Checkpoint, served: int) -> None:
         if not 0 < checkpoint.size <= served:
-            raise LightError("LIGHT-07", f"a log of {served} leaves was asked for its first {checkpoint.size}")
+            raise LightError(
+                "LIGHT-07", f"cannot read the first {checkpoint.size} leaves of a log that serves {served}"
+            )
         self.checkpoint = checkpoint
         self.tiles: dict[str, bytes] = {}
         self._reader = reader
@@ -120,9 +122,12 @@ class TrustedLog:
         text = Note.parse(data).text if b"\n\n" in data else data.decode("utf-8", "replace")
         checkpoint = Checkpoint.parse(text)
         if checkpoint.size == 0:
-            raise ProofError("CHECKPOINT-03", "an empty log pins nothing")
+            raise ProofError("CHECKPOINT-03", "the checkpoint of an empty log cannot be pinned")
         if self.epochs and checkpoint.origin != (origin := self.epochs[-1].policy.bft().origin):
-            raise LightError("LIGHT-02", f"the pinned checkpoint is of {checkpoint.origin}, the keys are of {origin}")
+            raise LightError(
+                "LIGHT-02",
+                f"the pinned checkpoint is for log {checkpoint.origin}, but the trusted keys are for {origin}",
+            )
         for epoch in self.epochs:
             try:
                 return replace(self, head=verify_checkpoint(data, epoch.policy))
@@ -137,15 +142,15 @@ class TrustedLog:
             LightError: LIGHT-02.
         """
         if b"" not in (self.genesis_hash, named.genesis_hash) and self.genesis_hash != named.genesis_hash:
-            raise LightError("LIGHT-02", "the state is of a network with another genesis")
+            raise LightError("LIGHT-02", "the saved state belongs to a network with another genesis")
         if named.epochs and named.epochs[0].policy not in [epoch.policy for epoch in self.epochs]:
-            raise LightError("LIGHT-02", "the state trusts other validators than are named")
+            raise LightError("LIGHT-02", "the saved state trusts other validators than those given")
         if named.head is not None:
             pinned = named.head.checkpoint
             seen = pinned if self.head is None else self.head.checkpoint
             if self.head is None or seen.size < pinned.size or (seen.size == pinned.size and seen != pinned):
                 raise LightError(
-                    "LIGHT-02", f"the state has not seen the checkpoint that is pinned, {pinned.size} leaves"
+                    "LIGHT-02", f"the saved state has not seen the pinned checkpoint of {pinned.size} leaves"
                 )
 
     # --- newer checkpoints (U3 to U5) -------------------------------------------------------------
@@ -167,7 +172,7 @@ class TrustedLog:
         tree = ServedTree(log, newer.checkpoint, served.size)
         if self.head is not None:
             if newer.checkpoint.size < self.head.checkpoint.size:
-                fact = f"the log there has {served.size} leaves, and {self.head.checkpoint.size} were seen before"
+                fact = f"the served log has only {served.size} leaves, but {self.head.checkpoint.size} were seen before"
                 raise RollbackError(fact, self.head.note, newer.note)
             _compare(self.head, newer, tree)
             if newer.checkpoint == self.head.checkpoint:  # cosigned again, as proof of life (L9)
@@ -190,7 +195,10 @@ class TrustedLog:
         tree = ServedTree(log, boundary.checkpoint, served.size)
         if self.head is not None:
             if self.head.checkpoint.size > boundary.checkpoint.size:
-                fact = f"it ends the epoch at size {boundary.checkpoint.size}, below what was seen of that epoch"
+                fact = (
+                    f"the transition proof ends the epoch at size {boundary.checkpoint.size}, below the trusted "
+                    "checkpoint"
+                )
                 raise LightError("LIGHT-09", fact)
             _compare(self.head, boundary, tree)
         founded = self._check_genesis(tree)
@@ -228,7 +236,9 @@ class TrustedLog:
             fact = f"the log is in epoch {ending.epoch}, but the transition proof from epoch {epoch.number} is missing"
             raise EpochError("LIGHT-08", fact)
         elif ending.epoch < epoch.number and tree.checkpoint.size > epoch.begins:
-            raise LightError("LIGHT-07", f"the log states epoch {ending.epoch} after epoch {epoch.number} began")
+            raise LightError(
+                "LIGHT-07", f"the log claims to be in epoch {ending.epoch}, although epoch {epoch.number} has begun"
+            )
         return replace(founded, epochs=(*self.epochs[:-1], epoch))
 
     def _check_genesis(self, tree: ServedTree) -> TrustedLog:
@@ -239,7 +249,7 @@ class TrustedLog:
         _require_genesis(leaf, tree.checkpoint.origin)
         found = sha256(leaf).digest()
         if self.genesis_hash not in (b"", found):
-            raise LightError("LIGHT-02", f"the log there was founded as {found.hex()[:16]}, another network")
+            raise LightError("LIGHT-02", f"the served log belongs to another network, with genesis {found.hex()[:16]}")
         return replace(self, genesis_hash=found, founded=True)
 
     def _learn_members(self, log: LedgerReader, served: Checkpoint) -> TrustedLog:
@@ -248,7 +258,7 @@ class TrustedLog:
             raise LightError("LIGHT-01", "neither a policy, a genesis nor a checkpoint is trusted")
         pinned = self.head.checkpoint
         if served.size < pinned.size:
-            fact = f"the log there has {served.size} leaves, and {pinned.size} are pinned"
+            fact = f"the served log has only {served.size} leaves, but the pinned checkpoint has {pinned.size}"
             raise LightError("LIGHT-05", fact)
         tree = ServedTree(log, pinned, served.size)
         leaves = [tree.leaf(0)]
@@ -264,7 +274,7 @@ class TrustedLog:
             raise LightError("LIGHT-07", f"the log's genesis members are invalid: {error}") from error
         epoch = read_ending(tree.leaf(pinned.size - 1)).epoch
         if epoch != 1:
-            fact = f"the pinned checkpoint is of epoch {epoch}, whose members the founding leaves do not name"
+            fact = f"the pinned checkpoint is in epoch {epoch}, but the genesis names only the members of epoch 1"
             raise EpochError("LIGHT-08", fact)
         return replace(founded, head=self.head, founded=True)
 
@@ -291,7 +301,7 @@ class TrustedLog:
             raise _refuse_bundle(error) from error
         _require_voters(verified, epoch)
         if self.genesis_hash not in (b"", verified.genesis_hash):
-            fact = f"the bundle is of the network founded as {verified.genesis_hash.hex()[:16]}"
+            fact = f"the bundle belongs to another network, with genesis {verified.genesis_hash.hex()[:16]}"
             raise LightError("LIGHT-02", fact)
         if self.head is None:
             return replace(self, head=stated, genesis_hash=verified.genesis_hash, founded=True), verified
@@ -307,7 +317,9 @@ class TrustedLog:
         elif log is not None:
             _, served = _read_published(log)
             if served.size < high:
-                raise LightError("LIGHT-11", f"a log of {served.size} leaves does not lead from size {low} to {high}")
+                raise LightError(
+                    "LIGHT-11", f"the served log has only {served.size} leaves, too few to link sizes {low} and {high}"
+                )
             _compare(smaller, larger, ServedTree(log, larger.checkpoint, served.size))
 
     # --- unprovable claims (U9) -------------------------------------------------------------------
@@ -330,13 +342,13 @@ def _read_published(log: LedgerReader) -> tuple[bytes, Checkpoint]:
     """Return a log's signed checkpoint and its parsed form, unverified."""
     published = log.published()
     if published is None:
-        raise LightError("LIGHT-03", "no checkpoint is published there")
+        raise LightError("LIGHT-03", "the log has no published checkpoint")
     try:
         served = Checkpoint.parse(Note.parse(published.note).text)
     except ProtocolError as error:
         raise LightError("LIGHT-04", f"the served data is not a checkpoint: {error.fact} ({error.code})") from error
     if served.size == 0:
-        raise LightError("LIGHT-03", "the log that is published there is empty")
+        raise LightError("LIGHT-03", "the published log is empty")
     return published.note, served
 
 
@@ -345,7 +357,7 @@ def _compare(smaller: Head, larger: Head, tree: ServedTree | None) -> None:
     low, high = smaller.checkpoint, larger.checkpoint
     prefix, proof = (high.root, ()) if tree is None or low.size == high.size else tree.prefix(low.size)
     if prefix != low.root and not (smaller.finalized_by and larger.finalized_by):
-        raise LightError("LIGHT-02", f"the log there does not have the checkpoint that is pinned, of {low.size} leaves")
+        raise LightError("LIGHT-02", f"the served log does not match the pinned checkpoint of {low.size} leaves")
     if prefix != low.root:
         where = f"at size {low.size}" if low.size == high.size else f"at sizes {low.size} and {high.size}"
         fact = f"quorums signed a fork of {low.origin}, {where}"
@@ -353,18 +365,20 @@ def _compare(smaller: Head, larger: Head, tree: ServedTree | None) -> None:
 
 
 def _ends_epoch(tree: ServedTree, ending: HeightEnd) -> bool:
-    """Return whether a checkpoint is at an epoch boundary, where next members precede its last leaf (Y8)."""
+    """Return whether a checkpoint ends an epoch: the next epoch's membership leaves precede its last leaf (Y8)."""
     leaf = tree.leaf(tree.checkpoint.size - 2)
     member = decode_leaf(leaf) if leaf.startswith(MEMBERSHIP_START) else None
     return isinstance(member, MembershipLeaf) and member.epoch > ending.epoch
 
 
 def _require_voters(verified: Verified, epoch: Epoch) -> None:
-    """Check that a bounded date relies on the validators of its own epoch, which a policy alone cannot show."""
+    """Check that the validators who guarantee a bundle's date are those of the entry's own epoch."""
     ending = None if verified.ending is None else read_ending(verified.ending.leaf)
     is_bounded = verified.date is not None and verified.date.is_bounded and verified.voting is None
     if is_bounded and ending is not None and epoch.number not in (0, ending.epoch):
-        fact = f"its date rests on validators of epoch {epoch.number}, and its height is of epoch {ending.epoch}"
+        fact = (
+            f"the bundle's date relies on validators of epoch {epoch.number}, but its height is in epoch {ending.epoch}"
+        )
         raise LightError("LIGHT-10", fact)
 
 

@@ -82,7 +82,7 @@ class Consent:
     basis: Literal[
         "consent", "contract", "legal-obligation", "legitimate-interest", "public-domain", "not-applicable"
     ] = member("The legal basis.")
-    documentation: Resource | None = member("The document that records it.", default=None)
+    documentation: Resource | None = member("The document that records the legal basis.", default=None)
 
 
 @record
@@ -92,7 +92,7 @@ class Dataset(Predicate):
     NAME = "dataset"
     SUBJECTS = "First the dataset, by its records root (glasslogRecordsV1); then its files by sha256, as many as fit."
     SHOWS = (
-        "The exact records and declarations that the author had committed to no later than the checkpoint. Any "
+        "The exact records and declarations that the author had committed to no later than the log checkpoint. Any "
         "record can later be proved to be included or excluded."
     )
     DOES_NOT_SHOW = (
@@ -110,7 +110,9 @@ class Dataset(Predicate):
         "Merkle root of the records (glasslogRecordsV1); omitted if the files were not split into records.",
         default=None,
     )
-    order_root: Commitment | None = member("Merkle root of the records in order (glasslogOrderV1).", default=None)
+    order_root: Commitment | None = member(
+        "Merkle root of the records in dataset order (glasslogOrderV1).", default=None
+    )
     normal_forms: NormalForms | None = member(
         "A commitment to the normalised records, to find a record that was re-saved in another format.", default=None
     )
@@ -147,7 +149,7 @@ class Dataset(Predicate):
     )
     license: SpdxExpression | None = member("Licence, as an SPDX expression.", default=None)
     rights: tuple[Resource, ...] = member("Rights attestations that cover the dataset.", default=())
-    reservation: Reservation | None = member("The result of checking for rights reservations.", default=None)
+    reservation: Reservation | None = member("The result of checking for text-and-data-mining opt-outs.", default=None)
     consent: Consent | None = member("Consent, or another legal basis.", default=None)
     personal_data: Literal["none", "pseudonymised", "present", "unknown"] | None = member(
         "Whether the dataset contains personal data.", default=None

@@ -39,10 +39,9 @@ class EvaluationBar(Predicate):
 
     NAME = "evaluation-bar"
     SUBJECTS = "The model or run to be evaluated; if neither exists yet, the threshold's own name and digest."
-    SHOWS = "A threshold that was fixed no later than the checkpoint, and so before any result logged after it."
+    SHOWS = "A threshold that was fixed no later than the log checkpoint, and so before any result logged after it."
     DOES_NOT_SHOW = (
-        "The absence of earlier measurements, or of other thresholds that were kept back. Audits count unrevealed "
-        "commitments."
+        "The absence of earlier measurements, or of other, unpublished thresholds. Audits count unrevealed commitments."
     )
 
     metric: Name | None = member("The metric to measure.", default=None)
@@ -77,7 +76,7 @@ class Evaluation(Predicate):
 
     NAME = "evaluation"
     SUBJECTS = "The model, by content root."
-    SHOWS = "The author's claim of this result, against this threshold, no later than the checkpoint."
+    SHOWS = "The author's claim of this result, against this threshold, no later than the log checkpoint."
     DOES_NOT_SHOW = (
         "The correctness of the result, which anybody with the model, data and harness can check. Other results may "
         "have been withheld."

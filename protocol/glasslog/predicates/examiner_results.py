@@ -47,10 +47,10 @@ class NullCalibration:
 
 @record
 class Finding(Predicate):
-    """Attest the outcome of a test for a link between two artifacts. It is not a verdict on anybody."""
+    """Attest the outcome of a test of whether one artifact derives from another. It is not a verdict on anybody."""
 
     NAME = "finding"
-    SUBJECTS = "The suspect, by content root or another digest available to the examiner."
+    SUBJECTS = "The suspect artifact, by content root or another digest available to the examiner."
     SHOWS = "The examiner's claim of this test outcome, with this false positive rate."
     DOES_NOT_SHOW = (
         "The artifacts' order of creation (see the log's dates), the lack of a licence, or anybody's responsibility."
@@ -84,9 +84,9 @@ class Tries:
     The p-value bound includes their product.
     """
 
-    what: Name = member("The kind of attempt: statements, looks, suspects, keys.")
+    what: Name = member("What the accuser could try repeatedly: statements, looks, suspects, keys.")
     count: Natural = member("Number of attempts.")
-    note: Text | None = member("The source of the count.", default=None)
+    note: Text | None = member("Where the count of attempts comes from.", default=None)
 
 
 @record
@@ -107,7 +107,7 @@ class GradedFinding(Predicate):
 
     NAME = "finding"
     VERSION = 2
-    SUBJECTS = "The suspect, by content root or another digest available to the examiner."
+    SUBJECTS = "The suspect artifact, by content root or another digest available to the examiner."
     SHOWS = (
         "The examiner's claim of this outcome and p-value bound under these rules. Anybody with the named files can "
         "repeat the test."
@@ -148,7 +148,7 @@ class GradedFinding(Predicate):
         "The digest of the measurement file, which is the same in a `pending` finding and in its later test.",
         default=None,
     )
-    rules: tuple[TestedRule, ...] = member("Each rule of the procedure, and whether it was kept.", default=())
+    rules: tuple[TestedRule, ...] = member("Each rule of the test procedure, and whether it was met.", default=())
     examiner: Organisation = member("The examining organisation.")
     says: Text = member("The outcome in words, with the reason if it is `unable` or `inconclusive`.")
     does_not_show: Text = member("Limitations of the outcome.")
@@ -158,7 +158,7 @@ class GradedFinding(Predicate):
 class ReplayedSegment:
     """The result of replaying one training segment."""
 
-    segment: Commitment = member("The segment, by its head (glasslogHeadV1).")
+    segment: Commitment = member("The training segment, by its hash-chain head (glasslogHeadV1).")
     outcome: Literal["exact", "within-tolerance", "diverged", "unable"] = member("The outcome of the replay.")
     largest_difference: Decimal | None = member("The largest absolute difference in any parameter.", default=None)
     diverged_at: Count | None = member("The first step that differed.", default=None)
@@ -175,11 +175,15 @@ class Replay(Predicate):
         "The examiner's claim of these outcomes for the sampled segments. `detectionProbability` is the chance of "
         "catching a run with one falsified segment."
     )
-    DOES_NOT_SHOW = "The correctness of unsampled segments beyond that chance, or the absence of unlogged training."
+    DOES_NOT_SHOW = (
+        "The correctness of unsampled segments beyond the detection probability, or the absence of unlogged training."
+    )
 
     run: Commitment = member("The replayed run.")
     examiner: Organisation | None = member("The organisation that ran the replay, if not the author.", default=None)
-    beacon: Resource = member("The checkpoint that seeded the sample; it must be later than the run's last segment.")
+    beacon: Resource = member(
+        "The log checkpoint that seeded the sample; it must be later than the run's last segment."
+    )
     segments: Count = member("Number of segments in the run.")
     sampled: tuple[ReplayedSegment, ...] = member("The outcome for each sampled segment.")
     detection_probability: Decimal = member(
@@ -200,7 +204,7 @@ class Replay(Predicate):
 
 @record
 class RuleResult:
-    """The result of one custody rule."""
+    """The result of one custody rule: a consistency check across attestations."""
 
     rule: Name = member("Name of the rule.")
     severity: Literal["critical", "major", "minor", "note"] = member("The rule's severity.")
@@ -226,9 +230,9 @@ class AuditReport(Predicate):
     origin: Name = member("The log's origin.")
     genesis: Commitment = member("sha256 of the genesis leaf.")
     size: Count = member("Size of the log.")
-    root: Commitment = member("sha256: its root at that size.")
+    root: Commitment = member("sha256: the log's Merkle root at the audited size.")
     policy: Commitment = member("sha256 of the policy file.")
-    policy_source: Text = member("How the policy was obtained.")
+    policy_source: Text = member("How the trust policy was obtained.")
     ledger: Literal["intact", "broken", "unable"] = member(
         "Verdict on the log's integrity: leaves, Merkle tree, signatures and hash chains."
     )
@@ -240,7 +244,7 @@ class AuditReport(Predicate):
     )
     world: Literal["not assessed"] = member("Verdict on whether the attestations are true; never assessed.")
     rules: tuple[RuleResult, ...] = member(
-        "Results by rule, as far as they fit; the report has all of them.", default=()
+        "Results by rule, as many as fit in the attestation; the report has all of them.", default=()
     )
     rule_set: Name = member("Version of the rules.")
     software: Resource = member("The auditing software, by digest.")

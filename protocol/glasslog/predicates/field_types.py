@@ -140,10 +140,10 @@ class Period:
     end: Date | None = member("Last day; omitted if open-ended.", default=None)
 
     def __post_init__(self) -> None:
-        """Require the days in order.
+        """Check that the period does not end before it starts.
 
         Raises:
-            ValueError: the end before the start.
+            ValueError: the end is before the start.
         """
         if self.end is not None and self.end < self.start:
             raise ValueError(f"the period ends on {self.end}, before it starts on {self.start}")

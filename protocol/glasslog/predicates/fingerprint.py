@@ -36,7 +36,7 @@ class WeightFingerprint(Predicate):
 
     NAME = "imprint"
     SUBJECTS = "The model, by content root; for a fingerprint of initial weights, their root too."
-    SHOWS = "The author's possession of weights with this fingerprint, no later than the checkpoint."
+    SHOWS = "The author's possession of weights with this fingerprint, no later than the log checkpoint."
     DOES_NOT_SHOW = "Direct copying by a matching model: both may derive from a third model."
 
     method: Name = member("The fingerprint method: matrices-v1.")

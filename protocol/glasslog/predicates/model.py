@@ -81,8 +81,8 @@ class Operation:
     )
     parameters: Object | None = member("The operation's arguments; non-integers are given as text.", default=None)
     repeated: Literal["exact", "rounding", "no"] = member(
-        "exact: the author repeated it and got these tensors. rounding: the same, within the rounding error of sums. "
-        "no: self-reported."
+        "Whether the author reproduced these tensors. exact: bit for bit. rounding: within the rounding error of "
+        "sums. no: self-reported."
     )
 
 
@@ -92,11 +92,14 @@ class Derivation:
 
     sources: tuple[Commitment, ...] = member("The content roots of the tensors that the recipe reads.")
     recipe: Commitment | None = member("SHA-256 of the recipe; omitted if there is none.", default=None)
-    new_parameters: Count = member("How many of the model's parameters come from no source: fresh adapters, heads.")
+    new_parameters: Count = member(
+        "Number of the model's parameters that come from no source model, such as new adapters or heads."
+    )
     dropped_parameters: Count = member("How many of the sources' parameters the model does not use.")
     checked: Literal["exact", "rounding", "recorder", "no"] = member(
-        "exact: the author redid the recipe and got these tensors. rounding: the same, within the rounding error of "
-        "sums. recorder: the recorder computed this root from the state in memory. no: self-reported."
+        "Whether the author reproduced these tensors from the recipe. exact: bit for bit. rounding: within the "
+        "rounding error of sums. recorder: the recorder computed this root from the state in memory. no: "
+        "self-reported."
     )
 
 
@@ -109,8 +112,8 @@ class Model(Predicate):
         "First the model, by its content root (glasslogTensorsV1); then its files by sha256 and blake3, as many as fit."
     )
     SHOWS = (
-        "The author's possession of these exact tensors, or their digests, no later than the checkpoint. Models with "
-        "the same content root have the same tensors, and one tensor can be proved to belong to a model without "
+        "The author's possession of these exact tensors, or their digests, no later than the log checkpoint. Models "
+        "with the same content root have the same tensors, and one tensor can be proved to belong to a model without "
         "revealing the others."
     )
     DOES_NOT_SHOW = (
@@ -145,7 +148,7 @@ class Model(Predicate):
         "The relation to the base models; the first four are as in Hugging Face model cards.", default=None
     )
     recorded: tuple[RecordedState, ...] = member(
-        "The states of recorded runs that the model equals, or was made from by `operations`.", default=()
+        "The states of recorded training runs that the model equals, or was derived from by `operations`.", default=()
     )
     operations: tuple[Operation, ...] = member(
         "The operations applied to `recorded` and `baseModel` to produce the model, in order.", default=()

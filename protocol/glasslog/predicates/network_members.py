@@ -26,7 +26,7 @@ class DisclosedTo:
     """The recipient of a disclosure, identified by the key that decrypts it."""
 
     name: Name = member("The organisation named in the recipient's key.")
-    digest: DigestSet = member("sha256: the fingerprint of its key.")
+    digest: DigestSet = member("sha256: the fingerprint of the recipient's key.")
 
 
 @record
@@ -38,13 +38,13 @@ class Disclosure(Predicate):
 
     NAME = "disclosure"
     SUBJECTS = "The sealed entry, as author/number, by the sha256 of its leaf."
-    SHOWS = "The existence of this file, made by the author for this recipient, no later than the checkpoint."
+    SHOWS = "The existence of this file, made by the author for this recipient, no later than the log checkpoint."
     DOES_NOT_SHOW = "Delivery to the recipient, or the absence of other disclosures of the same content."
 
     to: DisclosedTo = member("The recipient.")
     at: Time = member("Time of the disclosure, by the author's clock.")
     fields: tuple[Text, ...] = member("The fields that were revealed; empty if all were.", default=())
-    file: Commitment = member("sha256 of the file that was handed over.")
+    file: Commitment = member("sha256 of the disclosure file given to the recipient.")
 
 
 @record
@@ -56,11 +56,13 @@ class SearchIndex(Predicate):
     """
 
     NAME = "search-index"
-    SUBJECTS = "First the index's list of ranges, by sha256; then, if the author serves one, the explorer's page."
-    SHOWS = "The author's claim that the leaves below this size produce an index with this list of ranges."
+    SUBJECTS = (
+        "First the search index's list of log ranges, by sha256; then the explorer's page, if the author serves one."
+    )
+    SHOWS = "The author's claim that indexing the log up to this size produces this list of ranges."
     DOES_NOT_SHOW = "The correctness of the index. Anybody can rebuild it from the leaves and compare."
 
-    size: Count = member("Number of leaves that the list covers: a multiple of 4,096.")
+    size: Count = member("Number of log leaves that the search index covers: a multiple of 4,096.")
 
 
 @record
@@ -96,7 +98,7 @@ class Author(Predicate):
 
 @record
 class DeclaredReceiptKey(Predicate):
-    """Declare the key that signs a node's SCITT receipts, so that a trust policy leads to it (specs/scrapi.md, E9).
+    """Declare the key that signs a node's SCITT receipts, so that clients can verify it (specs/scrapi.md, E9).
 
     A replaced key stays declared, because old receipts need it.
     """
@@ -135,7 +137,7 @@ class CompromiseNotice(Predicate):
     description: Text | None = member("A description of the incident.", default=None)
 
     def covers(self, number: int, time: str) -> bool:
-        """Return whether the notice distrusts the owner's entry ``number``, logged at ``time`` (RFC 3339, UTC)."""
+        """Return whether this compromise affects the owner's entry ``number``, logged at ``time`` (RFC 3339, UTC)."""
         return time >= self.since if self.last_trusted_entry is None else number > self.last_trusted_entry
 
 
@@ -152,9 +154,10 @@ class ValidatorRules(Predicate):
 
     NAME = "validator-rules"
     SUBJECTS = "The validator's name, by the sha256 of its vote key."
-    SHOWS = "The validator's claim that it rejects heights whose time is far from the validators' common clock."
+    SHOWS = "The validator's claim that it rejects proposals whose timestamp is far from the validators' common clock."
     DOES_NOT_SHOW = (
-        "Compliance with the rule. Dates rely on a quorum's claim: any other quorum shares an honest validator with it."
+        "Actual compliance with the clock rule. Dates rely on a quorum's claim, because any other quorum shares an "
+        "honest validator with that quorum."
     )
 
     times: Annotated[int, UintKind(least=CLOCK_RULE)] = member(

@@ -36,7 +36,7 @@ class ReferenceTarget:
 
     @property
     def algorithms(self) -> tuple[str, ...]:
-        """The distinct digest algorithms that such a reference may use."""
+        """The distinct digest algorithms that a reference in this field may use."""
         return (STATEMENT,) if self.by_id else tuple(dict.fromkeys(CONTENT.get(kind, STATEMENT) for kind in self.kinds))
 
 

@@ -40,11 +40,13 @@ class Release(Predicate):
     version: Name = member("Version.")
     provider: Organisation | None = member("Provider in the sense of Regulation (EU) 2024/1689.", default=None)
     model: Resource = member("The model's attestation, by id.")
-    runs: tuple[Resource, ...] = member("The training runs that produced the model, by their heads.", default=())
+    runs: tuple[Resource, ...] = member(
+        "The training runs that produced the model, by their hash-chain heads.", default=()
+    )
     evaluations: tuple[Resource, ...] = member("The supporting evaluations, by attestation id.", default=())
     content_summary: Resource | None = member("The summary of training content, by attestation id.", default=None)
     license: SpdxExpression = member("Licence.")
-    placed: Date = member("Day of placing on the market.")
+    placed: Date = member("The day on which the model was placed on the market.")
     territories: tuple[Jurisdiction, ...] = member("Territories of the release; omitted if worldwide.", default=())
     access: Literal["weights", "interface", "product"] = member("The form of access that users get.")
 
@@ -63,7 +65,7 @@ class Source:
     domains_listed: Resource | None = member(
         "The digest of the domain list, if the list is too long to include.", default=None
     )
-    services: tuple[Name, ...] = member("For user data: the provider's services that it comes from.", default=())
+    services: tuple[Name, ...] = member("For user data: the provider's services that collected the data.", default=())
     models: tuple[Resource, ...] = member("For synthetic data: the models that generated it.", default=())
 
 
@@ -74,7 +76,8 @@ class ContentSummary(Predicate):
     NAME = "content-summary"
     SUBJECTS = "The model or models, by content root."
     SHOWS = (
-        "The provider's declaration no later than the checkpoint, and its consistency with the dataset attestations."
+        "The provider's declaration no later than the log checkpoint, and its consistency with the dataset "
+        "attestations."
     )
     DOES_NOT_SHOW = "The completeness of the declaration."
 
@@ -82,8 +85,10 @@ class ContentSummary(Predicate):
     provider: Organisation = member("Provider.")
     representative: Organisation | None = member("Authorised representative in the Union.", default=None)
     models: tuple[Name, ...] = member("Names and versions of the models covered.")
-    base_models: tuple[Resource, ...] = member("General-purpose models they were made from.", default=())
-    placed: Date | None = member("Day of placing on the Union market.", default=None)
+    base_models: tuple[Resource, ...] = member(
+        "General-purpose models that the covered models were derived from.", default=()
+    )
+    placed: Date | None = member("The day on which the model was placed on the EU market.", default=None)
     size: tuple[SizeBand, ...] = member("Total amount of training data, by modality.")
     latest_data: Date | None = member("Latest day of acquisition of training data.", default=None)
     continuous: Flag | None = member("Whether training continues with new data.", default=None)

@@ -149,7 +149,7 @@ class ObjectKind:
 
 @dataclass(frozen=True, slots=True)
 class ListKind:
-    """At most ``most`` values of one kind, in order; an empty list is left out of a statement."""
+    """A list field of at most ``most`` values of one type; an empty list is omitted from a statement."""
 
     item: ValueKind
     most: int = LIST_ITEMS_MAX
@@ -165,7 +165,7 @@ class ListKind:
 
 @dataclass(frozen=True, slots=True)
 class RecordKind:
-    """An object whose members are the fields of a dataclass."""
+    """A field that contains a nested record, declared as a dataclass."""
 
     record: type[Any]
 

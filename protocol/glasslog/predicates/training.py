@@ -40,13 +40,16 @@ class TrainingSegment(Predicate):
     """
 
     NAME = "training-segment"
-    SUBJECTS = "The segment by its head (glasslogHeadV1); at a checkpoint also the weights (glasslogTensorsV1)."
+    SUBJECTS = (
+        "The segment, by its hash-chain head (glasslogHeadV1); also the weights (glasslogTensorsV1) if a "
+        "training checkpoint was saved."
+    )
     SHOWS = (
         "A commitment to these steps (at level L2, every parameter update) in this order, after the previous segment "
-        "and no later than the checkpoint. Any single step can be proved against the root."
+        "and no later than the log checkpoint. Any single step can be proved against the root."
     )
     DOES_NOT_SHOW = (
-        "The computation of the steps from the committed data. A replay shows that for the segments it samples."
+        "That the steps were really computed from the committed data. A replay shows this for the segments it samples."
     )
 
     run: Commitment = member("The run, by the subject of its attestation.")
@@ -60,8 +63,8 @@ class TrainingSegment(Predicate):
     optimizer_root: Commitment | None = member(
         "Content root (glasslogTensorsV1) of the optimizer state after the last step.", default=None
     )
-    checkpoint: Resource | None = member("The checkpoint that was written, by content root.", default=None)
-    records: Count = member("Number of step records under the root.")
+    checkpoint: Resource | None = member("The training checkpoint that was saved, by content root.", default=None)
+    records: Count = member("Number of step records under the segment's Merkle root.")
     skipped: Count = member("Number of steps that made no update.")
     tokens: Natural | None = member("Number of tokens, or else samples, trained on in this segment.", default=None)
     flop: Natural | None = member("Floating-point operations in this segment, counted or estimated.", default=None)
@@ -89,12 +92,12 @@ class TrainingRun(Predicate):
     NAME = "training-run"
     SUBJECTS = "The run, by the unique initial head of its hash chain (glasslogHeadV1)."
     SHOWS = (
-        "The data order, seeds, initial weights and parameters, as fixed no later than the checkpoint. The segments "
-        "add the order in which steps were committed, and prove that the steps have not changed since."
+        "The data order, seeds, initial weights and parameters, as fixed no later than the log checkpoint. The "
+        "segments add the order in which steps were committed, and prove that the steps have not changed since."
     )
     DOES_NOT_SHOW = (
-        "The run's execution as committed (a replay samples that), the absence of other runs, or the code's actual "
-        "behaviour."
+        "That the run was executed as committed (a replay spot-checks this), that there were no other runs, or what "
+        "the code actually does."
     )
 
     name: Name = member("The run's name.")
@@ -115,7 +118,8 @@ class TrainingRun(Predicate):
     )
     datasets: tuple[Resource, ...] = member("All training datasets, by records root.", default=())
     data_order: Commitment | None = member(
-        "The order of the records: an order root, or a salted digest of sampler and seed.", default=None
+        "The order of the training records: their Merkle root in order, or a salted digest of sampler and seed.",
+        default=None,
     )
     seeds: Commitment | None = member("Salted digest of all seeds.", default=None)
     environment: Commitment | None = member(

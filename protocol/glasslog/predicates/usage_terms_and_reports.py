@@ -69,7 +69,7 @@ class Rights(Predicate):
 
     NAME = "rights"
     SUBJECTS = "The licensed asset: a dataset by records root, a model by content root, or an API by name."
-    SHOWS = "The terms that the author stated no later than the checkpoint."
+    SHOWS = "The terms that the author stated no later than the log checkpoint."
     DOES_NOT_SHOW = (
         "The assigner's title to the rights, or the assignee's consent. To prove a contract, both parties attest it."
     )
@@ -106,7 +106,8 @@ class ApiUsage(Predicate):
     NAME = "api-usage"
     SUBJECTS = "The model behind the API, by content root or, if that is secret, by commitment."
     SHOWS = (
-        "The volumes and sketches that the author fixed no later than the checkpoint, before any dispute about them."
+        "The volumes and sketches that the author fixed no later than the log checkpoint, before any dispute about "
+        "them."
     )
     DOES_NOT_SHOW = (
         "The completeness of the volumes, a sketch's coverage of the stated data, or the use made of the outputs."

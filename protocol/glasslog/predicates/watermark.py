@@ -16,11 +16,11 @@ Random: TypeAlias = Annotated[str, TextKind("32 bytes as base64", 44, "[A-Za-z0-
 
 @record
 class Beacon(Predicate):
-    """Publish a randomness beacon value. An institute logs one every hour, whether or not anybody needs it."""
+    """Publish a randomness beacon value. An institute logs one every hour, regardless of demand."""
 
     NAME = "beacon"
     SUBJECTS = "The random bytes, by their sha256."
-    SHOWS = "The author's generation of these bytes no later than the checkpoint."
+    SHOWS = "The author's generation of these bytes no later than the log checkpoint."
     DOES_NOT_SHOW = "The randomness of the bytes, their generation no earlier than stated, or their secrecy until then."
 
     random: Random = member("32 random bytes.")
@@ -37,7 +37,7 @@ class Beacon(Predicate):
 
 @record
 class NamedSuspects:
-    """A list of suspects committed with the plan, which limits the multiple-testing factor."""
+    """A list of suspect models, committed with the test plan, which limits the multiple-testing factor."""
 
     list: Commitment = member("Salted digest of the list.")
     count: Count = member("Number of suspects on the list.")
@@ -45,32 +45,32 @@ class NamedSuspects:
 
 @record
 class WatermarkPlan(Predicate):
-    """Pre-register a watermark test plan. It fixes every input except the suspect; the files stay outside the log."""
+    """Pre-register a watermark test plan, which fixes every input but the suspect model. Its files are not logged."""
 
     NAME = "coins-plan"
     SUBJECTS = "The model whose outputs are watermarked, by content root."
-    SHOWS = "A test procedure that the author had fixed no later than the checkpoint."
+    SHOWS = "A test procedure that the author had fixed no later than the log checkpoint."
     DOES_NOT_SHOW = "The availability of the files, or the test's power to detect anything."
 
-    texts: Commitment | None = member("Texts on which suspects are measured.", default=None)
-    prompts: Commitment | None = member("Prompts for a suspect that returns only text.", default=None)
+    texts: Commitment | None = member("Texts on which suspect models are measured.", default=None)
+    prompts: Commitment | None = member("Prompts for a suspect model that returns only text.", default=None)
     inputs: Commitment | None = member(
         "Inputs, each with the two candidates that the watermark chooses between.", default=None
     )
-    references: tuple[Resource, ...] = member("Models that a suspect may be compared with.", default=())
+    references: tuple[Resource, ...] = member("Reference models that a suspect model may be compared with.", default=())
     tokenizer: Commitment | None = member("The tokenizer, by digest.", default=None)
     program: Resource = member("The measuring program: glasslog and its version.")
-    window: Count = member("Number of preceding tokens that seed the g-values.")
+    window: Count = member("Number of preceding tokens that seed the watermark's pseudorandom g-values.")
     layers: Count = member("Number of g-values (tournament layers) per candidate token.")
-    weighting: Name = member("Name of the weighting of probability differences.")
+    weighting: Name = member("Name of the scheme that weights differences in token probability.")
     skipped: Count | None = member("Number of tokens skipped at the start of each text.", default=None)
     kept: Count | None = member(
-        "Number of the reference's most likely tokens that count at each position.", default=None
+        "Number of the reference model's most likely tokens that count at each position.", default=None
     )
     places: Count | None = member("Number of token positions to measure.", default=None)
-    length: Count | None = member("Number of tokens that a suspect generates per prompt.", default=None)
+    length: Count | None = member("Number of tokens that a suspect model generates per prompt.", default=None)
     temperature: Decimal | None = member("Sampling temperature.", default=None)
-    suspects: NamedSuspects | None = member("The intended suspects, if known in advance.", default=None)
+    suspects: NamedSuspects | None = member("The models to be tested, if known in advance.", default=None)
 
 
 @record
@@ -79,11 +79,11 @@ class WatermarkCommitment(Predicate):
 
     NAME = "coins"
     SUBJECTS = "The secret, by its commitment (glasslogSealedV1)."
-    SHOWS = "The author's commitment to this secret and this plan, no later than the checkpoint."
+    SHOWS = "The author's commitment to this secret and this plan, no later than the log checkpoint."
     DOES_NOT_SHOW = "The use of the key to watermark any output, or the continued secrecy of the secret."
 
     secret: Commitment = member("The sealed entry with the secret (glasslogSealedV1).")
-    plan: Resource = member("The plan (predicate coins-plan), by its id.")
+    plan: Resource = member("The watermark test plan (predicate coins-plan), by its id.")
     institute: Name | None = member(
         "The member whose randomness beacon is mixed into the key; omitted if none is.", default=None
     )
@@ -92,7 +92,7 @@ class WatermarkCommitment(Predicate):
 
 @record
 class WatermarkSecret(Predicate):
-    """Record a watermark secret, always in a sealed entry. Once revealed, it cannot test models logged later."""
+    """Record a watermark secret, always in a sealed entry. A revealed secret is invalid for testing later models."""
 
     NAME = "coins-secret"
     SUBJECTS = "The model whose outputs are watermarked, by content root."

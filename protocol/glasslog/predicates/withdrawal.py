@@ -24,7 +24,9 @@ class Withdrawal(Predicate):
 
     NAME = "withdrawal"
     SUBJECTS = "The withdrawn item: an attestation by id, a model by content root, or a dataset by records root."
-    SHOWS = "The end of the author's endorsement of the item, from the given day and at the latest from the checkpoint."
+    SHOWS = (
+        "The end of the author's endorsement of the item, from the given day and at the latest from the log checkpoint."
+    )
     DOES_NOT_SHOW = "The deletion of copies, or any knowledge of the withdrawal among the item's users."
 
     target: Resource = member("The withdrawn item.")
@@ -71,19 +73,19 @@ def withdrawal_applies(withdrawal: LogEntry, attestation: LogEntry) -> bool:
 
 
 def reaches(withdrawal: Withdrawal, withdrawn_at: int, attested_at: int) -> bool:
-    """Return whether log order lets a withdrawal apply: an attestation logged after an *error* is its correction."""
+    """Return whether log order lets a withdrawal apply: one with reason *error* affects only earlier attestations."""
     return withdrawal.reason != "error" or attested_at < withdrawn_at
 
 
 def list_targets(withdrawal: Withdrawal, subjects: Iterable[Subject]) -> set[Key]:
-    """Return the attestation ids that a withdrawal names or, if it names none, the content."""
+    """Return the attestation ids that a withdrawal names or, if it names none, its content digests."""
     digests = [withdrawal.target.digest or {}, *(subject.digest for subject in subjects)]
     named = {(name, value) for digest in digests for name, value in digest.items() if isinstance(value, bytes)}
     return {key for key in named if key[0] == STATEMENT} or {key for key in named if key[0] in _CONTENT.values()}
 
 
 def list_keys(predicate: Predicate | None, identifier: bytes, subjects: Iterable[Subject]) -> list[Key]:
-    """Return the keys that can withdraw an attestation: its id, and its content root, records root or head."""
+    """Return the digests by which a withdrawal can name an attestation: id, content root, records root or head."""
     algorithm = "" if predicate is None else _CONTENT.get(predicate.NAME, "")
     content = [subject.digest.get(algorithm) for subject in subjects]
     return [(STATEMENT, identifier), *((algorithm, digest) for digest in content if isinstance(digest, bytes))]

@@ -59,7 +59,7 @@ class Card:
         made = r.uint("time")
         r.end()
         if made > _TIME_MAX:
-            raise DecodeError("WIRE-01", "the time of the card is after the year 9999")
+            raise DecodeError("WIRE-01", "the member card's timestamp is after the year 9999")
         return cls(candidate, address, public, made)
 
 

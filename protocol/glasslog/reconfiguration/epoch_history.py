@@ -34,12 +34,12 @@ class EpochMembership:
 
     @property
     def version(self) -> int:
-        """The epoch's version of the rules."""
+        """The version of the validation rules in this epoch."""
         return self.members.version
 
     @property
     def voting(self) -> Voting:
-        """The epoch's validators and quorum size, which bound the dates of its entries."""
+        """The epoch's validators and quorum size, which determine whether its entries' dates are guaranteed."""
         return Voting(tuple([member.name for member in self.members.validators]), self.members.quorum)
 
     @property

@@ -62,9 +62,9 @@ def read_candidate(r: ArrayReader) -> Candidate:
 class Change:
     """A reconfiguration: the last height of epoch ``ends``, and the members after it (Y6, Y7).
 
-    ``tip`` is the digest of the last height. ``by_copies`` is True if too few validators kept their state, so that the
-    tip is the highest complete height in any copy. ``tokens`` are the hashes of the secrets that validators stored when
-    they closed (Y10).
+    ``tip`` is the digest of the last height. ``by_copies`` is True if too few validators kept their state; the tip is
+    then the highest complete height in any copy of the log. ``tokens`` are the hashes of the secrets that validators
+    stored when they stopped voting in the epoch (Y10).
     """
 
     genesis_hash: bytes
@@ -167,7 +167,7 @@ class Decision:
         return [self.change.encode(), [approval.to_value() for approval in self.approvals]]
 
     def encode(self) -> bytes:
-        """Return the canonical bytes (stores and files keep it this way)."""
+        """Return the canonical bytes, as kept in stores and files."""
         return codec.encode(self.to_value())
 
 

@@ -36,7 +36,7 @@ def check_candidate(candidate: Candidate, before: Member | None, genesis_hash: b
     """
     member, places = candidate.member, list_new_keys(candidate.member, before)
     if len(candidate.proofs) != len(places):
-        fact = f"{member.name} has {len(places)} new keys and {len(candidate.proofs)} signatures by them"
+        fact = f"{member.name} has {len(places)} new keys, but {len(candidate.proofs)} proofs of possession"
         raise AdmissionError("CHANGE-02", fact)
     message = candidate_bytes(genesis_hash, ends, member)
     for place, proof in zip(places, candidate.proofs, strict=True):
@@ -102,12 +102,12 @@ def check_change(change: Change, present: Membership, following: Membership) -> 
         AdmissionError: CHANGE-05.
     """
     facts = (
-        (change.genesis_hash == present.genesis_hash, "it is of another network"),
-        (change.ends == present.epoch, f"it ends epoch {change.ends}, not {present.epoch}"),
-        (change.members_before == present.membership_hash, "it begins with other members"),
+        (change.genesis_hash == present.genesis_hash, "the reconfiguration is for another network"),
+        (change.ends == present.epoch, f"the reconfiguration ends epoch {change.ends}, not {present.epoch}"),
+        (change.members_before == present.membership_hash, "the reconfiguration starts from another membership"),
         (following.epoch == present.epoch + 1, f"epoch {following.epoch} does not follow epoch {present.epoch}"),
-        (change.members_after == following.membership_hash, "it leads to other members"),
-        (change.version >= present.version, f"it goes back to version {change.version} of the rules"),
+        (change.members_after == following.membership_hash, "the reconfiguration results in another membership"),
+        (change.version >= present.version, f"the reconfiguration downgrades the rules to version {change.version}"),
     )
     for is_met, fact in facts:
         if not is_met:
@@ -150,5 +150,5 @@ def check_approvals(
         if not verify(key, approval_bytes(change, approval.stopped), approval.signature):
             raise AdmissionError("CHANGE-06", f"the approval by {approval.name} is not for this reconfiguration")
     if len(approvals) < present.quorum:
-        fact = f"{len(approvals)} of {len(present.validators)} validators approve, and {present.quorum} must"
+        fact = f"only {len(approvals)} of {len(present.validators)} validators approve, and {present.quorum} must"
         raise AdmissionError("CHANGE-06", fact)

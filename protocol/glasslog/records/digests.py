@@ -37,7 +37,7 @@ _STARTED = {kind: sha256(_RECORD_DOMAIN + kind.encode() + b"\x00") for kind in K
 def start_record(kind: str) -> HASH:
     """Return a SHA-256 state that needs only a record's content (D2); raises ValueError for an unknown kind."""
     if kind not in _STARTED:
-        raise ValueError(f"no kind of record: {kind}")
+        raise ValueError(f"unknown kind of record: {kind}")
     return _STARTED[kind].copy()
 
 
@@ -49,7 +49,7 @@ def record_digest(kind: str, content: bytes) -> bytes:
 
 
 def sample_content(members: Mapping[str, bytes]) -> bytes:
-    """Return a sample's canonical bytes: its part names, each with the part's record digest (D2)."""
+    """Return a multi-file sample's canonical bytes: its part names, each with the part's record digest (D2)."""
     return codec.encode([[name, members[name]] for name in sorted(members, key=str.encode)])
 
 
@@ -61,17 +61,17 @@ class BucketOpening:
     path: bytes
 
     def blind(self, digest: bytes) -> bytes:
-        """Return the tree key of a record whose digest is in this bucket."""
+        """Blind a record's digest with this bucket's key, and return the record's key in the Merkle tree."""
         return hmac.digest(self.key, digest, "sha256")
 
     def root_for(self, digest: bytes) -> bytes:
-        """Return the root over all bucket keys that this opening implies, as the bucket of ``digest``.
+        """Return the Merkle root over all blinding keys, computed from this key as that of ``digest``'s bucket.
 
         Raises:
             ProofError: DATA-02 the key is not 32 bytes, or the path is not 16 hashes.
         """
         if len(self.key) != SECRET_BYTES or len(self.path) != _BUCKET_PATH_HASHES * HASH_BYTES:
-            raise ProofError("DATA-02", "the opening of a bucket is not a key of 32 bytes and a path of 16 hashes")
+            raise ProofError("DATA-02", "the revealed blinding key is not 32 bytes with a Merkle path of 16 hashes")
         place = _bucket_of(digest)
         node = merkle.hash_leaf(self.key)
         for level in range(_BUCKET_PATH_HASHES):
@@ -95,7 +95,7 @@ class Blinding:
 
     @property
     def keys(self) -> Sequence[bytes]:
-        """The key of every bucket, derived on first use."""
+        """The blinding key of every bucket of digests, derived on first use."""
         if not self._keys:
             self._keys[:] = _make_bucket_keys(self.secret)
         return self._keys
@@ -142,7 +142,7 @@ class Blinding:
 
 
 def _make_bucket_keys(secret: bytes) -> list[bytes]:
-    """Return HMAC-SHA-256 (RFC 2104) of each bucket's number, with the secret's two blocks hashed once for all."""
+    """Derive each bucket's key: HMAC-SHA-256 (RFC 2104) of its number, hashing the padded secret only once."""
     inner, outer = (sha256((secret + _REST_OF_BLOCK).translate(pad)) for pad in (_INNER, _OUTER))
     inner.update(_BUCKET_DOMAIN)
     keys: list[bytes] = []

@@ -28,7 +28,7 @@ KEY_BITS = 256
 EMPTY_TREE = sha256(b"").digest()
 
 Subtree: TypeAlias = tuple[bytes, bytes]
-"""Any key below a subtree, and the subtree's hash."""
+"""A subtree of the records tree, represented by any one of its keys and its hash."""
 
 _leaf = sha256(b"\x00").copy
 _NODES = tuple(sha256(bytes((1, depth))) for depth in range(KEY_BITS))
@@ -87,7 +87,7 @@ def fold(subtrees: Iterable[Subtree]) -> bytes:
         number = int.from_bytes(key, "big")
         if hashes:
             if number <= last:
-                raise ValueError("the keys do not ascend")
+                raise ValueError("the keys are not in ascending order")
             depth = KEY_BITS - (number ^ last).bit_length()
             while depths and depths[-1] > depth:
                 right = hashes.pop()
@@ -108,19 +108,19 @@ def walk(subtrees: Sequence[Subtree], key: bytes) -> tuple[int, list[Branch]]:
         ValueError: there are no subtrees, or the keys do not ascend.
     """
     if not subtrees:
-        raise ValueError("no way through an empty tree")
+        raise ValueError("an empty tree has no path to a key")
     low, high = 0, len(subtrees)
     branches: list[Branch] = []
     while high - low > 1:
         first = subtrees[low][0]
         depth = first_difference(first, subtrees[high - 1][0])
         if depth == KEY_BITS:
-            raise ValueError("the keys do not ascend")
+            raise ValueError("the keys are not in ascending order")
         number = int.from_bytes(first, "big") >> (KEY_BITS - depth - 1) | 1
         split = (number << (KEY_BITS - depth - 1)).to_bytes(KEY_BYTES, "big")
         middle = bisect_left(subtrees, split, low, high, key=lambda subtree: subtree[0])
         if not low < middle < high:
-            raise ValueError("the keys do not ascend")
+            raise ValueError("the keys are not in ascending order")
         if bit_of(key, depth):
             branches.append(Branch(depth, fold(subtrees[low:middle])))
             low = middle
@@ -197,7 +197,7 @@ def verify_proof(proof: RecordProof, digest: bytes, root: bytes) -> None:
             exclusion ends at the record itself; DATA-05 the tree has a misplaced leaf.
     """
     if len(digest) != DIGEST_BYTES or len(root) != HASH_BYTES:
-        raise ProofError("DATA-02", "a record's digest and a root are 32 bytes each")
+        raise ProofError("DATA-02", "the record's digest or the root is not 32 bytes")
     key = digest if proof.opening is None else proof.opening.blind(digest)
     keys_root = None if proof.opening is None else proof.opening.root_for(digest)
     match proof:
@@ -223,11 +223,11 @@ def _miss(proof: Exclusion, key: bytes) -> bytes:
     """Return the tree root that an exclusion proof for ``key`` implies."""
     if proof.neighbour is None:
         if proof.branches:
-            raise ProofError("DATA-02", "a path through an empty tree")
+            raise ProofError("DATA-02", "the proof claims an empty tree, but has a path")
         return EMPTY_TREE
     other, count = proof.neighbour
     if other == key:
-        raise ProofError("DATA-04", "the record is in the dataset: the proof of its absence ends at itself")
+        raise ProofError("DATA-04", "the record is in the dataset: its exclusion proof ends at the record itself")
     return _lead(proof, key, other, count)
 
 
@@ -235,9 +235,14 @@ def _lead(proof: Inclusion | Exclusion, key: bytes, found: bytes, count: int) ->
     """Return the root of the tree in which the path of ``key`` ends at the leaf of ``found``."""
     # Every other leaf holds at least one record.
     if not (len(found) == KEY_BYTES and 1 <= count <= proof.total - proof.distinct + 1):
-        raise ProofError("DATA-02", f"a leaf of {count} records in {proof.total}, {proof.distinct} of them distinct")
+        raise ProofError(
+            "DATA-02",
+            f"a record cannot occur {count} times among {proof.total} records, {proof.distinct} of them distinct",
+        )
     if len(proof.branches) >= proof.distinct:
-        raise ProofError("DATA-02", f"{len(proof.branches)} branches in a tree of {proof.distinct} leaves")
+        raise ProofError(
+            "DATA-02", f"{len(proof.branches)} branches are too many for a tree of {proof.distinct} leaves"
+        )
     last = -1
     for depth, sibling in proof.branches:
         if not last < depth < KEY_BITS or len(sibling) != HASH_BYTES:
@@ -252,7 +257,7 @@ def _check_place(proof: Placement, key: bytes) -> None:
     if not 0 <= proof.place < proof.total <= COUNT_MAX:
         raise ProofError("DATA-02", f"record {proof.place} of {proof.total}")
     if len(proof.path) % HASH_BYTES:
-        raise ProofError("DATA-02", "a path that is not whole 32-byte hashes")
+        raise ProofError("DATA-02", "the path's length is not a multiple of 32 bytes")
     path = [proof.path[at : at + HASH_BYTES] for at in range(0, len(proof.path), HASH_BYTES)]
     try:
         merkle.verify_inclusion(proof.place, proof.total, merkle.hash_leaf(key), path, proof.tree)

@@ -41,7 +41,10 @@ class TextQuestion:
 
 @dataclass(frozen=True, slots=True)
 class TextAnswer:
-    """A proof for each digest, under a records root or its normal-forms root. ``textless`` is self-reported."""
+    """The answer to a text lookup: a proof for each digest, under the root of the exact or normalised records.
+
+    ``textless`` is self-reported.
+    """
 
     root: bytes
     normal_root: bytes | None
@@ -93,7 +96,7 @@ def parse_answer(data: bytes) -> TextAnswer:
     root, normal_root, textless = (_take(items, word) for word in ("dataset", "forms", "textless"))
     sizes = {len(found_root) for found_root in (root, normal_root) if found_root is not None}
     if root is None or textless or sizes != {DIGEST_BYTES} or len(items) > DIGESTS_MAX:
-        raise ProofError("DATA-02", "an answer without its dataset, or with too many proofs")
+        raise ProofError("DATA-02", "the answer has no valid dataset root, or has too many proofs")
     proofs = dict[Asked, Inclusion | Exclusion]()
     for word, value in items:
         level = _LEVELS.get(word)
@@ -141,7 +144,7 @@ def _read_body(kind: str, version: str, rest: str) -> str:
         _refuse(f"is of version {version[:9]}, and this software reads version 1", "upgrade glasslog")
     body, _, check = rest.partition(_END)
     if check[:_DIGITS] != sha256(f"glasslog/text-{kind}/v1{body}".encode()).hexdigest():
-        _refuse("was cut short or changed on its way")
+        _refuse("was truncated or altered in transit")
     return body
 
 

@@ -80,7 +80,7 @@ def _mask(found: re.Match[str]) -> str:
 
 @cache
 def _read_edges() -> list[int]:
-    """Return where the unassigned ranges begin and end."""
+    """Return the boundaries of the code point ranges that are unassigned in Unicode 14."""
     return list(accumulate(map(int, STEPS.split())))
 
 

@@ -147,9 +147,9 @@ def _depths(traced: Lineage) -> dict[bytes, int]:
 
 
 def group_tests(examinations: Sequence[Examination], date: DateOf) -> tuple[TestGroup, ...]:
-    """Group the first graded findings by suspect and examiner (G12).
+    """Group the first test results (graded findings) by suspect model and examiner (G12).
 
-    That the measurements really are the suspect's is self-reported, and the report says so (specs/findings.md, Z6).
+    The report notes that only the examiner vouches that the measurements are the suspect's (specs/findings.md, Z6).
     """
     return tuple([_show_group(found, date) for found in group_examinations(examinations[:TESTS_MAX])])
 

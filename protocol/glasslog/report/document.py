@@ -46,7 +46,7 @@ class Examiner:
 
 @dataclass(frozen=True, slots=True)
 class ReportQuestion:
-    """The question in the examiner's words; ``model`` is the content root that it is about.
+    """The audit's question in the examiner's words; ``model`` is the content root of the model that it concerns.
 
     ``publisher`` is the author whose claim on those weights the examiner selected, if any.
     """
@@ -59,7 +59,7 @@ class ReportQuestion:
 
 @dataclass(frozen=True, slots=True)
 class VerdictAnswer:
-    """One of the four verdicts: a word, a sentence, and supporting points.
+    """One of the report's four verdicts: a one-word result, a sentence, and supporting points.
 
     For the verdict on claims, readers are shown ``result`` in place of ``word``.
     """
@@ -205,7 +205,7 @@ class ReliedKey:
 
 @dataclass(frozen=True, slots=True)
 class Verdicts:
-    """The four separate verdicts (Q2)."""
+    """The audit report's four separate verdicts (Q2)."""
 
     ledger: str
     signer: str
@@ -262,7 +262,7 @@ class LedgerRule:
 
 @dataclass(frozen=True, slots=True)
 class Instance:
-    """A failed or undetermined instance of a custody rule, with the log indices involved.
+    """A failed or undetermined instance of a custody rule (a cross-attestation check), with its log indices.
 
     ``line`` is ``fact`` prefixed with the model and the author.
     """
@@ -407,7 +407,7 @@ class ShownLineage:
 
 @dataclass(frozen=True, slots=True)
 class ShownTest:
-    """A graded finding: ``sentence``, ``facts`` and ``grade`` are recomputed from its numbers.
+    """A derivation test's result: ``sentence``, ``facts`` and ``grade`` are recomputed from its numbers.
 
     ``stated_grade``, ``says`` and ``does_not_show`` are the examiner's own.
     """

@@ -280,7 +280,7 @@ def _signer_words(judgement: Judgement) -> str:
 
 
 def _claims_answer(judgement: Judgement, assessment: Assessment | None) -> VerdictAnswer:
-    """Return the result, with contradictions apart from missing information."""
+    """Return the verdict on the attestations' claims, listing contradictions separately from missing information."""
     word, result = judgement.consistency.value, judgement.result.value
     if judgement.ledger is Verdict.BROKEN or judgement.report.is_partial:
         cause = "split" if judgement.report.is_split else "partial" if judgement.report.is_partial else "broken"

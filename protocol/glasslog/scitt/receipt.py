@@ -59,10 +59,11 @@ class CoseReceipt:
 
     @classmethod
     def parse(cls, data: bytes) -> CoseReceipt:
-        """Return the receipt in these bytes, by rules R1 and R2.
+        """Parse a COSE receipt (R1, R2).
 
-        Raises ``DecodeError``: ``CBOR-nn`` not canonical, ``RECEIPT-01`` not a receipt's COSE_Sign1, ``RECEIPT-02``
-        its protected header, ``RECEIPT-03`` its proof, ``CHECKPOINT-nn`` its checkpoint.
+        Raises:
+            DecodeError: CBOR-nn not canonical; RECEIPT-01 not a receipt's COSE_Sign1; RECEIPT-02 invalid protected
+                header; RECEIPT-03 malformed proof; CHECKPOINT-nn malformed checkpoint.
         """
         value = codec.decode(data, size_max=RECEIPT_BYTES_MAX, tags=(TAG,))
         if not isinstance(value, Tagged) or not isinstance(value.value, list) or len(value.value) != 4:
@@ -94,7 +95,9 @@ class CoseReceipt:
         size1, size2 = self.numbers
         self._check_kind(CONSISTENCY, size2)
         if older.origin != self.checkpoint.origin or older.size != size1:
-            raise ProofError("RECEIPT-04", "the receipt starts at another checkpoint than the one to be extended")
+            raise ProofError(
+                "RECEIPT-04", "the receipt's consistency proof does not start at the given older checkpoint"
+            )
         merkle.verify_consistency(size1, size2, self.path, older.root, self.checkpoint.root)
         self._check_signature(key)
 
@@ -102,7 +105,7 @@ class CoseReceipt:
         if self.kind != kind:
             raise ProofError("RECEIPT-04", "the receipt proves inclusion where consistency is asked, or the reverse")
         if size != self.checkpoint.size:
-            fact = f"the proof is of a tree of {size} leaves, the signed checkpoint of {self.checkpoint.size}"
+            fact = f"the proof is for a tree of {size} leaves, but the signed checkpoint has {self.checkpoint.size}"
             raise ProofError("RECEIPT-04", fact)
 
     def _check_signature(self, key: ReceiptKey) -> None:
@@ -117,7 +120,7 @@ def _read_protected(data: bytes) -> tuple[int, bytes, str, Checkpoint]:
         raise DecodeError("RECEIPT-02", "the receipt's protected labels are not 1, 4, 15, 395 and the checkpoint")
     algorithm, kid, claims, text = headers[ALG], headers[KID], headers[CWT_CLAIMS], headers[CHECKPOINT_LABEL]
     if type(algorithm) is not int or not isinstance(kid, bytes) or type(headers[VDS]) is not int:
-        raise DecodeError("RECEIPT-02", "the algorithm, key id or structure of a receipt is of another type")
+        raise DecodeError("RECEIPT-02", "the receipt's algorithm, key id or data structure field has the wrong type")
     if headers[VDS] != RFC9162_SHA256:
         raise DecodeError("RECEIPT-02", "the receipt's verifiable data structure is not RFC9162_SHA256")
     if not isinstance(claims, dict) or set(claims) != {ISS, SUB} or not isinstance(text, bytes):
@@ -137,7 +140,7 @@ def _read_protected(data: bytes) -> tuple[int, bytes, str, Checkpoint]:
 def _read_proof(unprotected: Value) -> tuple[int, tuple[int, int], tuple[bytes, ...]]:
     proofs = unprotected.get(VDP) if isinstance(unprotected, dict) and len(unprotected) == 1 else None
     if not isinstance(proofs, dict) or len(proofs) != 1:
-        raise DecodeError("RECEIPT-03", "the unprotected header of a receipt is not one kind of proof")
+        raise DecodeError("RECEIPT-03", "the receipt's unprotected header does not contain exactly one kind of proof")
     ((kind, listed),) = proofs.items()
     if type(kind) is not int or kind not in (INCLUSION, CONSISTENCY):
         raise DecodeError("RECEIPT-03", "the proof of a receipt is neither of inclusion nor of consistency")
@@ -181,7 +184,7 @@ def sign_root(checkpoint: Checkpoint, issuer: str, signer: ReceiptSigner) -> Cos
 
 
 def with_proof(signed: CoseReceipt, kind: int, numbers: tuple[int, int], path: Sequence[bytes]) -> CoseReceipt:
-    """Return ``signed`` with this path: the signature covers the root, not the path to it."""
+    """Return the receipt ``signed`` with this Merkle path; its signature covers only the root, and stays valid."""
     return replace(signed, kind=kind, numbers=numbers, path=tuple(path))
 
 
@@ -221,7 +224,10 @@ def count_signers(
             agreed.setdefault((receipt.checkpoint, receipt.numbers[1]), set()).add(name)
     most = max(agreed.items(), key=lambda item: (len(item[1]), item[0][0].size), default=None)
     if most is None or len(most[1]) < needed:
-        fact = f"{len(most[1]) if most else 0} validators agree on one checkpoint with this entry, {needed} are needed"
+        fact = (
+            f"only {len(most[1]) if most else 0} validators agree on one checkpoint with this entry, {needed} are "
+            "needed"
+        )
         raise ProofError("RECEIPT-06", fact)
     (checkpoint, index), names = most
     return Signers(checkpoint, index, tuple(sorted(names)))

@@ -85,7 +85,7 @@ class ReceiptKey:
         else:
             raise DecodeError("RECEIPT-07", "not a key of P-256 or Ed25519")
         if codec.encode({**key.to_cose(), **value}) != codec.encode(key.to_cose()):  # to Python, true and 1.0 are 1
-            raise DecodeError("RECEIPT-07", "a COSE key whose id or algorithm is not its own")
+            raise DecodeError("RECEIPT-07", "the COSE key's id or algorithm does not match its key material")
         return key
 
     def verify(self, message: bytes, signature: bytes) -> bool:
@@ -123,7 +123,7 @@ def decode_key_set(data: bytes) -> tuple[ReceiptKey, ...]:
     """Return the keys of a COSE_KeySet. Raises ``DecodeError``: ``CBOR-nn``, ``RECEIPT-07``."""
     value = codec.decode(data, size_max=KEY_SET_BYTES_MAX)
     if not isinstance(value, list) or not value:
-        raise DecodeError("RECEIPT-07", "a key set is an array of at least one key")
+        raise DecodeError("RECEIPT-07", "the key set is not an array of at least one key")
     return tuple(ReceiptKey.from_cose(item) for item in value)
 
 
@@ -141,7 +141,7 @@ class ReceiptSigner(Protocol):
 
 
 class Es256Signer:
-    """ES256 from a seed of 32 bytes; the scalar has 256 bits to spare over the order (FIPS 186-5 A.2.1)."""
+    """An ES256 signer from a 32-byte seed; 256 extra bits keep the scalar unbiased (FIPS 186-5 A.2.1)."""
 
     def __init__(self, seed: bytes) -> None:
         if len(seed) != SEED_BYTES:
@@ -199,7 +199,7 @@ def read_declaration(statement: Statement, origin: str, name: str) -> ReceiptKey
     declaration = DeclaredReceiptKey.read(statement)
     key = ReceiptKey.from_cose(codec.decode(base64.b64decode(declaration.key), size_max=KEY_SET_BYTES_MAX))
     if not key.verify(_claimed(origin, name), base64.b64decode(declaration.proof)):
-        raise DecodeError("RECEIPT-07", f"the key that {name} declares did not sign that name")
+        raise DecodeError("RECEIPT-07", f"the receipt key that {name} declares has no valid proof of possession")
     return key
 
 
@@ -255,7 +255,7 @@ def parse_keyring(data: bytes) -> dict[str, tuple[ReceiptKey, ...]]:
         DecodeError: RECEIPT-08 for a malformed file or a key under two names; CBOR-nn or RECEIPT-07 for an invalid key.
     """
     if len(data) > KEYRING_BYTES_MAX:
-        raise DecodeError("RECEIPT-08", f"a keys file has at most {KEYRING_BYTES_MAX} bytes")
+        raise DecodeError("RECEIPT-08", f"the keys file is larger than {KEYRING_BYTES_MAX} bytes")
     keys: dict[str, tuple[ReceiptKey, ...]] = {}
     owners: dict[bytes, str] = {}
     for number, line in enumerate(data.split(b"\n"), 1):

@@ -14,7 +14,7 @@ from glasslog.merkle import hash_leaf
 
 SEAL_DOMAIN = "glasslog/seal/v1"
 SEALED_ITEM = b"\x82\x58\x20"
-"""The first bytes of a sealed item, unlike those of a statement (a map) or a signed statement (a tag) (X2)."""
+"""The prefix that tells a sealed submission from a statement (a CBOR map) or a signed statement (a tag) (X2)."""
 _ITEM_BYTES = 69  # an array of two byte strings of 32
 FIELDS_MAX = 4_096
 FIELD_NAME_BYTES_MAX = 1_024
@@ -55,7 +55,7 @@ def encode_item(salt: bytes, content_root: bytes) -> bytes:
         ValueError: either is not 32 bytes.
     """
     if len(salt) != 32 or len(content_root) != 32:
-        raise ValueError("salt and content root are 32 bytes each")
+        raise ValueError("the salt or the content root is not 32 bytes")
     return codec.encode([salt, content_root])
 
 

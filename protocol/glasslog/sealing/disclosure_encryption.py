@@ -60,10 +60,10 @@ class Reader:
         if raw is None:
             raise DecodeError("SEAL-08", f"the key of {name} is not base64")
         if len(raw) != X25519_BYTES + MLKEM_PUBLIC_BYTES:
-            raise DecodeError("SEAL-08", f"the keys of {name} have {len(raw)} bytes")
+            raise DecodeError("SEAL-08", f"the public keys of {name} have the wrong length: {len(raw)} bytes")
         reader = cls(name, raw[:X25519_BYTES], raw[X25519_BYTES:])
         if reader.fingerprint.hex() != fingerprint:
-            raise DecodeError("SEAL-08", f"the key of {name} does not have the fingerprint beside it")
+            raise DecodeError("SEAL-08", f"the key of {name} does not match the fingerprint on its line")
         try:
             MLKEM768PublicKey.from_public_bytes(reader.mlkem)
         except (ValueError, InvalidKey):
@@ -101,7 +101,7 @@ class ReaderKey:
         if raw is None:
             raise DecodeError("SEAL-08", f"the key of {name} is not base64")
         if len(raw) != X25519_BYTES + MLKEM_SEED_BYTES:
-            raise DecodeError("SEAL-08", f"the private key of {name} has {len(raw)} bytes")
+            raise DecodeError("SEAL-08", f"the private key of {name} has the wrong length: {len(raw)} bytes")
         return cls(name, raw[:X25519_BYTES], raw[X25519_BYTES:])
 
     def open(self, data: bytes, purpose: str) -> bytes:

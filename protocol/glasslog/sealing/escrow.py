@@ -57,7 +57,7 @@ class Share:
         if not 2 <= needed <= len(digests) or not 1 <= index <= len(digests):
             raise DecodeError("SEAL-10", f"not a share: {index} of {len(digests)}, {needed} needed")
         if digest_share(label, index, share) != digests[index - 1]:
-            raise DecodeError("SEAL-10", f"share {index} is not the one that was made: its bytes were changed")
+            raise DecodeError("SEAL-10", f"share {index} does not match its digest: its bytes were changed")
         return cls(label, needed, index, share, commitment, digests)
 
 
@@ -84,7 +84,7 @@ def check_shares(shares: Sequence[Share]) -> Share:
         if (share.label, share.needed, share.commitment, share.digests) != (
             first.label, first.needed, first.commitment, first.digests,
         ):  # fmt: skip
-            raise ProofError("SEAL-11", f"share {share.index} is of another escrow than share {first.index}")
+            raise ProofError("SEAL-11", f"share {share.index} belongs to another escrow than share {first.index}")
     if len({share.index for share in shares}) != len(shares):
         raise ProofError("SEAL-11", "a share was given twice")
     if len(shares) < first.needed:
@@ -99,5 +99,5 @@ def check_secret(first: Share, secret: bytes) -> bytes:
         ProofError: SEAL-13.
     """
     if commit_secret(first.label, secret) != first.commitment:
-        raise ProofError("SEAL-13", "the combined shares do not give the secret that was split")
+        raise ProofError("SEAL-13", "the secret recovered from the shares does not match their commitment")
     return secret

@@ -90,7 +90,7 @@ def join_fields(fields: Mapping[str, Value]) -> Statement:
                 raise DecodeError("SEAL-05", f"{name[:80]!r} is inside a field that holds a value")
             at = cast("dict[str, object]", child)
         if parts[-1] in at:
-            raise DecodeError("SEAL-05", f"{name[:80]!r} is a value and holds others")
+            raise DecodeError("SEAL-05", f"field {name[:80]!r} has both a value and nested fields")
         at[parts[-1]] = _Leaf(value)
     statement = _build(tree)
     check_statement(statement)
@@ -203,7 +203,7 @@ def seal_statement(statement: Statement, secret: bytes, *, whole: bool = False) 
 
 
 def commit_member(salt: bytes, content_root: bytes) -> bytes:
-    """Return the commitment to one item in a period's batch: the SHA-256 of its salt and content root."""
+    """Return the commitment to one sealed item in a time period's batch: the SHA-256 of its salt and content root."""
     return sha256(codec.encode([MEMBER_DOMAIN, salt, content_root])).digest()
 
 

@@ -99,7 +99,7 @@ def open_member(period: RevealedContent, name: str, openings: Sequence[Opening])
     """
     opened = read_openings(openings)
     if period.fields.get(name) != commit_member(opened.salt, opened.content_root):
-        raise ProofError("SEAL-15", f"the period does not hold this content as {name[:80]!r}")
+        raise ProofError("SEAL-15", f"the period's batch does not contain this content as {name[:80]!r}")
     return opened
 
 
@@ -149,6 +149,8 @@ def select_opening(openings: Sequence[Opening], field: str | None) -> Opening:
         if field is not None and isinstance(opening, FieldOpening) and open_field(opening)[1][0] == field:
             return opening
     fact = (
-        f"{len(openings)} fields are open, and a bundle carries one" if field is None else f"{field[:80]!r} is not open"
+        f"{len(openings)} fields are revealed, but a bundle can carry only one"
+        if field is None
+        else f"{field[:80]!r} is not open"
     )
     raise DecodeError("SEAL-25", fact)

@@ -1,4 +1,4 @@
-"""The search index's lists of ranges, validators' attestations of them, and its head (specs/search.md, J7 to J9)."""
+"""The search index's range lists, validators' attestations of them, and its head file (specs/search.md, J7 to J9)."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _TYPE_BYTES = _TYPE.encode()
 
 @dataclass(frozen=True, slots=True)
 class RangeSummary:
-    """A range's entry in a list: the root over its shards, and its counts of sealed and third-party entries."""
+    """The search index's summary of one log range: its shards' Merkle root, and its sealed and third-party counts."""
 
     root: bytes
     sealed: int
@@ -32,7 +32,7 @@ class RangeSummary:
 
 
 def list_path(size: int) -> str:
-    """Return the path of the list for this log size."""
+    """Return the path of the search index's range list for this log size."""
     return f"index/list/{size}"
 
 
@@ -43,7 +43,7 @@ def encode_list(size: int, ranges: Iterable[RangeSummary]) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class IndexAttestation:
-    """A validator's attestation, at leaf ``index``, that the list for ``size`` leaves has this SHA-256."""
+    """A validator's attestation, at leaf ``index``, of the SHA-256 of the range list for ``size`` leaves."""
 
     author: str
     index: int
@@ -52,13 +52,13 @@ class IndexAttestation:
 
     @property
     def is_possible(self) -> bool:
-        """Whether a list of this size could exist when the attestation was logged."""
+        """Whether the attested log size is a range boundary that the log had reached before this attestation."""
         return self.size % SMALL == 0 and self.size <= self.index
 
 
 @dataclass(slots=True)
 class IndexHead:
-    """The index's state after ``read`` leaves: the validators, and the last list that each attested."""
+    """The search index's state after ``read`` leaves: the validators, and the last range list that each attested."""
 
     read: int = 0
     last_hash: bytes = bytes(merkle.HASH_BYTES)
@@ -68,12 +68,12 @@ class IndexHead:
 
     @property
     def size(self) -> int:
-        """The size of the newest list."""
+        """The number of log leaves that the newest range list covers."""
         return self.read - self.read % SMALL
 
     @property
     def stated(self) -> list[IndexAttestation]:
-        """The current validators' last attestations."""
+        """Each current validator's latest attestation of the search index."""
         return [self.last[name] for name in self.validators if name in self.last]
 
     def take(self, leaves: Iterable[bytes]) -> list[IndexAttestation]:
@@ -132,7 +132,9 @@ class IndexHead:
             stated = IndexAttestation(r.name("author"), r.uint("index"), r.uint("size"), r.bytes("digest", exactly=32))
             r.end()
             if not stated.is_possible or stated.index >= head.read:
-                raise DecodeError("WIRE-01", f"the head names an impossible attestation by {stated.author}")
+                raise DecodeError(
+                    "WIRE-01", f"the search index's head file lists an impossible attestation by {stated.author}"
+                )
             head.last[stated.author] = stated
         return head
 

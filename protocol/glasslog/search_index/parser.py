@@ -21,7 +21,7 @@ _ROW = Struct(f">{KEY_BYTES - 1}sB{TYPE_BYTES}sHB")
 
 
 class Row(NamedTuple):
-    """The entry bundles in which a key occurs in one role, in attestations of one type."""
+    """A search index row: the entry bundles in which a search key occurs, for one role and attestation type."""
 
     role: int
     type_tag: bytes
@@ -29,14 +29,14 @@ class Row(NamedTuple):
 
 
 Shard: TypeAlias = Mapping[bytes, list[Row]]
-"""A shard's rows, by their key without its first byte."""
+"""The rows of a search index shard, by search key (without the key's first byte)."""
 
 
 def parse_list(data: bytes, size: int) -> dict[Range, RangeSummary]:
-    """Return the ranges of a list (J7).
+    """Parse the search index's list of log ranges (J7).
 
     Raises:
-        DecodeError: CBOR-nn or WIRE-01, it is not a list of this size.
+        DecodeError: CBOR-nn or WIRE-01, it is not the range list for this log size.
     """
     spans = cut_ranges(size) if size <= INDEX_LEAVES_MAX else []
     match codec.decode(data, size_max=LIST_BYTES_MAX):
@@ -45,7 +45,7 @@ def parse_list(data: bytes, size: int) -> dict[Range, RangeSummary]:
         case _:
             listed = []
     if len(listed) != len(spans) or encode_list(size, listed) != data:
-        raise DecodeError("WIRE-01", f"it is not the list of a search index of {size} entries")
+        raise DecodeError("WIRE-01", f"the file is not the range list of a search index of {size} entries")
     return dict(zip(spans, listed, strict=True))
 
 
@@ -58,7 +58,7 @@ def _read_listed(item: codec.Value) -> RangeSummary | None:
 
 
 def agree_on_ranges(lists: Iterable[Mapping[Range, RangeSummary]], least: int) -> dict[Range, RangeSummary]:
-    """Return the ranges that at least ``least`` of these lists, one per validator, describe identically."""
+    """Return the log ranges on which at least ``least`` validators' range lists agree."""
     votes = Counter(item for ranges in lists for item in ranges.items())
     return {span: listed for (span, listed), count in votes.items() if count >= least}
 
@@ -69,14 +69,14 @@ def shard_number(span: Range, key: bytes) -> int:
 
 
 def verify_shard(data: bytes, span: Range, number: int, root: bytes) -> Shard:
-    """Return the rows of a shard file, which has to lead to its range's root (J6).
+    """Verify a shard file against its range's Merkle root, and return its rows (J6).
 
     Raises:
-        ProtocolError: it leads to another root, or its rows are malformed.
+        ProtocolError: the shard does not match the root, or its rows are malformed.
     """
     at = (span.shards.bit_length() - 1) * merkle.HASH_BYTES
     if not at <= len(data) <= SHARD_BYTES_MAX:
-        raise DecodeError("WIRE-01", f"it has fewer than {at} or more than {SHARD_BYTES_MAX} bytes")
+        raise DecodeError("WIRE-01", f"the shard has fewer than {at} or more than {SHARD_BYTES_MAX} bytes")
     merkle.verify_inclusion(number, span.shards, merkle.hash_leaf(data[at:]), merkle.split_path(data[:at]), root)
     rows: dict[bytes, list[Row]] = {}
     while at + _ROW.size < len(data):

@@ -87,7 +87,7 @@ _ROLES = tuple(bytes((role,)) for role in Role)
 
 
 def make_key(role: Role, value: bytes) -> bytes:
-    """Return the first bytes of a value's key, which are all that the index stores."""
+    """Return a value's search key, truncated to the bytes that the index stores."""
     return sha256(_KINDS[role] + value).digest()[:KEY_BYTES]
 
 

@@ -34,7 +34,7 @@ class Range:
 
     @property
     def bundles(self) -> range:
-        """The numbers of its entry bundles."""
+        """The numbers of the entry bundles (tlog-tiles files of leaves) in this range."""
         return range(self.start // TILE_WIDTH, self.end // TILE_WIDTH)
 
     @property

@@ -35,7 +35,7 @@ class _OtherTypeError(Exception):
 
 
 def key_batches(batches: Iterable[ArrowObject], wanted: Wanted) -> KeyedRows | None:
-    """Return the keys of the batches' rows, numbered consecutively; None if a column's type is unsupported."""
+    """Return the record keys of the batches' rows, numbered consecutively; None if a column's type is unsupported."""
     description = _Description()
     try:
         for batch in batches:

@@ -1,4 +1,4 @@
-"""Find runs of regular CSV rows, and compute their keys (specs/datasets.md, D3)."""
+"""Find runs of CSV rows that the native parser can handle, and hash them to record keys (specs/datasets.md, D3)."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ Regular: TypeAlias = tuple[bytes, bytes, bytes, bytes, bool, bool]  # the fields
 
 
 def find_run(data: Bytes, regular: Regular) -> tuple[int, int, int | None]:
-    """Return the end offset and line count of the leading regular rows, and the offset of the last row."""
+    """Find the leading CSV rows that the native parser handles: their end offset, line count and last row's offset."""
     end, lines, *last = unpack_numbers(call("find_run", data, *regular)[0])
     return end, lines, last[0] if last else None
 
 
 def key_table(data: Bytes, regular: Regular, wanted: Wanted, *, decimal_comma: bool) -> KeyedRows:
-    """Return the keys of regular rows; a row is identified by its byte offset."""
+    """Hash natively parsable CSV rows to record keys; a row is identified by its byte offset."""
     return read_answer(call("key_table", data, *regular, decimal_comma, *wanted.list_arguments()))

@@ -12,7 +12,10 @@ from glasslog_kernel.text_normalization import describe_unicode
 
 
 class KeyedContents(NamedTuple):
-    """The keys of all records except those ``left`` to Python; ``unlike`` indexes the first record of each shape."""
+    """The record keys (hashes) of files, except those ``left`` for the Python fallback.
+
+    ``unlike`` indexes the first record of each distinct structure.
+    """
 
     exact: bytes
     normal: bytes

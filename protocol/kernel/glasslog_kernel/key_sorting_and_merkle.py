@@ -23,7 +23,7 @@ def blind(digests: Bytes, secret: bytes) -> bytes:
 
 
 def list_bucket_keys(secret: bytes) -> bytes:
-    """Return the concatenated keys of all buckets of a secret."""
+    """Derive the blinding keys of all digest buckets from a secret, and return them concatenated."""
     return call("list_bucket_keys", secret)[0]
 
 
@@ -38,10 +38,10 @@ def fold_entries(entries: Bytes, bits: int) -> bytes:
 
 
 def sort_keys(keys: Bytes) -> bytes:
-    """Return sorted entries for keys: each distinct key with its count."""
+    """Sort record keys, and return each distinct key with its count."""
     return call("sort_keys", keys)[0]
 
 
 def merge_entries(entries: Bytes) -> bytes:
-    """Sort entries, and merge those with the same key."""
+    """Sort (key, count) entries, and merge those with the same key."""
     return call("merge_entries", entries)[0]

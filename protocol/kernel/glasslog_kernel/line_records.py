@@ -10,9 +10,9 @@ from glasslog_kernel.text_normalization import describe_unicode
 
 
 class Wanted(NamedTuple):
-    """The options for digesting lines.
+    """The options for hashing lines as dataset records.
 
-    An empty ``secret`` turns blinding off; ``outlines`` limits the shapes reported.
+    An empty ``secret`` turns blinding off; ``outlines`` limits how many distinct record structures are reported.
     """
 
     secret: bytes
@@ -24,7 +24,7 @@ class Wanted(NamedTuple):
 
 
 class Left(NamedTuple):
-    """A line left to Python: the numbers of keys and of lines before it, and its byte range."""
+    """A line that the Python fallback must hash: the counts of keys and lines before it, and its byte range."""
 
     keys: int
     lines: int
@@ -33,10 +33,10 @@ class Left(NamedTuple):
 
 
 class KeyedLines(NamedTuple):
-    """The keys of the lines that are neither blank nor ``left`` to Python.
+    """The record keys (hashes) of the lines that are neither blank nor ``left`` for the Python fallback.
 
-    ``texts`` are packed, if requested. ``outlines`` has a small JSON example for each record shape, or an empty string
-    for a record of bytes.
+    ``texts`` are packed, if requested. ``outlines`` has a small JSON example for each record structure, or an empty
+    string for a record of bytes.
     """
 
     exact: bytes
@@ -54,7 +54,7 @@ def count_lines(data: Bytes) -> tuple[int, int]:
 
 
 def key_text_lines(data: Bytes, wanted: Wanted) -> KeyedLines:
-    """Return the keys of text lines; every line must have its line end."""
+    """Hash text lines to record keys; every line must end with a line terminator."""
     return _key("key_text_lines", data, wanted)
 
 

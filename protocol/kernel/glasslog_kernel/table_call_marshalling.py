@@ -13,7 +13,7 @@ Form: TypeAlias = Mapping[str, Source] | Source  # an object with its fields in 
 
 
 class Wanted(NamedTuple):
-    """The options for digesting rows: a record's fields, its normal form's, and the ``secret`` (empty for none)."""
+    """Row hashing options: the fields of the exact and normalised record, and the blinding ``secret``, if any."""
 
     secret: bytes
     normal: bool
@@ -29,9 +29,10 @@ class Wanted(NamedTuple):
 
 
 class KeyedRows(NamedTuple):
-    """The keys of the rows that are not ``left`` to Python; ``left`` maps each such row to the keys before it.
+    """The record keys (hashes) of table rows, except those ``left`` for the Python fallback.
 
-    ``examples`` has one row of each shape. ``texts`` are packed, if requested.
+    ``left`` maps each such row to the number of keys before it. ``examples`` has one row of each distinct structure.
+    ``texts`` are packed, if requested.
     """
 
     exact: bytes

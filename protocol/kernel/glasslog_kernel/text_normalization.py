@@ -15,7 +15,7 @@ _SPACE = re.compile(r"\s")  # the characters at which ``str.split`` splits
 
 
 def normalise_texts(texts: Iterable[bytes]) -> list[bytes]:
-    """Return each text's normal form as canonical JSON; an empty string for a text that is left to Python."""
+    """Return each normalised text as canonical JSON; an empty string for a text that needs the Python fallback."""
     return call("normalise_texts", pack(texts), describe_unicode())
 
 

@@ -25,6 +25,6 @@ def list_unfolded(texts: Bytes) -> str:
 
 
 def find_sequences(texts: Bytes, folded: str, characters: bytes, epoch: bytes, largest: int) -> Sequences | str:
-    """Return the n-grams whose hash is at most ``largest``, or else the characters whose class is unknown."""
+    """Return the n-grams whose hash is at most ``largest``, or any characters that the caller must classify first."""
     unknown, *found = call("find_sequences", texts, folded.encode(), characters, epoch, largest)
     return unknown.decode() or Sequences(found[0], found[1], found[2], unpack_numbers(found[3])[0])

@@ -148,7 +148,7 @@ def alter_change(alter: Callable[[Change], Change]) -> MemorySource:
     ("alter", "fact"),
     [
         (lambda change: replace(change, tip=bytes(32)), "approved for another height than the one before it"),
-        (lambda change: replace(change, members_after=bytes(32)), "it leads to other members"),
+        (lambda change: replace(change, members_after=bytes(32)), "results in another membership"),
         (lambda change: replace(change, ends=2), "a leaf among the members is not a membership leaf of epoch 3"),
         (lambda change: replace(change, by_copies=True), "institute-2.example has not rotated its cosigning keys"),
     ],

@@ -87,5 +87,5 @@ def test_release_says_that_it_has_no_kernel_without_cargo(
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     assert write_kernel(ROOT, tmp_path, 1_800_000_000).startswith("skipped the kernel's wheel")
-    assert "there is no cargo here" in capsys.readouterr().err
+    assert "cargo was not found" in capsys.readouterr().err
     assert list(tmp_path.iterdir()) == []

@@ -259,7 +259,7 @@ def test_hand_over_that_leaves_an_epoch_out_is_refused() -> None:
     world.change()
     begun = TrustedLog.from_genesis(world.genesis)
     caught = refused(lambda: begun.follow(serve(world), [world.hand_overs[2].encode()]))
-    assert caught.fact.endswith("it ends epoch 2, and epoch 1 is the last known")
+    assert caught.fact.endswith("it ends epoch 2, not the last known epoch, 1")
 
 
 def test_epoch_that_ended_without_its_own_note_leads_nowhere() -> None:

@@ -47,7 +47,9 @@ def test_member_s_declaration_names_its_key(signer: ReceiptSigner) -> None:
 def test_nobody_declares_another_s_key() -> None:
     """E9: copied word for word, or with a proof for another log, it is not theirs; the owner's stays the owner's."""
     own = declare(SIGNERS[0], ORIGIN, "a")
-    with pytest.raises(DecodeError, match="RECEIPT-07 the key that b declares did not sign that name"):
+    with pytest.raises(
+        DecodeError, match="RECEIPT-07 the receipt key that b declares has no valid proof of possession"
+    ):
         read_declaration(own, ORIGIN, "b")
     with pytest.raises(DecodeError, match="RECEIPT-07"):
         read_declaration(declare(SIGNERS[0], "elsewhere.example/log", "a"), ORIGIN, "a")

@@ -240,7 +240,7 @@ def test_refusal_without_another_history_is_kept_as_it_was_sent(
         ((429, {"retry-after": "7"}, b""), "rate-limiting"),
         ((500, {}, b"\x1b[31m"), "the witness answered 500"),
         ((302, {"location": "http://127.0.0.1:9/"}, b""), "the witness answered 302"),
-        ((200, {}, b""), "no blank line, or no whole signature line"),
+        ((200, {}, b""), "no blank line followed by a complete signature line"),
         ((200, {}, b"<html>\n"), "em dash"),
         ((200, {}, b"x" * 70_000), "larger than"),
         ((200, {"content-length": "99"}, b"short"), "no answer"),

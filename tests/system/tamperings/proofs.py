@@ -199,7 +199,7 @@ PROOFS = (
     BytesRow("it is said to be of the next leaf", "PROOF-03", f"leaf {SECOND}", edit_proof(index=SECOND)),
     BytesRow("it is said to be of a leaf that the log has not", "PROOF-01", f"leaf {SIZE + 7}",
              edit_proof(index=SIZE + 7)),
-    BytesRow("a hash of its path is taken out", "PROOF-02", "a proof that needs 5", cut_path),
+    BytesRow("a hash of its path is taken out", "PROOF-02", "hashes, but needs 5", cut_path),
     BytesRow("the hashes of its path change places", "PROOF-03", f"leaf {PROVEN}", swap_path),
 )  # fmt: skip
 
@@ -245,7 +245,7 @@ EXTENSIONS = (
                  lambda one: replace(one, older=replace(one.older, root=seed("other")))),
     ExtensionRow("the newer root is another", "PROOF-03", "the root at 300",
                  lambda one: replace(one, newer=replace(one.newer, root=seed("other")))),
-    ExtensionRow("the older size is stated as one less", "PROOF-02", "a proof that needs 8",
+    ExtensionRow("the older size is stated as one less", "PROOF-02", "hashes, but needs 8",
                  lambda one: replace(one, older=replace(one.older, size=10))),
     ExtensionRow("a hash of the path is changed", "PROOF-03", "the root of [0, 11)",
                  lambda one: replace(one, path=(seed("other"), *one.path[1:]))),
@@ -345,15 +345,15 @@ def check_policy(text: bytes) -> object:
 
 
 POLICIES = (
-    BytesRow("the quorum is lowered from three to two", "POLICY-11", "bft asks for 2 of 4",
+    BytesRow("the quorum is lowered from three to two", "POLICY-11", "bft requires 2 of 4",
              edit_policy(b"group bft 3", b"group bft 2")),
     BytesRow("a validator's two keys are made to count as two", "POLICY-10", "group institute-0.example@DE",
              edit_policy(b" any institute-0.example@DE/ed", b" all institute-0.example@DE/ed")),
-    BytesRow("a validator is left out of the quorum's group", "POLICY-10", "bft does not name each validator",
+    BytesRow("a validator is left out of the quorum's group", "POLICY-10", "bft does not list each validator",
              edit_policy(b" institute-3.example@BR\nquorum", b"\nquorum")),
     BytesRow("the line that says which group is the quorum is taken out", "POLICY-08", "no quorum line",
              drop_line(b"quorum")),
-    BytesRow("any one validator is made the quorum", "POLICY-10", "the quorum is not a last group named bft",
+    BytesRow("any one validator is made the quorum", "POLICY-10", "quorum must be its last group, named bft",
              edit_policy(b"quorum bft", b"quorum institute-0.example@DE")),
     BytesRow("a validator is moved to another jurisdiction in one of its lines", "POLICY-06", "line 17",
              edit_policy(b"group institute-0.example@DE any", b"group institute-0.example@FR any")),

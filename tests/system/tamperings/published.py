@@ -132,7 +132,7 @@ def two_signers(one: Mirroring) -> Mirroring:
 
 
 CLIENTS = (
-    Row("an older checkpoint is served than it has seen", "LIGHT-05", "109 leaves, and 311 were seen",
+    Row("an older checkpoint is served than it has seen", "LIGHT-05", "109 leaves, but 311 were seen",
         lambda one: Mirroring(one.served, one.kept)),
     Row("a log is served that does not begin with the one it has seen", "LIGHT-06", "at sizes 68 and 158", fork),
     Row("a tile is served that is not of the log", "LIGHT-07", "at size 109 to the checkpoint at size 311",
