@@ -29,7 +29,7 @@ def ignore_progress(_stage: str, _done: int, _total: int) -> None:
 
 
 def ignore_note(_line: str) -> None:
-    """Discard a note."""
+    """Discard a note for the user; the default ``on_note`` callback."""
 
 
 class NoteCollector:
@@ -40,7 +40,7 @@ class NoteCollector:
         self._on_note = on_note or ignore_note
 
     def __call__(self, line: str) -> None:
-        """Add a note."""
+        """Record a note for the user, and forward it to the caller's callback."""
         self.lines.append(line)
         self._on_note(line)
 
@@ -68,7 +68,7 @@ def list_values(values: OneOrMany | None) -> list[str]:
 
 @contextmanager
 def translate_errors() -> Generator[None]:
-    """Raise a failed file operation as FILE-01, so that it has a code, a fact and a next step."""
+    """Convert a failed file operation to the error FILE-01, which has a code, a cause and a next step."""
     try:
         yield
     except OSError as error:

@@ -1,4 +1,4 @@
-"""``glasslog.assess``: a model's lineage, checked against the custody rules (specs/claims.md)."""
+"""``glasslog.assess``: check a model's logged lineage for contradictions and gaps (specs/claims.md)."""
 
 from __future__ import annotations
 
@@ -185,7 +185,7 @@ def read_claims(
     claims = auditor.claims(at)
     report, _ = run_audit(log, policy, (), claims, auditor=auditor, on_progress=on_progress)
     if at is not None and claims.size != at:
-        near = f"the previous one ends at {claims.size}" if claims.size else "none ends before it"
+        near = f"the previous consensus height ends at size {claims.size}" if claims.size else "none ends before it"
         refuse("ASSESS-02", f"no height ends at size {at}: {near}")
     root = next((root for root in roots if claims.about(TENSORS, root)), roots[0])
     if (found := identify(claims, root)) is not None:

@@ -180,7 +180,7 @@ def _make_result(
 
 
 def date_findings(judgement: Judgement) -> dict[int, Date]:
-    """Return the date of every entry that a rule's finding cites. The auditor must still be open."""
+    """Return the date of every log entry that a failed lineage check cites. The auditor must still be open."""
     indices = {index for result in judgement.results for finding in result.kept for index in finding.indices}
     return {index: judgement.date(index) for index in indices}
 

@@ -118,7 +118,7 @@ def create_report(target: str, order: ReportInputs, bundle: Path | None, against
 
 @dataclass(frozen=True, slots=True)
 class OriginalReport:
-    """The software that made a bundle's report, and the fields that differ on replay (None without a report)."""
+    """The software that made a bundled report, and the fields that differ when reproduced (None: no report)."""
 
     maker: Software
     differing: tuple[str, ...] | None

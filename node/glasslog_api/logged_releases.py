@@ -188,6 +188,6 @@ def describe_reference(reference: Resource) -> str:
 
 
 def describe_evaluation(evaluation: Evaluation) -> str:
-    """Return a result in a few words."""
+    """Return an evaluation result in a few words."""
     dataset = evaluation.dataset.name or describe_reference(evaluation.dataset)
     return f"{evaluation.metric} = {evaluation.value} on {dataset} ({evaluation.assurance_level})"

@@ -90,7 +90,7 @@ def read_model(sought: StrPath, on_progress: OnProgress | None = None) -> bytes:
 
 
 def read_roots(sought: StrPath, on_progress: OnProgress | None = None) -> list[bytes]:
-    """Return a model's content root, followed by the root that 0.1.0 and 0.2.0 computed if that differs.
+    """Return a model's content root, followed by the root that glasslog 0.1.0 and 0.2.0 computed if that differs.
 
     Raises:
         OperatingError: As ``resolve_digests``; FIND-03 if the weights have no content root, or the digest is of another

@@ -12,9 +12,11 @@ from glasslog_reader._sources.entry_reader import SourceReader
 
 
 def follow_epochs(log: str, policy: Policy) -> tuple[list[Epoch], int, int | None]:
-    """Return the epochs from the policy's on, the end time of the first, and the log's epoch if no proof leads to it.
+    """Follow a log's epoch transition proofs from a policy.
 
-    The last epoch's validators must have signed the log's checkpoint.
+    The last epoch's validators must have signed the checkpoint.
+
+    Return the epochs reached, the end time of the policy's epoch, and the log's current epoch if no proof leads to it.
     """
     try:
         with open_source(log) as source:

@@ -28,7 +28,7 @@ class LazyGroup(TyperGroup):
         return list(self.entry.list_children())
 
     def get_params(self, ctx: Any) -> list[Any]:  # noqa: ANN401 - the types are Typer's private ones
-        """Return ``--help``, set up to be parsed without pydantic."""
+        """Return the ``--help`` option, set up to be parsed without pydantic."""
         return read_plainly(super().get_params(ctx))
 
     def get_help(self, ctx: Any) -> str:  # noqa: ARG002, ANN401 - as above
@@ -91,5 +91,5 @@ def load_command(entry: Entry) -> Any:  # noqa: ANN401 - a private type of Typer
 
 
 def build_app() -> typer.Typer:
-    """Return the whole command line."""
+    """Return the root command of the ``glasslog`` command line."""
     return _make_group(build_tree())

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple, TypeAlias
 
 Words: TypeAlias = "Mapping[str, tuple[str, str | Words]]"
-"""For each word: its summary, and either ``module:function`` (default function: ``command``) or a group's table."""
+"""A command table: each word maps to a summary and either ``module:function`` (default: ``command``) or a subtable."""
 
 ENTRY_POINTS = "glasslog.commands"
 COMMANDS: Words = {
@@ -84,7 +84,7 @@ COMMANDS: Words = {
             "new": ("Create an empty vault.", ".publish.vault:new_vault"),
             "list": ("List a vault's entries, including erased ones.", ".publish.vault:list_vault"),
             "seal": ("Commit to an attestation and keep its content in the vault.", ".publish.vault:seal"),
-            "reveal": ("Write the opening of a commitment.", ".publish.vault:reveal"),
+            "reveal": ("Write the opening that reveals a commitment's content.", ".publish.vault:reveal"),
             "keygen": ("Create a key pair for an auditor or custodian.", ".publish.vault:keygen"),
             "disclose": ("Encrypt a commitment's opening to one auditor.", ".publish.vault:disclose"),
             "decrypt": ("Decrypt and verify a disclosure.", ".publish.vault:decrypt"),
@@ -436,7 +436,7 @@ ALIASES = {
     "escrow join": "vault escrow combine",
     "seal-clock": "vault heartbeat",
 }
-"""Released spellings and their current ones. A renamed group comes before its renamed commands."""
+"""Command names of earlier releases, with their current names. A renamed group comes before its renamed commands."""
 
 SUPERSEDED: Words = {
     "verify-tensor": ("Verify a tensor proof.", ".publish.model_weights:verify_tensor"),
@@ -444,7 +444,7 @@ SUPERSEDED: Words = {
     "verify-record": ("Verify a record proof.", ".investigate.record_proofs:verify_record"),
     "journal": ("Verify a training journal.", ".publish.training_run:show_journal"),
 }
-"""Released commands that ``verify`` replaces. They stay, hidden, with their own options and output."""
+"""Commands of earlier releases that ``verify`` replaces. They stay, hidden, with their own options and output."""
 
 
 class Entry(NamedTuple):
@@ -457,18 +457,21 @@ class Entry(NamedTuple):
     hidden: dict[str, Entry]
 
     def find(self, word: str) -> Entry | None:
-        """Return the child with this current or released name. At the root, look in other packages last."""
+        """Return the subcommand with this current or former name. At the root, other packages are searched last."""
         if not self.name and word not in self.children and word not in self.hidden:
             return self.list_children().get(word)
         return self.children.get(word) or self.hidden.get(word)
 
     def descend(self, words: Sequence[str]) -> tuple[Entry, Sequence[str]]:
-        """Return the deepest entry that the leading words name, and the remaining words."""
+        """Return the deepest command or group that the leading words name, and the remaining words."""
         child = self.find(words[0]) if words else None
         return (self, words) if child is None else child.descend(words[1:])
 
     def list_children(self) -> Mapping[str, Entry]:
-        """Return the visible children. At the root these include other packages' commands, which never replace ours."""
+        """Return the visible subcommands.
+
+        At the root these include other packages' commands, which never replace ours.
+        """
         if self.name:
             return self.children
         from importlib.metadata import entry_points

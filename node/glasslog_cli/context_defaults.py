@@ -41,7 +41,10 @@ class Default:
 
 
 def _find_node(typed: Typed) -> Setting | None:
-    """Return the default node; as an address if a token file applies, because a configuration has its own token."""
+    """Return the default node.
+
+    If a token file applies, return its address, since its configuration names another token.
+    """
     node = contexts.resolve_node()
     if node is None or _is_address(node) or contexts.resolve_token_file(typed.get("token_file"), node) is None:
         return node
@@ -81,7 +84,7 @@ def _find_prover(_: Typed) -> Setting | None:
 
 
 def _find_policy_of_node(node: str | None) -> Setting | None:
-    """Return the default policy, unless another node's configuration is named: the policy beside its genesis wins."""
+    """Return the default trust policy; None if another node's configuration is given, which has its own policy."""
     policy = contexts.resolve_policy()
     if policy is None or not node or node.startswith(ADDRESS_PREFIXES) or policy.source == ENVIRONMENT:
         return policy
@@ -96,9 +99,9 @@ URL = Default("node", lambda _: _as_url(contexts.resolve_node()))
 CONFIG_UNLESS_HERE = Default("node", _find_config_unless_here)
 
 # A string in place of a Default explains why the parameter has no default.
-_SUBMITS = "naming a node submits to the permanent log, which a context never causes"
+_SUBMITS = "naming a node submits to the permanent log, and a context must never cause a submission"
 _CHANGES = "the target of a change that is hard to undo is always named"
-_RESOLVED_BY_COMMAND = "the command resolves it, depending on what it is given"
+_RESOLVED_BY_COMMAND = "the command chooses this default itself, depending on its other arguments"
 _NOT_FOR_REPORT = ("new_keys", "verify", "replay")
 _NOT_FOR_SUBMIT = ("config", "url", "show_public")
 _NOT_FOR_PROVE = ("config", "url", "log")
@@ -153,7 +156,10 @@ DEFAULTS: Mapping[str, Decisions] = {
     "node status": {"config": CONFIG.when(unless=("url",)), "url": URL.when(unless=("config",))},
     "node backup": {"config": CONFIG},
     "log mirror export": {"replica": LOG, "policy": POLICY},
-    "log mirror sync": {"source": "the first of two arguments; `mirror export` has the default", "policy": POLICY},
+    "log mirror sync": {
+        "source": "it is the first of two positional arguments; use `mirror export` for the default log",
+        "policy": POLICY,
+    },
     "log mirror check": {"copy": LOG, "policy": POLICY},
     "log witness feed": dict.fromkeys(("config", "source"), "what is sent to outside witnesses is always named"),
     "log witness check": {"target": LOG, "trusted": POLICY},
@@ -181,11 +187,14 @@ DEFAULTS: Mapping[str, Decisions] = {
     "node beacon": _DESTINATION,
     "replay": _DESTINATION,
     "attest import": _DESTINATION,
-    "attest export": {"log": "it turns the inputs from files into log entries", "policy": POLICY},
+    "attest export": {
+        "log": "giving a log makes the command read its inputs as log entries instead of files",
+        "policy": POLICY,
+    },
     "vault decrypt": {"policy": POLICY},
     "vault threshold": _DESTINATION,
 }
-"""By command, or by group for all its commands: a decision for each parameter that names a node, log or policy."""
+"""For each command or group: the default of each node, log or policy parameter, or the reason why it has none."""
 
 
 def find_decisions(command: str) -> Decisions:

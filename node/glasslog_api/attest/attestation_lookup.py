@@ -30,7 +30,7 @@ _CBOR_HEADS = (b"\xa3", b"\xa4")  # a statement is a map of three or four fields
 
 @dataclass(frozen=True, slots=True)
 class LookupSources:
-    """The sources in which attestations are looked up besides files: a log, the user's node and their spool."""
+    """The places to look up attestations besides files: a log, the user's node and their spool (send queue)."""
 
     log: str | None = None
     policy: Path | None = None
@@ -154,7 +154,7 @@ def parse_statements(data: bytes, path: Path) -> list[Statement]:
             return _read_sequence(data)
         if data.lstrip().startswith(b"["):
             listed = load_json(data, str(path))
-            assert isinstance(listed, list), "what begins with a bracket is a list"
+            assert isinstance(listed, list), "JSON that begins with a bracket is a list"
             return [from_json(json.dumps(item)) for item in listed]
         try:
             return [from_json(data)]
@@ -187,7 +187,7 @@ def _read_sequence(data: bytes) -> list[Statement]:
 
 
 def _read_spool(word: str, spool: Path | None) -> Statement | None:
-    """Return an attestation from a spool, queued or already sent, by its id or as ``SUBMISSION/POSITION``."""
+    """Return a queued or sent attestation from a spool (send queue), by its id or as ``SUBMISSION/POSITION``."""
     from glasslog_lab.spool import Spool
 
     key, _, position = word.partition("/")

@@ -79,7 +79,7 @@ class DatasetAttestation(Attestation):
 
 @dataclass(frozen=True, slots=True)
 class IndexedDataset:
-    """A measured dataset with its index file. ``secret`` is None for a plain root."""
+    """A hashed dataset with its index file. ``secret`` is None if the Merkle root is not keyed."""
 
     measured: DatasetMeasurement = field(repr=False)
     index: Path
@@ -251,14 +251,14 @@ def _open_index(index: Path, secret: Path | None, croissant: Path | None, *, has
 
 @dataclass(frozen=True, slots=True)
 class _OverlapPlan:
-    """The settings of an n-gram index to be written, with the case that selects its n-grams (specs/overlap.md, H5)."""
+    """The settings of a new n-gram index, with the dataset pair that selects its n-grams (specs/overlap.md, H5)."""
 
     one_in: int
     epoch: bytes
     case: OverlapCase | None
 
     def prepare(self, location: Location, index: Path, blinding: Blinding | None, options: ReadOptions) -> IndexMaker:
-        """Return the index writer. Each sampling epoch has its own file beside the records index."""
+        """Return the n-gram index's writer. Each sampling seed (epoch) has its own file beside the records index."""
         from glasslog_lab._detection.overlap.challenge_sampling import find_owner
         from glasslog_lab._detection.overlap.ngram_index import IndexMaker
 
@@ -293,7 +293,7 @@ def _plan_overlap(
     if drawn.beacon is None:
         fact = f"{folder} has no proof of a beacon value that was published after both datasets were logged"
         step = (
-            "add --policy, and the dated bundles of an institute's first beacon value after them and of the one "
+            "add --policy, and two dated bundles: an institute's first beacon value after both datasets, and the one "
             "before it"
         )
         refuse("OVERLAP-04", fact, step)
@@ -334,7 +334,7 @@ def _note_overlap(index: IndexSummary, note: OnNote) -> None:
 
 
 def _name_record_kind(form: str) -> str | None:
-    """Return the value for ``dataset prove --as``; None for bytes, its default, and for mixed kinds."""
+    """Return the record kind to pass to ``dataset prove --as``; None for bytes (the default) or mixed kinds."""
     kinds = {part.partition(":")[2] for part in form.split("+")}
     return next(iter(kinds)) if len(kinds) == 1 and kinds != {"bytes"} and " field " not in form else None
 
@@ -354,7 +354,7 @@ def _declare(facts: Path | None, places: LookupSources, **arguments: str | list[
 
 @contextmanager
 def _removing_on_failure(created: Sequence[Path], index: Path) -> Generator[None]:
-    """Remove a new secret and index after a failure, unless the pass can be resumed."""
+    """Remove a newly created secret and index after a failure, unless the indexing can be resumed."""
     try:
         yield
     except BaseException:

@@ -146,7 +146,7 @@ class _Facts(NamedTuple):
     base_model_relation: str | None
 
     def cite(self, places: LookupSources) -> dict[str, Any]:
-        """Return the fields, with references in place of locations."""
+        """Return the declared fields, with each model or file location replaced by a reference to it."""
         tokenizer = None if self.tokenizer is None else _cite_file(self.tokenizer)
         bases = _cite_models(list_values(self.base_model), places) or None
         return self._asdict() | {"tokenizer": tokenizer, "base_model": bases}

@@ -1,4 +1,4 @@
-"""Link a model to the recorded run and the weights that it was derived from, for ``attest_model`` (K13 to K15)."""
+"""Find the recorded run and the source weights that a model was derived from, for ``attest_model`` (K13 to K15)."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from glasslog_lab._weights.model_digests import ModelMeasurement
 
 OPERATIONS = "cast", "merged-adapter", "average", "moving-average"
-"""The operations that change values, which a caller can name. The others are always found by the planner."""
+"""The operations that change weight values, which a caller can name. All others are detected automatically."""
 _RUNS_NAMED = 3
 
 
@@ -32,7 +32,7 @@ class NoOriginError(OperatingError):
 
 @dataclass(frozen=True, slots=True)
 class OriginRequest:
-    """The caller's claims about a model's origin, and the output paths for its step proof and recipe."""
+    """The caller's claims about a model's origin, and where to write its training-step proof and derivation recipe."""
 
     run: Path | None
     made_from: Sequence[str]
@@ -63,7 +63,11 @@ def check_request(request: OriginRequest, base_model: object) -> list[Run]:
     if request.operation is not None and not (request.run or request.made_from or base_model):
         refuse("MODEL-09", f"the operation {quote(request.operation)} is given without its sources")
     if request.recipe is not None and not (request.run or request.made_from):
-        refuse("MODEL-09", "a recipe needs sources, and none are given", "add --run JOURNAL or --made-from FILE")
+        refuse(
+            "MODEL-09",
+            "a derivation recipe needs source weights, and none are given",
+            "add --run JOURNAL or --made-from FILE",
+        )
     if request.run is None:
         return []
     from glasslog_lab._derivation.run_states import read_runs
@@ -89,7 +93,7 @@ def find_model_origin(
     from glasslog_lab._derivation.model_linking import Weights
 
     if not measured.tensors:
-        fact = f"no tensors were read from {quote(str(location))}, so it cannot be linked to anything"
+        fact = f"no tensors were read from {quote(str(location))}, so it cannot be linked to a run or to source weights"
         refuse("MODEL-06", f"{fact}: {measured.no_root}" if measured.no_root else fact)
     places = [as_location(where, weights_only=True) for where in request.made_from]
     model, sources = Weights(location, measured), [Weights(place, read(place)) for place in places]
@@ -176,7 +180,7 @@ def _recompute(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], 
 def _attest_unchecked(
     model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str, search: Search
 ) -> Link:
-    """Attest an operation without recomputing it, on the sources' recorded states or else the run's last state."""
+    """Attest an operation as self-reported. Its inputs are the source weights, or else the run's final weights."""
     from glasslog_lab._derivation.recipe_planner import Planner
     from glasslog_lab._derivation.state_search import Search
 
@@ -191,7 +195,11 @@ def _attest_unchecked(
     if runs and not sources:
         ended = [(run, run.journal.end.params) for run in runs if run.journal.end.params is not None]
         if len(ended) != 1:
-            refuse("MODEL-09", f"{len(ended)} runs here recorded their last state, and {model.label} needs exactly one")
+            refuse(
+                "MODEL-09",
+                f"{len(ended)} runs here recorded their last state, but {model.label} needs exactly one such run "
+                "as its source",
+            )
         [(run, root)] = ended
         recorded, roots = [run.name_state(run.journal.end.last_step, root)], [root]
         what = f"the last state of {run.label}"

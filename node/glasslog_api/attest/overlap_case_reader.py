@@ -35,7 +35,7 @@ def read_case(folder: Path, policy: Path | None, on_note: OnNote) -> OverlapCase
 
 
 def list_files(folder: Path | None) -> list[Path]:
-    """Return the files in a case folder, or an empty list for None.
+    """Return the files in an overlap case's folder, or an empty list if ``folder`` is None.
 
     Raises:
         OperatingError: FILE-01.
@@ -48,7 +48,7 @@ def list_files(folder: Path | None) -> list[Path]:
 
 
 def _read_stated(path: Path, policy: Policy | None) -> Iterator[CaseAttestation]:
-    """Yield the attestations in a file. Other files, such as a challenge, yield nothing."""
+    """Yield the attestations in a file. Other kinds of file, such as an overlap challenge, yield nothing."""
     from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, BUNDLE_HEADS
     from glasslog.detection.overlap.overlap_inputs import CaseAttestation, read_bundle
     from glasslog_reader._trust_files import about_file

@@ -143,7 +143,7 @@ class References:
         return subjects, facts
 
     def list_unrelated(self, predicate: PredicateType, subjects: Sequence[Subject]) -> list[str]:
-        """Return a release's references to attestations that share no subject with the release."""
+        """Return the user's references to attestations that a release cites, but that share no subject with it."""
         from glasslog.predicates.release import Release
 
         about = {pair for subject in subjects for pair in subject.digest.items()}
@@ -175,7 +175,7 @@ class References:
 
 
 def _find_id(word: str, places: LookupSources) -> Sequence[Statement] | None:
-    """Look up hexadecimal digits as an attestation id; if there is none, note that they are taken as a root."""
+    """Look up hexadecimal digits as an attestation id; if none matches, tell the user that they are read as a root."""
     advice = "If it is an attestation's id, add --log LOG or give the attestation's file."
     try:
         if (found := find_statements(word, places)) is not None:
@@ -299,7 +299,7 @@ def _refer_to(statement: Statement, accepted: ReferenceTarget) -> Resource:
 
 
 def _as_json(resource: Resource, member: RecordMember, *, is_fixed: bool = False) -> Facts:
-    """Convert a resource to JSON. A commitment (``is_fixed``) keeps only its digests."""
+    """Convert a resource descriptor to JSON. For a commitment field (``is_fixed``), keep only the digests."""
     digests = {
         name: digest.hex() if isinstance(digest, bytes) else digest for name, digest in (resource.digest or {}).items()
     }
@@ -322,7 +322,7 @@ def _refuse_about(word: str) -> OperatingError:
 
 
 def _inherit_fields(predicate: PredicateType, statement: Statement) -> Facts:
-    """Return the fields that a new attestation inherits from the one that it is about."""
+    """Return the fields that a new attestation inherits from the attestation given with ``--about``."""
     from glasslog.predicates.model import Model
     from glasslog.predicates.reference_fields import REFERENCES, REPEATED, ReferenceTarget
     from glasslog.predicates.release import Release

@@ -22,7 +22,7 @@ from glasslog_lab.recorder._artifact_locations import BaseInput, DatasetInput, R
 def measure_inputs(
     base: str | None, data: Sequence[str], records: Path, on_progress: OnProgress, on_note: OnNote
 ) -> RunInputs:
-    """Resolve all inputs, then hash them. The datasets' indexes and secrets are kept in the folder ``records``.
+    """Resolve a run's base model and datasets, then hash them. Dataset indexes and secrets go in ``records``.
 
     Raises:
         OperatingError: RECORD-06 an input is empty; as ``measure_base`` and ``index_input``.

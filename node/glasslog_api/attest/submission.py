@@ -36,7 +36,7 @@ _QUICK_TYPES = (
     ":dataset:",
 )  # loading the custody rules would take longer than attesting a small model or dataset
 _REMEDIES = {
-    "parent-mismatch": "correct --parent, or use `glasslog publish`, which derives the start from the base model",
+    "parent-mismatch": "correct --parent, or use `glasslog publish`, which derives the initial weights from the base",
     "output-mismatch": "check that the model and the run belong together; `glasslog publish` links them by itself",
     "dangling-reference": "check the reference, and submit what it names first, with --wait",
 }
@@ -72,7 +72,7 @@ def list_warnings(statements: Sequence[Statement], node: str | None) -> list[str
 
 
 def _check_against_log(statements: Sequence[Statement], node: str | None) -> tuple[list[Problem] | None, int | None]:
-    """Return the problems and the log's size, or None for both if no node identifies the author."""
+    """Return the attestations' contradictions and the log's size; None for both if no node identifies the author."""
     from glasslog_reader._lineage_rules_precheck import precheck
 
     if (own := resolve_node(node)) is None:
@@ -165,7 +165,7 @@ class Attestation:
 
 @dataclass(frozen=True, slots=True)
 class Submitter:
-    """The submission options of an API call. Without a node or a spool, or in a dry run, nothing is submitted."""
+    """The submission options of an API call. In a dry run, or with no node or spool (send queue), nothing is sent."""
 
     places: LookupSources
     wait: bool

@@ -49,7 +49,10 @@ _QUESTIONS = {
 
 
 def find_same_records(where: str, datasets: Sequence[DatasetInput]) -> DatasetInput | None:
-    """Return the dataset that has the same records as a location. Each is keyed by its own secret, so each is tried."""
+    """Return the known dataset with the same records as a location.
+
+    Each dataset's secret is tried, as roots are keyed.
+    """
     for dataset in datasets:
         with TemporaryDirectory() as folder:
             indexed = index_dataset(where, index=Path(folder, "index"), secret=dataset.secret, cache=False)
@@ -121,7 +124,10 @@ class ReleaseDatasets:
             version=facts.get("version"), facts=facts.get("facts"),
         )  # fmt: skip
         if attestation.records_root != dataset.root.hex():
-            refuse("PUBLISH-07", f"the index {dataset.index} is not that of {dataset.location} during the run")
+            refuse(
+                "PUBLISH-07",
+                f"the index {dataset.index} does not match the data that {dataset.location} had during the run",
+            )
         self.statements.append(attestation.raw_statement)
         return Dataset.read(attestation.raw_statement).name
 

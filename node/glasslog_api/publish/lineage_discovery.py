@@ -162,7 +162,9 @@ class ProvenanceFinder:
             link = link_files(model, base, Weights(adapter, self.read(adapter)), Planner())
         if link is None:  # a fine-tune or an adapter whose training was not recorded
             fields = {"base_model_relation": "adapter"} if is_adapter(self.measured.tensors) else {}
-            self.on_note(f"That the model comes from {location} is published as self-reported: it cannot be checked.")
+            self.on_note(
+                f"The claim that the model comes from {location} is published as self-reported: it cannot be checked."
+            )
             return Provenance(base_reference=reference, fields=fields)
         for line in link.lines:
             self.on_note(line)
@@ -176,7 +178,7 @@ class ProvenanceFinder:
         return self._bases[named]
 
     def _read_adapter_base(self) -> str | None:
-        """Return the base that a PEFT adapter names, as a location."""
+        """Return the location of the base model that a PEFT adapter's configuration names."""
         data = self.location.read_file(_ADAPTER_CONFIG, _CONFIG_BYTES_MAX) if self.location.is_folder else None
         try:
             config = {} if data is None else parse_table(data, is_json=True)

@@ -88,7 +88,7 @@ class OwnEntries:
         return [] if self.lookup is None else self.lookup.find(digests, types=types, author=self.author)
 
     def with_withdrawals(self, entries: Sequence[Entry]) -> list[Entry]:
-        """Return the entries with the withdrawals that may apply to them."""
+        """Return the given log entries, plus the withdrawal attestations that may apply to them."""
         keys = [key for entry in entries for name in (TENSORS, HEAD) for key in list_subject_digests(entry, name)]
         return [*entries, *self.find([*keys, *(entry.id for entry in entries)], [Withdrawal])]
 
@@ -134,7 +134,7 @@ class ReleasePlan:
         return next((released for released, reasons in reversed(self.history) if not reasons), None)
 
     def check_version(self, description: str | None) -> None:
-        """Refuse a version that was withdrawn, or that is released with other files or facts.
+        """Refuse to publish a version that was withdrawn, or that is already released with other files or metadata.
 
         Raises:
             OperatingError: PUBLISH-05.
@@ -157,7 +157,7 @@ class ReleasePlan:
             self._refuse_change("another description")
 
     def note_uncited(self, base: Resource | None) -> None:
-        """Add a note if the base model is neither pinned nor the author's own, but others have logged it (Q6)."""
+        """Tell the user if others logged the base model, unless it is pinned to a revision or the user's own (Q6)."""
         root, lookup = read_digest(base, TENSORS), self.own.lookup
         if root is None or lookup is None or read_pin(base) is not None:
             return
@@ -170,7 +170,7 @@ class ReleasePlan:
                 )
 
     def add_run(self, provenance: Provenance, datasets: Sequence[Resource]) -> Resource | None:
-        """Add the run, its first state and its segments; return the parent that the run's attestation names."""
+        """Add a run, its initial weights and its segments to the plan; return the run's attested parent model."""
         if provenance.journal is None:
             return None
         head = provenance.journal.chain.start.run
@@ -195,7 +195,10 @@ class ReleasePlan:
     def add_model(
         self, provenance: Provenance, parent: Resource | None, facts: dict[str, Any], *, is_named: bool
     ) -> None:
-        """Add the model. If the caller gave its lineage (``is_named``), it must match that of an earlier release."""
+        """Add the model to the plan.
+
+        A lineage that the caller gave (``is_named``) must match that of an earlier release.
+        """
         base, fields = provenance.base_reference, {**provenance.fields, **facts}
         if base is not None and read_digest(parent, TENSORS) != read_digest(base, TENSORS):
             fields["base_model"] = (base,)
@@ -211,9 +214,9 @@ class ReleasePlan:
         self._subjects, self._model_id = list_subjects(statement), statement_id(statement)
 
     def has_result(self, result: EvaluationResult, dataset_name: str) -> bool:
-        """Return whether the earlier release cites this result.
+        """Return whether the already logged release of this version cites an evaluation result.
 
-        Datasets match by name, since roots depend on a secret.
+        Datasets are matched by name, because their roots depend on a secret.
         """
         cited = () if self.earlier is None else self.earlier.release.evaluations
         entries = self.own.find([read_digest(reference, STATEMENT) or b"" for reference in cited], [Evaluation])
@@ -223,7 +226,7 @@ class ReleasePlan:
         )
 
     def add_evaluation(self, result: EvaluationResult, dataset: Resource, harness: str | None) -> None:
-        """Add a self-reported result."""
+        """Add a self-reported evaluation result to the plan."""
         statement = Evaluation(
             metric=result.metric, value=result.value, dataset=dataset, harness=_cite_harness(harness),
             assurance_level="self-reported",
@@ -232,7 +235,10 @@ class ReleasePlan:
         self._evaluations.append(Resource(digest={STATEMENT: statement_id(statement)}))
 
     def add_release(self) -> None:
-        """Add the release: the earlier one again, unless there are new evaluations to cite."""
+        """Add the release attestation to the plan.
+
+        An already logged one is reused, unless there are new evaluations.
+        """
         release = Release(
             purl=f"pkg:generic/{quote_url(self.name)}@{quote_url(self.version, safe='')}", version=self.version,
             model=Resource(name=self.name, digest={STATEMENT: self._model_id}), runs=self._runs, license=self.license,

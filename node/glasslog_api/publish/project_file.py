@@ -68,7 +68,7 @@ class Project:
         return found | ({"facts": str(self.path.parent / found["facts"])} if "facts" in found else {})
 
     def remember_dataset(self, location: str, facts: Mapping[str, str]) -> bool:
-        """Append a dataset's table unless the file has one for it; return whether it was written."""
+        """Append a dataset's TOML table to the project file unless it has one; return whether the table was written."""
         if self.describe_dataset(location):
             return False
         path = Path(location)

@@ -262,7 +262,7 @@ def _release(
 
 @contextmanager
 def _adapting_next_steps() -> Generator[None]:
-    """Replace next steps that name options of other commands."""
+    """Rewrite an error's suggested next step if it names options that ``publish`` does not have."""
     try:
         yield
     except OperatingError as error:
@@ -376,7 +376,7 @@ def _add_attestations(plan: ReleasePlan, request: _Request, datasets: ReleaseDat
 
 
 def _find_provenance(request: _Request, measured: ModelMeasurement, *, is_optional: bool) -> Provenance:
-    """Find run and base. For a release that is already logged, their files may be gone."""
+    """Find the model's training run and base model. If the release is already logged, their files may be missing."""
 
     def read(location: Location) -> ModelMeasurement:
         return measure(location, digests=("tensors",), skip=is_metadata, on_read=request.count_bytes(location))
@@ -409,7 +409,7 @@ def _take_fingerprint(request: _Request, measured: ModelMeasurement) -> Statemen
 
 
 def _check(statements: Sequence[Statement], own: OwnEntries, request: _Request) -> tuple[str, ...]:
-    """Run the pre-submission check and the custody rules, and return the gaps that remain."""
+    """Check the planned attestations for secrets, typos and contradictions; return the lineage's remaining gaps."""
     if not request.as_is:
         GATE.check([encode_statement(statement, NEWEST) for statement in statements], request.waivers)
     problems = precheck(statements, own.author, own.lookup)

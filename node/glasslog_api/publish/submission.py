@@ -49,7 +49,7 @@ class PlannedAttestation:
 
 
 def compare_with_log(statements: Sequence[Statement], own: OwnEntries) -> list[PlannedAttestation]:
-    """Return each distinct attestation with its place in the log, if it has one."""
+    """Return each distinct attestation with its log entry, if it is already logged."""
     by_id = {statement_id(statement): statement for statement in statements}
     segments = {key for key, statement in by_id.items() if statement["predicateType"] == TrainingSegment.type_uri()}
     runs = {read_digest(TrainingSegment.read(by_id[key]).run, HEAD) or b"" for key in segments}
@@ -170,7 +170,7 @@ def make_proof(
     by_index = {entry.index: entry for entry in entries}
     if len(by_index) > BUNDLES_MAX:
         fact = f"the lineage has {len(by_index):,} attestations, and a proof file holds {BUNDLES_MAX:,}"
-        refuse("PUBLISH-08", fact, "have the model verified with --log")
+        refuse("PUBLISH-08", fact, "tell users to verify the model with --log instead of a proof file")
     models = [model for _, model in select(by_index.values(), Model)]
     cited = {read_digest(model.manifest, "sha256") for model in models}
     cited |= {read_digest(model.derivation.recipe, "sha256") for model in models if model.derivation is not None}

@@ -64,7 +64,7 @@ def recompute_derivations(
 def _list_models(
     model: Weights, released: LoggedRelease, entries: Sequence[Entry]
 ) -> Iterator[tuple[Model, Weights | None]]:
-    """Yield the attestations of the runs' initial weights, which are in no file, and that of the model."""
+    """Yield the model attestations to recompute: each run's initial weights (in no file), then the released model."""
     runs = [run for _, run in released.list_runs(entries) if run.parent is not None]
     roots = {read_digest(run.initial_weights, TENSORS) for run in runs} - {
         read_digest(run.parent, TENSORS) for run in runs

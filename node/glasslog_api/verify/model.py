@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class _Evidence:
-    """Verified entries of one checkpoint, and the releases among them that the model may be, most likely first."""
+    """Log entries verified against one checkpoint, and the releases among them that may match the model, best first."""
 
     entries: Sequence[Entry]
     candidates: Sequence[LoggedRelease]
@@ -157,7 +157,10 @@ def read_proof(location: Location, given: StrPath | None) -> ModelProof | None:
 
 
 def _choose_log(given: StrPath | None, policy: Setting, *, offline: bool) -> str | None:
-    """Return the log to search, or None for offline. A context's node, or its log under another policy, is not used."""
+    """Return the log to search, or None for offline.
+
+    A context's node is never used, nor its log if the policy differs.
+    """
     if offline:
         return None if given is None else refuse("VERIFY-06", "--log and --offline exclude each other", "give one")
     if (explicit := resolve_explicit("log", given)) is not None:
@@ -214,7 +217,7 @@ def _open_proof(location: Location, given: StrPath | None, policy: Path, publish
 
 
 def _search_log(files: ModelFiles, given: StrPath | None, log: str, policy: Path, demands: Requirements) -> _Evidence:
-    """Find the publisher's releases in the log. A proof file only helps to find them and to name what differs."""
+    """Find the publisher's releases in the log. A proof file only helps to find them and to name differing files."""
     from glasslog_reader._lookup import open_lookup
 
     publisher, notes = demands.publisher, list[str]()
@@ -258,7 +261,7 @@ def _merge(entries: Sequence[Entry]) -> list[Entry]:
 
 
 def _find_releases(lookup: Lookup, publisher: str, digests: Sequence[bytes]) -> list[Entry]:
-    """Return the publisher's models and releases that have one of these digests or ids, with their counterparts."""
+    """Return the publisher's model and release attestations with these digests or ids, and those paired with them."""
     kinds = (Model, Release)
     found = lookup.find(digests, types=kinds, author=publisher, subjects_only=True)
     ids = [entry.id for entry, _ in select(found, Model)]
@@ -314,7 +317,7 @@ def _list_compromised(lookup: Lookup, candidates: Sequence[LoggedRelease]) -> It
 def _choose(
     files: ModelFiles, evidence: _Evidence, demands: Requirements, *, weights_only: bool, is_offline: bool
 ) -> LoggedRelease:
-    """Return a release that passes every check; otherwise refuse with the reasons for the closest one."""
+    """Return a release that passes every check; otherwise raise the reasons why the closest release fails."""
     compare = files.compare_weights if weights_only else files.compare
     compared = [(released, compare(released, evidence.proof)) for released in evidence.candidates]
     # A withdrawal for cause applies to the files, even if an earlier release has them under another name.
@@ -357,5 +360,5 @@ def _list_objections(
         fact += "" if withdrawal.description is None else f", {quote(withdrawal.description)}"
         yield Reason("withdrawn", fact, "do not load it; ask the publisher for a replacement")
     if released.entry.index in evidence.compromised:
-        fact = f"{publisher} reports that the key which signed this release may have been compromised by then"
+        fact = f"{publisher} reports that the key which signed this release may have been compromised at the time"
         yield Reason("key-compromised", fact, "do not load it; ask the publisher to release it again")

@@ -27,7 +27,7 @@ from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_files import list_entries
 
 MAIN_FILE = {"role": "main"}
-"""The annotation of the ``evidence`` entry that names the file with the model, in a folder that has several."""
+"""The annotation that marks which ``evidence`` entry names the main weights file, if a folder has several."""
 
 DOWNLOAD_AGAIN = "do not load it; download it again from the publisher"
 _ALL_DIGESTS: tuple[Digest, ...] = ("sha256", "blake3", "tensors")
@@ -53,7 +53,7 @@ class ModelFiles:
         self._readings: list[tuple[frozenset[str], frozenset[Digest], str | None, _Reading]] = []
 
     def identify(self) -> tuple[bytes | None, list[bytes]]:
-        """Return the content root, and other digests to search a log by: largest file, earlier root, manifest."""
+        """Return the content root, and other digests to search a log by: largest file, legacy root, file manifest."""
         names = [name for name, entry in self.entries.items() if entry.problem is None]
         if not names:
             return None, []
@@ -96,7 +96,7 @@ class ModelFiles:
         return sorted(reasons, key=lambda reason: reason.code != "other-model")
 
     def compare_weights(self, released: LoggedRelease, proof: ModelProof | None) -> list[Reason]:
-        """Return a reason if the tensors are not those of a release, however they are stored."""
+        """Return the reason for refusal if the local tensors differ from a release's, regardless of file format."""
         if released.root is None:
             fact = f"{released.title} was published without readable tensors, so there are no weights to compare"
             refuse("VERIFY-08", fact, "leave out --weights-only")
@@ -113,7 +113,7 @@ class ModelFiles:
         return self._compare_tensors(released, proof, _Reading(measured)) or added
 
     def read_weights(self, released: LoggedRelease) -> ModelMeasurement:
-        """Return the tensors here, taken from the release's main file if it names one."""
+        """Return the local model's tensors, read from the release's main weights file if it names one."""
         main = _find_main(released.model)
         reading = self._read(self.entries, {"blake3", "tensors"}, main if main in self.entries else None)
         if reading.error is not None:
@@ -145,7 +145,7 @@ class ModelFiles:
         return is_small and (self.location.read_file(name, _LFS_POINTER_BYTES_MAX) or b"").startswith(_LFS_POINTER)
 
     def _compare_without_list(self, released: LoggedRelease, proof: ModelProof | None) -> list[Reason]:
-        """Compare by the manifest's digest, which is all that the log has for a model with very many files."""
+        """Compare the files by their manifest's digest; the log has nothing else for a model with very many files."""
         if released.model.manifest is None:
             fact = f"the attestation of {released.title} lists no files"
             refuse("VERIFY-08", fact, "compare its tensors alone with --weights-only")
@@ -258,7 +258,10 @@ def _parse_manifest(data: bytes) -> list[File]:
 
 
 def _read_tensor_list(proof: ModelProof | None, root: bytes) -> Sequence[Tensor] | None:
-    """Return the proof's tensor list if it has the attested root. It only serves to name what differs."""
+    """Return the proof file's tensor list if it has the attested root.
+
+    The list only serves to name differing tensors.
+    """
     try:
         tensors = [] if proof is None else decode_list(proof.tensors)
     except ProtocolError:

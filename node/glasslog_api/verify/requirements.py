@@ -52,7 +52,7 @@ class Requirements:
 
     @property
     def needs_run(self) -> bool:
-        """Whether the run's segments have to be checked."""
+        """Whether the requirements need the training run's segments (attested ranges of steps) to be checked."""
         return not self.required.isdisjoint({"run", "replay"})
 
     def check(self, released: LoggedRelease, entries: Sequence[Entry], is_offline: bool) -> Iterator[Reason]:
@@ -116,7 +116,7 @@ def _check_run(released: LoggedRelease, entries: Sequence[Entry]) -> str | None:
 
 
 def _check_replay(released: LoggedRelease, entries: Sequence[Entry]) -> str | None:
-    """Return why no other member is shown to have replayed each run successfully; None if one did."""
+    """Return why the replay requirement is unmet; None if another member successfully replayed each training run."""
     runs = released.list_runs(entries)
     for run_entry, run in runs:
         heads = list_subject_digests(run_entry, HEAD)

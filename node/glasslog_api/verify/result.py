@@ -31,7 +31,7 @@ class Reason:
 
     @classmethod
     def from_error(cls, error: OperatingError) -> Reason:
-        """Convert an error that prevented a verdict to a reason with the same code."""
+        """Convert an error that prevented a verdict to a ``Reason`` with the same code."""
         return cls(error.code, error.fact, error.next_step)
 
     def to_dict(self) -> dict[str, Any]:

@@ -129,7 +129,10 @@ def respond(
         numbers = challenge.verify(find_parties(read, challenge).index.reading)
     with OverlapIndex(index) as opened:
         if opened.root != challenge.index:
-            fact = f"{index} has the root {opened.root.hex()}, but the challenge is for {challenge.index.hex()}"
+            fact = (
+                f"{index} is the wrong index: it has the root {opened.root.hex()}, but the challenge is for "
+                f"{challenge.index.hex()}"
+            )
             refuse("OVERLAP-03", fact, "give the index whose root is in the attestation that you logged")
         blinding = _open_secret(opened, index, secret)
         proofs = [opened.prove(number, blinding) for number in numbers]

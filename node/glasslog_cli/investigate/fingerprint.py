@@ -44,7 +44,8 @@ def attest_fingerprint(
     seal: Annotated[
         Path | None,
         typer.Option(
-            metavar="VAULT", help="Keep the fingerprint in this vault and log only a commitment. It then has more bits."
+            metavar="VAULT",
+            help="Keep the fingerprint in this vault and log only a commitment. Such a fingerprint has more bits.",
         ),
     ] = None,
     main: Main = None,
@@ -108,7 +109,8 @@ def _seal(statements: Sequence[Statement], vault: Path, to: Destination) -> None
 _PublicOption = Annotated[
     list[str] | None,
     location_option(
-        "A public model older than the fingerprints, to exclude matches that it explains.", metavar="WEIGHTS"
+        "A public model older than the fingerprints, to exclude matches that a shared ancestor explains.",
+        metavar="WEIGHTS",
     ),
 ]
 _RebuiltOption = Annotated[
@@ -194,7 +196,7 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
 def _search(
     log: str, policy: Path | None, opened: Sequence[Path], rebuilt: str | None, run: Path | None
 ) -> tuple[LoggedFingerprints, SearchedLog, set[tuple[str, bytes]], int]:
-    """Audit a log; return its fingerprints, its description, those of the rebuilt weights, and the audit's status."""
+    """Audit a log; return its fingerprints, its description, the rebuilt weights' fingerprints and the audit status."""
     from glasslog.audit import Verdict
     from glasslog.errors import ProofError
     from glasslog.predicates.fingerprint import WeightFingerprint

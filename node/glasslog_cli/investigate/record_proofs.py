@@ -68,8 +68,8 @@ from glasslog_lab._locations import is_url, mask_credentials
 _WITH_TYPES = ("parquet:", "arrow:")
 _AS_STORED = ", with its numbers rounded to the 32- or 16-bit floats that the dataset stores"
 _ROUNDED = (
-    "The dataset may store numbers as float32 or float16, and this record has one that these would round. "
-    "Give the number as it is stored, such as 0.10000000149011612 for 0.1."
+    "The dataset may store numbers as float32 or float16, which would round a number in this record. Give the number "
+    "as it is stored, such as 0.10000000149011612 for 0.1."
 )
 
 Files = Annotated[
@@ -85,7 +85,7 @@ Normal = Annotated[
 
 
 def answer_question(index: Path, path: Path, secret: Path | None, output: Path | None, *, json: bool) -> None:
-    """Write a proof for each digest in a question (D21), and print what the answer discloses."""
+    """Prove inclusion or exclusion of each digest in a question file (D21), and print what the answer discloses."""
     try:
         question = parse_question(read_small(path, FILE_BYTES_MAX))
     except DecodeError as error:
@@ -127,7 +127,7 @@ def answer_question(index: Path, path: Path, secret: Path | None, output: Path |
 
 
 def refuse_answer(path: Path, statement: Path | None) -> None:
-    """Reject an answer about a text that is given as a record proof, and name the command that verifies it."""
+    """Reject a question's answer file that was given in place of a record proof; name the command that verifies it."""
     if path.is_file() and b"glasslog/text-answer/" in read_small(path, FILE_BYTES_MAX):  # a pipe can be read only once
         step = format_command("verify", path, statement=statement or "STATEMENT", content="TEXT")
         refuse("DATA-01", f"{path} is an answer about a text", f"{step}, where TEXT is the text's file")
@@ -149,7 +149,7 @@ def read_answer(path: Path, data: bytes) -> TextAnswer:
 
 
 def print_verdict(answer: TextAnswer, statement: Path, content: Path, *, json: bool) -> None:
-    """Print whether an answer shows a text to be in the attested dataset (D22). Exit with 3 if undecided."""
+    """Print whether an answer file shows that a text is in the attested dataset (D22). Exit with 3 if undecided."""
     try:
         dataset = read_dataset(statement)
     except ProtocolError as error:
@@ -181,7 +181,7 @@ class _RecordQuery:
 
     @property
     def digest(self) -> bytes:
-        """The record's exact digest, or that of its normal form."""
+        """The digest of the exact record, or of its normalised form."""
         return self.record if isinstance(self.record, bytes) else self._digest(self.record)
 
     def list_digests(self) -> Iterator[bytes]:
@@ -236,7 +236,7 @@ def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
         bool, typer.Option("--any-form", help="Prove exclusion even if the dataset has no records of this form.")
     ] = False,
     question: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="Instead of a record: answer this question about a text.")
+        Path | None, typer.Option(metavar="FILE", help="Answer this file, which asks if a text is in the dataset.")
     ] = None,
     secret: Secret = None,
     output: Annotated[
@@ -320,14 +320,18 @@ def verify_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an ar
     record: Files = None,
     statement: Annotated[Path | None, typer.Option(help="The dataset's attestation (JSON).")] = None,
     root: Annotated[
-        str | None, typer.Option(help="Instead of an attestation: the records root or the order root.")
+        str | None,
+        typer.Option(
+            help="The Merkle root to verify against, instead of an attestation: the records root or the order root."
+        ),
     ] = None,
     kind: Kind = "bytes",
     value: Value = None,
     digest: Digest = None,
     normal: Normal = False,
     normal_field: Annotated[
-        list[str] | None, typer.Option(help="With --root and --normal: a field that the normal forms were built from.")
+        list[str] | None,
+        typer.Option(help="With --root and --normal: a record field that the normalised records were built from."),
     ] = None,
     json: JsonFlag = False,
 ) -> None:
@@ -378,7 +382,7 @@ def _verify(proof: RecordProof, query: _RecordQuery, root: bytes) -> bytes:
 
 
 def _read_root(path: Path, dataset: Dataset, proof: RecordProof, *, normal: bool) -> tuple[bytes, tuple[str, ...]]:
-    """Return the attested root for this kind of proof, and the fields that normal forms are built from."""
+    """Return the attested root for this kind of proof, and the fields that normalised records are built from."""
     commitment, name, fields = dataset.records_root, RECORDS, tuple[str, ...]()
     if isinstance(proof, Placement):
         commitment, name = dataset.order_root, ORDER
@@ -408,7 +412,7 @@ def _read_record(record: list[str] | None, kind: str, value: str | None, digest:
 def _print_result(
     proof: RecordProof, digest: bytes, root: bytes, query: _RecordQuery, *, why: str | None = None, json: bool
 ) -> None:
-    """Print a proof's result. An exclusion names its level, because another form may be present (D1).
+    """Print a proof's result. An exclusion says if it covers the exact or the normalised record (D1).
 
     ``why`` is the reason, if any, that an exclusion is inconclusive.
     """

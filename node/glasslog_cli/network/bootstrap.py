@@ -39,7 +39,7 @@ _ADDRESS = "The address at which other members reach your node. Validators need 
 _PUBLIC = "The public address of your copy of the log, as https://HOST."
 _GOVERNANCE = "A folder for the governance key, or its pkcs11: URI in a hardware token. Default: NAME.governance."
 _OWN_KEY = "The folder of your governance key, or its pkcs11: URI in a hardware token."
-_FILES = "The member cards, the genesis and the founders' signatures, in any order."
+_FILES = "The members' cards (signed public keys), the genesis and the founders' signatures, in any order."
 _RESTORED = "The keys come from a backup and were used before. The node then consults its peers before it votes."
 
 
@@ -53,10 +53,10 @@ def new_member(  # noqa: PLR0913, PLR0917 - a command's options
         typer.Option(help="A validator votes, an author only submits, an observer only reads."),
     ] = "validator",
     quota_entries: Annotated[
-        int, typer.Option(min=0, help="The most entries that the member may submit per height.")
+        int, typer.Option(min=0, help="The most entries that the member may submit per consensus height.")
     ] = BLOCK_ENTRIES_MAX,
     quota_bytes: Annotated[
-        int, typer.Option(min=0, help="The most bytes that the member may submit per height.")
+        int, typer.Option(min=0, help="The most bytes that the member may submit per consensus height.")
     ] = BLOCK_BYTES_MAX,
     governance: Annotated[str | None, typer.Option(metavar="FOLDER|URI", help=_GOVERNANCE)] = None,
     json: JsonFlag = False,
@@ -173,7 +173,10 @@ def move_key(
 ) -> None:
     """Move the governance key out of a node's folder, where testnets of earlier releases stored it."""
     if is_uri(str(folder)):
-        step = "give a folder. To use a token, request a new key in the next reconfiguration, with --new-key governance"
+        step = (
+            "give a folder. To use a hardware token, request a new key in the next reconfiguration, with "
+            "--new-key governance"
+        )
         refuse("PKCS11-10", "a key that was stored in a file cannot be moved into a token", step)
     settings = load_config(config)
     path = move_governance_key(settings.keys, folder, settings.name)

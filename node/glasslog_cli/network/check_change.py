@@ -106,7 +106,10 @@ def check(
 
 
 def _find_foreign_keys(change: ChangeFile, settings: NodeConfig) -> Iterator[str]:
-    """Report keys requested in this member's name that it does not have. Only its own node can detect that (Y3)."""
+    """Report new keys that a change assigns to this member but that its node lacks.
+
+    No other node can detect that (Y3).
+    """
     name, folder = settings.name, settings.keys
     member = change.following.member(name)
     if member is None:
@@ -114,17 +117,20 @@ def _find_foreign_keys(change: ChangeFile, settings: NodeConfig) -> Iterator[str
     new = {MEMBER_KEYS[place]: member.key_fields[place] for place in list_new_keys(member, change.present.member(name))}
     new.pop(Purpose.GOVERNANCE, None)  # it is stored offline
     if foreign := [purpose.value for purpose, key in new.items() if find_key(folder, purpose, name, key) is None]:
-        yield f"it gives {name} keys that are not in {folder} ({', '.join(foreign)}): warn the others not to approve it"
+        yield (
+            f"the change gives {name} keys that are not in {folder} ({', '.join(foreign)}): warn the others not "
+            "to approve it"
+        )
 
 
 def _find_wrong_epoch(change: ChangeFile, local: _LocalState) -> Iterator[str]:
     if change.present != local.epoch.members:
         yield (
-            f"it ends epoch {change.present.epoch} of {change.founded.network}, but this node is in another epoch "
-            "or network"
+            f"the change ends epoch {change.present.epoch} of {change.founded.network}, but this node is in another "
+            "epoch or network"
         )
     elif change.version < local.epoch.rules:
-        yield f"it would downgrade the rules from version {local.epoch.rules} to {change.version}"
+        yield f"the change would downgrade the rules from version {local.epoch.rules} to {change.version}"
 
 
 def _find_missing(change: ChangeFile, local: _LocalState) -> Iterator[str]:
@@ -183,7 +189,7 @@ def _list_outdated(change: ChangeFile, local: _LocalState) -> Iterator[str]:
 
 
 def _find_open_ends(change: ChangeFile, local: _LocalState) -> Iterator[str]:
-    """Report heights above a decided change's last one, and a missing or outdated own closing statement (Y6, Y10)."""
+    """Report heights past the epoch's agreed end, or a change without this node's latest epoch closing (Y6, Y10)."""
     if change.change is None:
         return
     size = change.run[-1].size if change.run else 0
@@ -265,7 +271,7 @@ def _has_old_governance_key(name: str, local: _LocalState) -> bool:
 
 
 def _list_old_keys(settings: NodeConfig, local: _LocalState) -> list[Path]:
-    """Return the key files that are obsolete once the transition proof is complete (Y11), but not a newcomer's."""
+    """Return the key files that a complete epoch transition proof makes obsolete (Y11), except a new member's."""
     members = local.epoch.members
     member = members.member(settings.name)
     if members.epoch == 1:

@@ -29,7 +29,7 @@ from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.store import OWNER_FILE
 
 _NOW = "For a repair: close immediately, without waiting for the log to become idle."
-_UNDO = "Cancel the request, if this validator has not closed yet."
+_UNDO = "Cancel the request to close the epoch, if this validator has not closed it yet."
 _PAUSE = 0.5
 _SETTLED = 1.0  # seconds; a certificate that was in flight at the close is in the closing statement by then
 _PATIENCE = 60.0
@@ -38,7 +38,11 @@ _PATIENCE = 60.0
 def close(
     output: Annotated[
         Path | None,
-        typer.Option("--output", "-o", help="Write the closing statement to this file. Default: NAME.closing."),
+        typer.Option(
+            "--output",
+            "-o",
+            help="Write the closing statement (this validator's signed end of the epoch) here. Default: NAME.closing.",
+        ),
     ] = None,
     now: Annotated[bool, typer.Option("--now", help=_NOW)] = False,
     undo: Annotated[bool, typer.Option("--undo", help=_UNDO)] = False,
@@ -121,7 +125,7 @@ def apply(
 
 
 def _queue_change(settings: NodeConfig, change: ChangeFile) -> int:
-    """Store a change for a stopped node to apply when it starts, unless it already has. Return the node's epoch."""
+    """Store a reconfiguration for a stopped node to apply at start, unless already applied. Return the node's epoch."""
     current = begin_change(settings).present
     if change.present.genesis_hash != current.genesis_hash:
         refuse(

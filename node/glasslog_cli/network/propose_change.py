@@ -125,7 +125,7 @@ def _ask_for_own(
 
 
 def _describe_new_key(candidate: Candidate, present: Membership, place: Governance) -> list[str]:
-    """Return a line on where a new governance key is stored, in case the operator meant to name a token."""
+    """Return a line that says where a new governance key is stored, in case the operator wanted a hardware token."""
     name = candidate.member.name
     before = present.member(name)
     if candidate.member.governance_key in (None, before and before.governance_key):

@@ -86,7 +86,7 @@ def describe_file(file: ChangeFile) -> Iterator[str]:
 
 
 def _describe_readers(file: ChangeFile) -> Iterator[str]:
-    """Warn of readers whose software cannot follow the log past the change."""
+    """Warn about auditors and light clients whose software cannot follow the log past the reconfiguration."""
     if file.present.epoch == 1:
         yield "Release 0.1.0 will report the log as broken after this change: tell auditors to upgrade first"
     lost = {closing.name for closing in file.closings} - _list_kept(

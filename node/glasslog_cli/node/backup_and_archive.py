@@ -132,7 +132,7 @@ def restore(
 
 
 def follow_copy(folder: Path, founders: Policy) -> Policy:
-    """Return the trust policy for a copy: the founders', followed through the copy's epoch transition proofs."""
+    """Return the trust policy for a copy of the log: the genesis policy, updated by its epoch transition proofs."""
     from glasslog.light.epoch_transitions import follow_policy, verify_checkpoint
     from glasslog_reader._sources import open_source
     from glasslog_reader._sources.entry_reader import SourceReader

@@ -39,7 +39,7 @@ class NodeClient:
         return self
 
     def __exit__(self, *_: object) -> None:
-        """Do nothing: each request has its own connection."""
+        """Do nothing: there is no connection to close, because each request has its own."""
 
     def get(self, path: str, *, timeout: float | None = None, headers: Mapping[str, str] | None = None) -> HttpResponse:
         """Send a GET request and return the response.

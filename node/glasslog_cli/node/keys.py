@@ -141,7 +141,7 @@ class ReceiptKeyListener(Listener):
         return ReceiptKeyListener()
 
     def join(self, part: ReceiptKeyListener) -> None:
-        """Append the attestations that the next range's listener collected."""
+        """Append the attestations that another listener collected from the next range of the log."""
         self.attestations += part.attestations
 
 

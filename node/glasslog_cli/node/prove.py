@@ -50,7 +50,8 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     token_file: TokenOption = None,
     log: Annotated[str | None, typer.Option("--in", metavar="PATH|URL", help=_LOG_HELP)] = None,
     opening: Annotated[
-        Path | None, typer.Option(help="The opening of a committed entry, to include in the bundle.")
+        Path | None,
+        typer.Option(help="The file that reveals a committed entry (its opening), to include in the bundle."),
     ] = None,
     field: Annotated[str | None, typer.Option(help="If --opening has several fields: the field to reveal.")] = None,
     form: Annotated[

@@ -74,7 +74,7 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
     question: Annotated[str | None, typer.Option(metavar="TEXT", help="The question that the report answers.")] = None,
     scope: Annotated[str, typer.Option(metavar="TEXT", help="What was and was not examined.")] = "",
     model: Annotated[
-        str | None, location_option("A model to report on, also by its content root.", metavar="MODEL")
+        str | None, location_option("A model to report on, given by location or by content root.", metavar="MODEL")
     ] = None,
     examiner: Annotated[list[str] | None, typer.Option(metavar="NAME", help="An examiner's name.")] = None,
     reply: Annotated[

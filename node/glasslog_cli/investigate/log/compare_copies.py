@@ -107,7 +107,7 @@ def describe_comparisons(comparisons: Sequence[Comparison]) -> list[str]:
         lines += _describe_culprit([culprit for culprit in culprits if culprit.name == name])
     count = len({culprit.name for culprit in culprits if culprit.offence != AUTHOR_FORK})
     if culprits and not count:
-        lines.append(f"  shown        two blocks have the same number. {EVIDENCE_LIMIT}")
+        lines.append(f"  shown        an author signed two blocks with the same number. {EVIDENCE_LIMIT}")
     if count:
         least = max(comparison.least for comparison in comparisons)
         share = f"; two quorums share at least {least} (f + 1)" if least else ""

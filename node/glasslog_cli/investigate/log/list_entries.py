@@ -46,7 +46,7 @@ ENTRY_COLUMNS = (
 COUNT_COLUMNS = ("author", "what", "type", "count", "first_day", "last_day")
 _WORDS = {"dataset": "data set", "api-usage": "API usage", "evaluation-bar": "bar for an evaluation"}
 _TEXT_NAMES = {_WORDS["dataset"]: "dataset", _WORDS["evaluation-bar"]: "evaluation threshold"}
-"""The names in text output, where they differ from the released ones in CSV and JSON."""
+"""The entry type names in text output, where they differ from the stable names in CSV and JSON."""
 _DIGEST_NAMES = {TENSORS: "tensors", RECORDS: "records"}
 _ROWS = 500  # CSV rows printed at once
 _FORMULA_STARTS = ("=", "+", "-", "@", "＝", "＋", "－", "＠", "'")  # noqa: RUF001 - spreadsheets take the wide ones too
@@ -261,7 +261,7 @@ class _Listing:
         return lines
 
     def _describe_basis(self, counts: Counts) -> str:
-        """Return the basis of the entries' dates (specs/times.md, O5)."""
+        """Return a phrase that says how the entries' dates were determined (specs/times.md, O5)."""
         if not self.basis_known:
             return "on an unknown basis: this copy does not record the validators' voting rules"
         return f"{' or '.join(sorted(counts.bases))}{'; --csv and --json say which' if len(counts.bases) > 1 else ''}"
@@ -324,7 +324,7 @@ def _first_digest(subject: Subject) -> str | None:
 
 @dataclass(slots=True)
 class Counts:
-    """Entry counts by author and type, with their first and last dates and the dates' basis."""
+    """Entry counts by author and type, with their first and last dates and how the dates were determined."""
 
     total: int = 0
     bases: set[str] = field(default_factory=set[str])

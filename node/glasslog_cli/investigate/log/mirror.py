@@ -30,7 +30,7 @@ from glasslog_reader._trust_files import load_policy
 _STATUSES = {"sound": 0, "broken": EXIT_BROKEN, "incomplete": EXIT_UNABLE, "unconfirmed": EXIT_UNCONFIRMED}
 _FAULTS_SHOWN = 20
 _NO_INDEX = f"none is needed below {SMALL:,} leaves"
-_EXPECTED_COPIES_HELP = "The list of copies that the explorer must name. Default: those that it names."
+_EXPECTED_COPIES_HELP = "The list of other log copies that the explorer must name. Default: the explorer's own list."
 _THREADS = 8  # for a URL, where latency dominates
 _Folder = Annotated[Path, typer.Argument(metavar="DIR", help="The mirror's folder: new, or an existing one to update.")]
 _Policy = Annotated[

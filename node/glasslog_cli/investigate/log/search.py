@@ -182,7 +182,7 @@ def _list_steps(
         lines.append(describe_proofs(proofs, policy))
     traced = next((hit.digest.hex() for hit in search.hits if hit.tells_origin), None)
     if traced is not None:
-        lines.append("This model's sources and their licences are in other attestations, which do not name it.")
+        lines.append("This model's sources and their licences are in other attestations, which do not name the model.")
         kept = [] if folder is None else ["--proofs", folder]
         lines.append(f"Next: {format_command('model', 'assess', traced, *kept, log=log, policy=policy)}")
     return lines

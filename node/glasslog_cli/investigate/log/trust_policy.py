@@ -128,7 +128,10 @@ def export_policy(
     log: Annotated[
         str | None,
         typer.Option(
-            "--validator", "--log", metavar="MEMBER", help="Keep only this validator's log line, as torchwood requires."
+            "--validator",
+            "--log",
+            metavar="MEMBER",
+            help="Keep only this validator's `log` line, as the torchwood tools require.",
         ),
     ] = None,
     address: Annotated[

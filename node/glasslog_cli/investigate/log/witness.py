@@ -171,7 +171,7 @@ def check_note(data: bytes, where: str, rules: Policy) -> tuple[Checkpoint, list
 
 
 def _list_missing(policy: Policy, evaluation: Evaluation) -> str:
-    """Describe the groups of the quorum that lack cosignatures; return an empty string if there are none."""
+    """Describe the policy's signer groups that lack cosignatures; return an empty string if there are none."""
     cosigned, groups = set(evaluation.cosigned), {group.name: group for group in policy.groups}
     if evaluation.satisfied or policy.quorum not in groups:
         return ""

@@ -27,14 +27,11 @@ def apply(
             "Two versions of a dataset, with the same records in the same order. Omit them for labels.", dataset=True
         ),
     ] = None,
-    plan: Annotated[Path, typer.Option(help=f"The test plan: a folder whose {INPUTS} lists the choices.")] = Path(
-        "plan"
-    ),
+    plan: Annotated[
+        Path, typer.Option(help=f"The test plan: a folder whose {INPUTS} lists the alternatives for the key to pick.")
+    ] = Path("plan"),
     key: Annotated[
-        Path | None,
-        typer.Option(
-            help="The watermark key. Without it, the choices between the two versions are written to the plan."
-        ),
+        Path | None, typer.Option(help="The watermark key. Without it, the alternatives are only written to the plan.")
     ] = None,
     output: Annotated[
         Path | None, typer.Option("--output", "-o", help="Where to write the chosen labels or records, as JSONL.")
@@ -55,9 +52,7 @@ def apply(
 
     pair, notes = [as_location(version, "dataset") for version in versions or []], ReaderNotes()
     if len(pair) not in {0, 2}:
-        refuse(
-            "COINS-11", f"{len(pair)} dataset version(s) given instead of 2", "give both versions, or none for labels"
-        )
+        refuse("COINS-11", f"{len(pair)} dataset version(s) given, not 2", "give both versions, or none for labels")
     if key is None:
         if not pair:
             refuse(
@@ -157,7 +152,7 @@ def evaluate(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argumen
 
 
 def _print_notes(notes: ReaderNotes) -> None:
-    """Print the reader's guesses about the files' formats."""
+    """Print the file formats that the dataset reader guessed."""
     notes.new = True  # these files were never read with reading version 1
     for line in notes.lines():
         print_error(line)

@@ -44,7 +44,8 @@ _NewSecretOption = Annotated[
     typer.Option(
         "--new-secret",
         "--anew",
-        help="Make a new secret even if these options made one before. It counts as an attempt in later tests.",
+        help="Make a new secret even if these options made one before. Each extra secret weakens later tests' "
+        "p-values.",
     ),
 ]
 
@@ -166,7 +167,7 @@ class _DerivedKey:
         return [*lines, self._describe_next_step(output, plan)]
 
     def _describe_next_step(self, output: Path, plan: Path) -> str:
-        """Return the first thing to do with the key."""
+        """Return the first step to suggest to the user of a new watermark key."""
         if self.key.use == "text":
             step = format_command("watermark", "evaluate", output, "MODEL", "TASKS")
             what = "MODEL is your model, and TASKS is a JSONL file with `prompt` and `answer` fields"
@@ -181,7 +182,7 @@ class _DerivedKey:
 
 
 def _derive_key(prepared: KeySetup, client: Client, node: str, policy: Policy, waive: list[str] | None) -> _DerivedKey:
-    """Announce the secret, wait for the institute's beacon value, and derive the key."""
+    """Log a commitment to the secret, wait for the institute's randomness beacon, and derive the watermark key."""
     announced = prepared.announce(client, policy, waive)
     if not prepared.finished:
         print_error(f"the secret is sealed, and announced at log index {announced.verified.index}")

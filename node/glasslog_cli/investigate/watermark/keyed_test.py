@@ -74,7 +74,8 @@ def reveal(
     opening: Annotated[
         Path,
         typer.Option(
-            help="The secret's opening, from the `glasslog vault reveal` command that `watermark init` printed."
+            help="The file that reveals the secret, from the `glasslog vault reveal` command that `watermark "
+            "init` printed."
         ),
     ],
     output: Annotated[Path, typer.Option("--output", "-o", help="Where to write the case file.")],
@@ -188,8 +189,8 @@ _ReferenceSinceOption = Annotated[
     str | None,
     typer.Option(
         metavar="DATE",
-        help="When the reference model first existed, if the plan does not list it. You also declare that it "
-        "is not the owner's.",
+        help="When the reference model first existed, if the plan does not list it. You thereby declare that it "
+        "is not the watermark owner's model.",
     ),
 ]
 
@@ -291,7 +292,7 @@ def _check_list(path: Path, case: VerifiedCase) -> int:
 def _count_attempts(
     log: str, policy: Path, at: int | None, case: VerifiedCase, suspect: Digests, reference: Digests
 ) -> LogCounts:
-    """Count the attempts in a copy of the log, which must be the case's log and at least as recent."""
+    """Count the test attempts in a copy of the log. It must be the case file's log, and at least as recent."""
     with _read_claims(log, policy, at) as claims:
         genesis = None if claims.membership is None else claims.membership.genesis_hash
         if genesis != case.genesis_hash:

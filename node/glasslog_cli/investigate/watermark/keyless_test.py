@@ -165,7 +165,7 @@ def run_keyless_test(  # noqa: PLR0913 - a command's options
 
 
 def _read_day(bundle: Path, policy: Path | None) -> Callable[[Sequence[tuple[str, str]]], TestedRule]:
-    """Verify a day's usage bundle, and return a check that given outputs are the ones that it commits to.
+    """Verify a day's usage bundle, and return a function that checks outputs against the bundle's commitment.
 
     Raises:
         OperatingError: COINS-18 if there is no policy or the bundle commits to no outputs; as ``verify_bundle``.
@@ -191,7 +191,7 @@ def _read_day(bundle: Path, policy: Path | None) -> Callable[[Sequence[tuple[str
 
 @dataclass(frozen=True, slots=True)
 class _Measurement:
-    """The suspect's fit to both sets of outputs, with the output files and the three models."""
+    """How well the suspect model fits the served and the control outputs, with the files and the three models used."""
 
     files: Sequence[ServedOutputs]
     group: GroupMeasurement

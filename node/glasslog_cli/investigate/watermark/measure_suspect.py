@@ -191,7 +191,7 @@ def _measure(
 
 
 def _make_pending_finding(table: Table, data: bytes, name: str, watermark_id: str, examiner: str) -> Statement:
-    """Return the pending finding that commits to a table before the secret is revealed."""
+    """Return the attestation that commits to a measurement table before the watermark's secret is revealed."""
     from glasslog.detection.watermark.finding import make_pending
     from glasslog.predicates.field_types import Organisation, Resource
     from glasslog_host.install_command_hints import NAME, read_version
@@ -204,14 +204,14 @@ def _make_pending_finding(table: Table, data: bytes, name: str, watermark_id: st
 
 
 def _attest(statement: Statement, table: Path, to: Destination, shown: dict[str, Any]) -> None:
-    """Send the pending finding to its destination, or else write it beside the table."""
+    """Send the measurement's attestation to its destination, or else write it beside the measurement table."""
     path = table.with_name(f"{table.name}.finding.json")
     beside = to.node is None and to.spool is None and not to.show_public
     emit([statement], replace(to, output=path) if beside else to, beside={"measured": shown})
 
 
 def _seal(statement: Statement, table: Path, vault: Path, to: Destination, shown: dict[str, Any]) -> None:
-    """Seal the pending finding, so that nobody learns who is suspected before the test."""
+    """Hide the measurement's attestation behind a commitment, so that nobody learns the suspect before the test."""
     from glasslog.statement import encode_statement
     from glasslog_cli.publish.vault import seal_into
     from glasslog_lab._sealing.vault import Vault
