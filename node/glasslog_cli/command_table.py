@@ -182,20 +182,23 @@ COMMANDS: Words = {
             ),
             "precheck": (
                 "Check a measurement for your watermark locally.",
-                ".investigate.watermark.keyed_test:precheck",
+                ".investigate.watermark.detect_with_key:precheck",
             ),
             "reveal": (
                 "Reveal the secret, as a case file for the examiner.",
-                ".investigate.watermark.keyed_test:reveal",
+                ".investigate.watermark.detect_with_key:reveal",
             ),
-            "test": ("Test a measurement against the revealed secret.", ".investigate.watermark.keyed_test:run_test"),
+            "test": (
+                "Test a measurement against the revealed secret.",
+                ".investigate.watermark.detect_with_key:run_test",
+            ),
             "commit-day": (
                 "Commit to the outputs that you served on one day.",
-                ".investigate.watermark.keyless_test:commit_day",
+                ".investigate.watermark.detect_without_key:commit_day",
             ),
             "test-keyless": (
                 "Compare a suspect with your logged outputs; gives a lead at best.",
-                ".investigate.watermark.keyless_test:run_keyless_test",
+                ".investigate.watermark.detect_without_key:run_keyless_test",
             ),
         },
     ),
@@ -206,7 +209,7 @@ COMMANDS: Words = {
             "list": ("List entries by author, date and type.", ".investigate.log.list_entries:command"),
             "submit": ("Submit attestations to your node.", ".node.submit:command"),
             "prove": ("Fetch the inclusion proof of an entry.", ".node.prove:command"),
-            "receipt": ("Collect the validators' SCITT receipts for an entry.", ".node.receipt:command"),
+            "receipt": ("Collect the validators' SCITT receipts for an entry.", ".node.collect_scitt_receipts:command"),
             "compare": ("Compare copies of a log to detect a fork.", ".investigate.log.compare_copies:command"),
             "report": ("Write, verify or reproduce an audit report.", ".investigate.log.audit_report:command"),
             "mirror": (

@@ -20,7 +20,7 @@ from glasslog.entry import SEALED_START, SIGNED_START
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.network_members import SearchIndex
-from glasslog.search_index.attested_log_ranges import (
+from glasslog.search_index.attested_index_lists import (
     HEAD_BYTES_MAX,
     HEAD_PATH,
     IndexAttestation,
@@ -34,7 +34,7 @@ from glasslog.statement import Statement
 from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog_host.errors import StoreError
 from glasslog_host.file_io import describe_os_error, sync_folder
-from glasslog_host.log_folder import LogFolder
+from glasslog_host.static_log_files import LogFolder
 
 ReadBundle: TypeAlias = Callable[[int], Sequence[bytes]]
 """A function that returns the verified leaves of the entry bundle with a given number."""

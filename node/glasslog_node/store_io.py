@@ -10,7 +10,7 @@ from typing import TypeVar
 
 import trio
 
-from glasslog_store.ledger import Ledger
+from glasslog_store.finalized_log_reader import Ledger
 
 _T = TypeVar("_T")
 _CLIENTS = trio.CapacityLimiter(4)  # a separate limit, so that archive reads cannot use up the node's other threads

@@ -22,17 +22,17 @@ from glasslog.bundle.builder import DatedBundles
 from glasslog.errors import DecodeError
 from glasslog.light.epoch_transitions import read_ending
 from glasslog.predicates.base import Predicate
-from glasslog.search_index.attested_log_ranges import HEAD_BYTES_MAX, HEAD_PATH, IndexHead
+from glasslog.search_index.attested_index_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexHead
 from glasslog.search_index.search_keys import list_words
 from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog.timestamps import format_timestamp
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.log_folder import LogFolder
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
 from glasslog_host.shell_commands import format_command
+from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._searching.attested_index import AttestedIndex, IndexFiles, ReadFile
-from glasslog_reader._searching.proved_log import ProvedLog
 from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Entry, Query
+from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._sources.entry_reader import read_published
 from glasslog_reader._sources.static_tiles import TlogSource

@@ -20,10 +20,10 @@ from glasslog.tiles import TILE_WIDTH, entries_path, split_entries
 from glasslog.timestamps import read_clock_declaration
 from glasslog_host.errors import StoreError
 from glasslog_host.file_io import cannot_write, sync_folder
-from glasslog_host.log_folder import LogFolder
+from glasslog_host.static_log_files import LogFolder
 from glasslog_store import schema
 from glasslog_store.archive_reader import Archive, match_tile
-from glasslog_store.ledger import CHUNK_BYTES, Ledger, find_final
+from glasslog_store.finalized_log_reader import CHUNK_BYTES, Ledger, find_final
 from glasslog_store.lmdb_environment import (
     ALL_NAMES,
     DATA_FILE,

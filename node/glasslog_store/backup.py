@@ -25,7 +25,7 @@ from glasslog_host.errors import StoreError
 from glasslog_host.file_io import hold_lock, sync_folder
 from glasslog_store import schema
 from glasslog_store.epoch_history import read_epochs
-from glasslog_store.ledger import CHUNK_BYTES, Ledger
+from glasslog_store.finalized_log_reader import CHUNK_BYTES, Ledger
 from glasslog_store.lmdb_environment import (
     DATA_FILE,
     Database,

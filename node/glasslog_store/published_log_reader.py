@@ -7,7 +7,7 @@ from glasslog.errors import ProtocolError
 from glasslog.light.epoch_transitions import EpochTransitionProof
 from glasslog.tiles import TILE_WIDTH, TilePath, tile_width
 from glasslog_host.errors import RequestError
-from glasslog_store.ledger import Ledger
+from glasslog_store.finalized_log_reader import Ledger
 
 
 def make_transition_proof(store: Ledger, epoch: int) -> bytes | None:

@@ -19,7 +19,7 @@ from glasslog.block import Ref
 from glasslog.entry import SIGNED_START, STATEMENT_START
 from glasslog.tiles import split_entries
 from glasslog_store import schema
-from glasslog_store.ledger import Ledger, Span
+from glasslog_store.finalized_log_reader import Ledger, Span
 from glasslog_store.lmdb_environment import Database, store_errors
 
 INDEX_SUFFIX = ".index"  # appended to the store's path to name the index folder

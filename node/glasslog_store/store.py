@@ -24,8 +24,8 @@ from glasslog.tiles import join_entries
 from glasslog_host.errors import StoreError
 from glasslog_store import schema, spool
 from glasslog_store.consensus_records import apply_records, load, put_tiles
+from glasslog_store.finalized_log_reader import Ledger, seek
 from glasslog_store.group_commit import Writer
-from glasslog_store.ledger import Ledger, seek
 from glasslog_store.lmdb_environment import Environment, ReadTxn, WriteTxn, open_environment, store_errors, store_exists
 from glasslog_store.rollback_guard import GuardFile, default_guard_path, read_guard
 from glasslog_store.spool import (

@@ -17,7 +17,7 @@ from explorer.competing_logs import AUTHORS, VECTORS, WEIGHTS, Json, generate, m
 from explorer.page_content import Question, tell
 from glasslog.claims import Judgement
 from glasslog.claims.lineage import Lineage, trace
-from glasslog.claims.model_answers import answer_about
+from glasslog.claims.model_summary import answer_about
 from glasslog.errors import ProtocolError
 from glasslog.predicates.field_types import TENSORS
 from glasslog.sentences import say

@@ -13,7 +13,7 @@ from explorer.page_content import list_edges, list_said, tell
 from glasslog.claims import Judgement
 from glasslog.claims.finding_descriptions import list_examinations
 from glasslog.claims.lineage import trace
-from glasslog.claims.model_answers import answer_about
+from glasslog.claims.model_summary import answer_about
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import Operation, RecordedState
 from glasslog.sentences import say

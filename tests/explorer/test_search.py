@@ -15,7 +15,7 @@ from explorer.indexed_logs import bundles_of, export, grow, make_long_mirror, vo
 from explorer.javascript import ask
 from explorer.search_log import DIGESTS, INSTITUTES, TEXTS, TYPES, Scanned, fill, fits, make_sealed, scan
 from glasslog import codec, merkle
-from glasslog.search_index.attested_log_ranges import IndexHead
+from glasslog.search_index.attested_index_lists import IndexHead
 from glasslog.search_index.search_keys import list_terms
 from glasslog.search_index.shards import LARGE, SMALL, make_paths
 from glasslog_explorer.search_index import IndexState, update_index

@@ -15,7 +15,7 @@ import pytest
 
 from explorer.indexed_logs import bundles_of, vouch
 from explorer.search_log import INSTITUTES, fill
-from glasslog.search_index.attested_log_ranges import IndexHead
+from glasslog.search_index.attested_index_lists import IndexHead
 from glasslog.search_index.search_keys import list_words
 from glasslog.search_index.shards import LARGE, SMALL, Range, cut_ranges
 from glasslog_explorer import search_index

@@ -16,7 +16,7 @@ from explorer.mirrors import write_mirror
 from glasslog.policy import write_addresses
 from glasslog_explorer.page import find_network, make_page
 from glasslog_explorer.search_index import IndexState
-from glasslog_host.log_folder import LogFolder
+from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._mirror.explorer_site import SiteOptions
 from glasslog_reader._mirror.sync import sync_mirror
 from glasslog_reader._sources.static_tiles import TilesFolder

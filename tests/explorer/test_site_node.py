@@ -16,7 +16,7 @@ from structlog.testing import capture_logs
 from explorer.attested_log import COPIES, LISTED, list_files, make_indexed_world, state
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.membership import read_genesis
-from glasslog.search_index.attested_log_ranges import IndexHead
+from glasslog.search_index.attested_index_lists import IndexHead
 from glasslog.statement import encode_statement
 from glasslog_explorer.mirror_site_attestation import attest_site
 from glasslog_explorer.page import find_network

@@ -32,8 +32,8 @@ from glasslog_cli.publish import vault as cli
 from glasslog_host.entry_preview import show_entry
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import destroy, make_private_folder, write_private
-from glasslog_lab._sealing import envelopes, heartbeat
-from glasslog_lab._sealing.heartbeat import ClockState, Move, next_move, queue_item, tick
+from glasslog_lab._sealing import encryption_and_escrow, periodic_commitments
+from glasslog_lab._sealing.periodic_commitments import ClockState, Move, next_move, queue_item, tick
 from glasslog_lab._sealing.vault import Vault, name_item
 from support.audit_ledger import LAB, World, make_sealed_entry, make_statement, make_world
 from support.example_counts import few
@@ -223,18 +223,21 @@ def test_after_erasure_every_proof_audit_and_bundle_still_verifies(vault: Vault)
 
 @cache
 def reader(name: str) -> ReaderKey:
-    return envelopes.new_reader_key(name)
+    return encryption_and_escrow.new_reader_key(name)
 
 
 def test_disclosure_reaches_its_reader_only(vault: Vault) -> None:
     world, names, indexes = sealed_ledger(vault)
     bundle = make_bundle(world.reader(), indexes[0])
-    file = envelopes.disclose(bundle, vault.read(names[0]).openings(None), reader("auditor").public)
-    _, opened = envelopes.open_disclosure(file, reader("auditor")).verify(world.policy)
+    file = encryption_and_escrow.disclose(bundle, vault.read(names[0]).openings(None), reader("auditor").public)
+    _, opened = encryption_and_escrow.open_disclosure(file, reader("auditor")).verify(world.policy)
     assert opened.statement == said(0)
-    refused("SEAL-07", lambda: envelopes.open_disclosure(file, reader("other")))
-    refused("BUNDLE-08", lambda: envelopes.disclose(bundle, vault.read(names[1]).openings(None), reader("a").public))
-    refused("SEAL-08", lambda: envelopes.new_reader_key("Not a name"))
+    refused("SEAL-07", lambda: encryption_and_escrow.open_disclosure(file, reader("other")))
+    refused(
+        "BUNDLE-08",
+        lambda: encryption_and_escrow.disclose(bundle, vault.read(names[1]).openings(None), reader("a").public),
+    )
+    refused("SEAL-08", lambda: encryption_and_escrow.new_reader_key("Not a name"))
 
 
 @settings(max_examples=few(15))
@@ -243,23 +246,26 @@ def test_any_k_shares_join_and_fewer_do_not(needed: int, more: int, order: objec
     pytest.importorskip("Crypto", reason="escrow needs pycryptodome, of the lab extra")
     keys = [reader(f"c{n}") for n in range(needed + more)]
     secret = bytes(range(32))
-    sent = envelopes.split_secret(secret, "vault", needed, [key.public for key in keys])
-    shares = [envelopes.open_share(data, key) for data, key in zip(sent, keys, strict=True)]
+    sent = encryption_and_escrow.split_secret(secret, "vault", needed, [key.public for key in keys])
+    shares = [encryption_and_escrow.open_share(data, key) for data, key in zip(sent, keys, strict=True)]
     order.shuffle(shares)  # type: ignore[attr-defined]  # the strategy gives a Random
-    assert envelopes.join_secret(shares[:needed]) == ("vault", secret)
-    assert envelopes.join_secret(shares) == ("vault", secret)
-    refused("SEAL-12", lambda: envelopes.join_secret(shares[: needed - 1]))
-    refused("SEAL-11", lambda: envelopes.join_secret([shares[0], shares[0], *shares[2:]]))
-    again = envelopes.split_secret(secret, "vault", needed, [key.public for key in keys])
-    refused("SEAL-11", lambda: envelopes.join_secret([*shares[1:], envelopes.open_share(again[0], keys[0])]))
+    assert encryption_and_escrow.join_secret(shares[:needed]) == ("vault", secret)
+    assert encryption_and_escrow.join_secret(shares) == ("vault", secret)
+    refused("SEAL-12", lambda: encryption_and_escrow.join_secret(shares[: needed - 1]))
+    refused("SEAL-11", lambda: encryption_and_escrow.join_secret([shares[0], shares[0], *shares[2:]]))
+    again = encryption_and_escrow.split_secret(secret, "vault", needed, [key.public for key in keys])
+    refused(
+        "SEAL-11",
+        lambda: encryption_and_escrow.join_secret([*shares[1:], encryption_and_escrow.open_share(again[0], keys[0])]),
+    )
 
 
 def test_impossible_escrow_is_refused() -> None:
     public = [reader("c0").public, reader("c1").public]
     for needed, custodians in ((1, public), (3, public), (2, [public[0], public[0]])):
         with pytest.raises(OperatingError, match="SEAL-26"):
-            envelopes.split_secret(bytes(32), "vault", needed, custodians)
-    refused("SEAL-10", lambda: envelopes.join_secret([b"junk"]))
+            encryption_and_escrow.split_secret(bytes(32), "vault", needed, custodians)
+    refused("SEAL-10", lambda: encryption_and_escrow.join_secret([b"junk"]))
 
 
 # --- the clock ------------------------------------------------------------------------------------------------
@@ -368,7 +374,7 @@ def test_crash_between_sealing_and_emptying_the_queue_doubles_nothing(
     def stop(_path: Path) -> bool:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(heartbeat, "destroy", stop)
+    monkeypatch.setattr(periodic_commitments, "destroy", stop)
     with pytest.raises(KeyboardInterrupt):
         tick(vault, 0, node)
     monkeypatch.undo()

@@ -15,13 +15,13 @@ import trio
 from glasslog.consensus.effects import PublishedNote
 from glasslog.scitt.receipt_keys import Es256Signer, format_keyring
 from glasslog.scitt.transparent_statement import TransparentStatement
-from glasslog_cli.node import receipt
+from glasslog_cli.node import collect_scitt_receipts
 from glasslog_host.errors import RequestError
 from glasslog_node.api.app import public_app
 from glasslog_node.api.scitt_routes import scitt_read_routes
 from glasslog_node.scitt.receipt_service import SigningService, submission_key
 from glasslog_node.submission.request_body_parser import read_cose_batch
-from glasslog_store.ledger import Ledger
+from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.published_log_reader import PublishedLog
 from node.author_world import Office, until
 from node.scitt_world import signed_statement, start
@@ -77,7 +77,9 @@ class Town:
             with trio.fail_after(30):
                 async with trio.open_nursery() as nursery:
                     addresses = [await self.serve(nursery, number, log) for number, log in told]
-                    run = partial(receipt.command, entry, [*addresses, *more], self.folder / "policy", **given)
+                    run = partial(
+                        collect_scitt_receipts.command, entry, [*addresses, *more], self.folder / "policy", **given
+                    )
                     await trio.to_thread.run_sync(run)
                     nursery.cancel_scope.cancel()
 

@@ -21,7 +21,7 @@ from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.search_index.attested_log_ranges import HEAD_PATH, IndexHead, list_path
+from glasslog.search_index.attested_index_lists import HEAD_PATH, IndexHead, list_path
 from glasslog.search_index.parser import shard_number
 from glasslog.search_index.search_keys import Role, make_key
 from glasslog.search_index.shards import SMALL, Range
@@ -32,7 +32,7 @@ from glasslog_explorer.search_index import update_index
 from glasslog_host.errors import OperatingError
 from glasslog_reader import _lookup as lookup_module
 from glasslog_reader._lookup import Lookup, open_lookup
-from glasslog_reader._searching import proved_log
+from glasslog_reader._searching import verified_bundle_reader
 from support.audit_ledger import LAB, OTHER_LAB, World, flip, make_statement, make_validator
 from support.claims_ledger import Story, model, names, root, subject
 from support.long_log import Served, serve_folder
@@ -323,7 +323,7 @@ def test_a_checkpoint_without_a_quorum_is_an_error(log: Log) -> None:
 def test_a_folder_without_an_index_is_read_whatever_its_length(
     log: Log, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(proved_log, "_CACHED_BYTES_MAX", 0)
+    monkeypatch.setattr(verified_bundle_reader, "_CACHED_BYTES_MAX", 0)
     shutil.copytree(log.site, tmp_path / "copy", ignore=shutil.ignore_patterns("index"))
     with open_lookup(tmp_path / "copy", log.policy) as lookup:
         assert find_withdrawals(lookup) == log.withdrawals

@@ -26,7 +26,7 @@ from glasslog.predicates.network_members import state_rules
 from glasslog.statement import encode_statement
 from glasslog.tiles import join_entries
 from glasslog_host.errors import StoreError
-from glasslog_host.log_folder import LogFolder
+from glasslog_host.static_log_files import LogFolder
 from glasslog_node.api.public_routes import read_routes
 from glasslog_node.network import sync_server
 from glasslog_node.network.sync_server import SyncServer
@@ -46,7 +46,7 @@ from glasslog_store import (
 from glasslog_store.archive_reader import ArchiveError
 from glasslog_store.archive_writer import archive_store
 from glasslog_store.backup import backup_full
-from glasslog_store.ledger import Ledger
+from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.lmdb_environment import ALL_NAMES, lock_unopened
 from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.spool import SpoolBatch

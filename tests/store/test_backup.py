@@ -19,7 +19,7 @@ from glasslog_host.errors import StoreError
 from glasslog_store import Store, backup_replica, create_guard, default_guard_path, open_replica
 from glasslog_store import backup as backup_module
 from glasslog_store.backup import backup_full
-from glasslog_store.ledger import Ledger
+from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.spool import SpoolBatch
 from node.store_world import World, held, vote
 from support.paths import TESTS

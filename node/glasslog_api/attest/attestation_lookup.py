@@ -209,7 +209,7 @@ def _read_spool(word: str, spool: Path | None) -> Statement | None:
 
 def _read_logged(word: str, log: str, places: LookupSources) -> Statement:
     from glasslog_api.proof_bundles import make_from_log
-    from glasslog_lab._formats.proof_bundles import read_logged, read_trust_policy
+    from glasslog_lab._formats.verified_attestations import read_logged, read_trust_policy
 
     bundle = make_from_log(log, word)
     if places.policy is not None:

@@ -43,7 +43,7 @@ from glasslog_lab._datasets.dataset_digests import (
 from glasslog_lab._datasets.facts import Facts, read_croissant_facts, read_facts, read_size
 from glasslog_lab._datasets.index.index_file import find_work_folder, keep_manifest, list_ngram_indexes
 from glasslog_lab._datasets.options import ReadOptions
-from glasslog_lab._datasets.software import describe_native_extension
+from glasslog_lab._datasets.software_versions import describe_native_extension
 from glasslog_lab._digest_cache import Cache, find_cache_folder
 from glasslog_lab._file_listing import reduced_gc
 from glasslog_lab._locations import Location, as_location, is_url

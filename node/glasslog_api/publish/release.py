@@ -32,7 +32,7 @@ from glasslog_api.arguments import (
     list_values,
     translate_errors,
 )
-from glasslog_api.attest.run_inputs import index_input
+from glasslog_api.attest.run_input_hashing import index_input
 from glasslog_api.logged_releases import describe_evaluation
 from glasslog_api.publish.datasets import Ask, ReleaseDatasets, find_same_records
 from glasslog_api.publish.lineage_discovery import RECORDS_FOLDER, Provenance, ProvenanceFinder

@@ -11,8 +11,8 @@ import typer
 from glasslog.claims.compliance_profiles import PROFILES, Coverage
 from glasslog.claims.finding_descriptions import Examination, describe_link, group_examinations, list_links
 from glasslog.claims.lineage import Derivation, Lineage, Node, describe_releases, describe_withdrawn
-from glasslog.claims.model_answers import describe_named
 from glasslog.claims.model_assessment import Assessment
+from glasslog.claims.model_summary import describe_named
 from glasslog.claims.usage_terms import Terms
 from glasslog.claims.weights_attribution import Basis
 from glasslog.detection.finding_text import truncate

@@ -122,7 +122,7 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     check_command(command)
     inputs = RunInputs()
     if base is not None or data:
-        from glasslog_api.attest.run_inputs import measure_inputs
+        from glasslog_api.attest.run_input_hashing import measure_inputs
 
         with show_stages() as on_progress:
             inputs = measure_inputs(
@@ -260,7 +260,7 @@ def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | 
     """Return the reference to a run's base model, plus that model's weights or, failing that, its content root."""
     from glasslog.predicates.model import pin_base
     from glasslog_api.attest.attestation_lookup import find_statements
-    from glasslog_api.attest.run_inputs import measure_base
+    from glasslog_api.attest.run_input_hashing import measure_base
     from glasslog_lab._derivation.tensor_reader import Weights
     from glasslog_lab._locations import is_url, resolve
     from glasslog_lab._weights.readers.dispatch import is_weights

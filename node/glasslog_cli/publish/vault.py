@@ -41,9 +41,15 @@ from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8, plain_lines
 from glasslog_lab._node_address import format_node_command
 from glasslog_lab._sealing.cited_document_store import erase_original, keep_original, verify_originals
-from glasslog_lab._sealing.envelopes import disclose as make_disclosure
-from glasslog_lab._sealing.envelopes import join_secret, new_reader_key, open_disclosure, open_share, split_secret
-from glasslog_lab._sealing.heartbeat import PERIOD_SECONDS, queue_item, tick
+from glasslog_lab._sealing.encryption_and_escrow import disclose as make_disclosure
+from glasslog_lab._sealing.encryption_and_escrow import (
+    join_secret,
+    new_reader_key,
+    open_disclosure,
+    open_share,
+    split_secret,
+)
+from glasslog_lab._sealing.periodic_commitments import PERIOD_SECONDS, queue_item, tick
 from glasslog_lab._sealing.vault import Vault, read_private
 
 EXIT_DAMAGED = 1

@@ -17,7 +17,7 @@ from glasslog_lab._datasets.canonical_json import JsonError
 from glasslog_lab._datasets.options import ReadOptions
 from glasslog_lab._datasets.record_digests import Record, digest_normal
 from glasslog_lab._datasets.record_schema import ShapeCollector
-from glasslog_lab._datasets.software import describe_software, has_native_extension
+from glasslog_lab._datasets.software_versions import describe_software, has_native_extension
 
 if TYPE_CHECKING:
     from glasslog_kernel.table_call_marshalling import KeyedRows, Wanted

@@ -12,7 +12,7 @@ from typing import Any
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._derivation.base_model_to_run_link import Start, link_start
+from glasslog_lab._derivation.initial_weights_derivation import Start, link_start
 from glasslog_lab._derivation.recipe_evaluation import Evaluator, MismatchError
 from glasslog_lab._derivation.recipe_planner import Draft, Planner, decide, plan_average
 from glasslog_lab._derivation.recipe_summary import describe, list_operations

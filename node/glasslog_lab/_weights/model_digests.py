@@ -24,7 +24,6 @@ from glasslog_lab._digest_cache import Cache
 from glasslog_lab._file_listing import SMALL_BYTES, FileKey, Place, find_size
 from glasslog_lab._file_names import UnicodeNames
 from glasslog_lab._locations import Location, Skip, Where, as_location
-from glasslog_lab._weights.completeness import describe_packing
 from glasslog_lab._weights.hashing.digest_cache import DigestCache
 from glasslog_lab._weights.hashing.file_digests import BATCH_FILES, DIGESTS, Digest, Sink, hash_file, hash_small_files
 from glasslog_lab._weights.model_file_grouping import (
@@ -43,6 +42,7 @@ from glasslog_lab._weights.model_files import HashedFile, HashedTensor, OpenFile
 from glasslog_lab._weights.model_selection import ONLY_STATE, Selection, drop_bookkeeping
 from glasslog_lab._weights.readers.dispatch import as_unread, describe_unread, read_container, read_tensor_bytes
 from glasslog_lab._weights.readers.tensor_layout import DISTRIBUTED, ByteRun, ChunkedBytes, Container, Span, TensorBytes
+from glasslog_lab._weights.unread_weights import describe_packing
 
 if TYPE_CHECKING:
     from glasslog_lab._weights.readers.random_access import Opener

@@ -15,7 +15,6 @@ from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._file_listing import Place
 from glasslog_lab._locations import Location
-from glasslog_lab._weights.completeness import Gap, find_parts, list_gaps
 from glasslog_lab._weights.model_file_grouping import (
     FoundModel,
     choose_model,
@@ -28,6 +27,7 @@ from glasslog_lab._weights.model_files import HashedFile, HashedTensor, open_fil
 from glasslog_lab._weights.readers.dispatch import describe_unread
 from glasslog_lab._weights.readers.safe_pickle import is_dict, is_list
 from glasslog_lab._weights.readers.tensor_layout import AVERAGES, BOOKKEEPING, DISTRIBUTED, WEIGHTS, Hints, Owner
+from glasslog_lab._weights.unread_weights import Gap, find_parts, list_gaps
 
 ONLY_STATE = "the files hold only training state"
 _PIPELINE, _MODULES = "model_index.json", "modules.json"  # these list components: diffusers, sentence-transformers

@@ -33,7 +33,7 @@ from glasslog.tiles import TILE_WIDTH, TilePath, parse_tile_path
 from glasslog_explorer.mirror_site_attestation import PAGE, POLICY
 from glasslog_explorer.search_index import classify_index_path
 from glasslog_host.errors import RequestError
-from glasslog_host.log_folder import LogFolder
+from glasslog_host.static_log_files import LogFolder
 from glasslog_node.api.error_responses import PUBLIC
 from glasslog_node.api.request_validation import read_number
 from glasslog_node.operations.explorer_site import Site

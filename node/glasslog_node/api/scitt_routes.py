@@ -44,7 +44,7 @@ from glasslog_node.scitt.receipt_service import (
 from glasslog_node.scitt.trusted_issuers import Issuers
 from glasslog_node.store_io import read_entry
 from glasslog_node.submission.request_body_parser import CBOR, COSE, read_cose_batch
-from glasslog_store.ledger import Ledger
+from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.spool import Stage
 
 _HEADERS = {"cache-control": "no-store", **PUBLIC}

@@ -13,7 +13,7 @@ from pathlib import Path
 from glasslog.tiles import TILE_WIDTH
 from glasslog_explorer.search_index import IndexState, update_index
 from glasslog_host.errors import OperatingError
-from glasslog_host.log_folder import LogFolder
+from glasslog_host.static_log_files import LogFolder
 from glasslog_store.store import Store
 
 _NICENESS = 10  # about a tenth of a contended CPU, so the index lags but does not starve

@@ -32,7 +32,7 @@ from glasslog_host.file_io import cannot_read, describe_os_error
 from glasslog_node.config import NodeConfig
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
-from glasslog_store.ledger import Ledger
+from glasslog_store.finalized_log_reader import Ledger
 
 _ANSWER = re.compile(rb"^([0-9]+) ([0-9a-f]{64})\n", re.MULTILINE)  # Python warnings may precede the line
 

@@ -25,7 +25,7 @@ from glasslog_host.shell_commands import format_command
 from glasslog_node.network.transport import PeerState
 from glasslog_node.operations.status import Accusation, Cause, NodeStatus, PeerStatus, RecoveryStatus, State
 from glasslog_node.runtime import Runtime, now
-from glasslog_store.ledger import Ledger
+from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.lmdb_environment import FULL_BYTES, LOW_BYTES, free_bytes, used_bytes
 
 DAY_MS = 86_400_000

@@ -17,7 +17,7 @@ from glasslog.scitt.receipt_keys import TYPES, ReceiptKey, ReceiptSigner, read_a
 from glasslog_host.errors import RequestError
 from glasslog_node.store_io import read_entry
 from glasslog_node.submission.service import SubmissionService
-from glasslog_store.ledger import Ledger
+from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.search_index import SearchIndex
 
 ROOTS_KEPT = 64  # clients ask several validators for the same size within seconds

@@ -20,7 +20,7 @@ from glasslog_host.errors import RequestError
 from glasslog_host.http_client import NO_TLS
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_node.scitt.receipt_service import Registration, TransparencyService
-from glasslog_store.ledger import Ledger
+from glasslog_store.finalized_log_reader import Ledger
 
 PAUSE_SECONDS = 0.02  # between requests of one kind: at most 50 a second, each about a millisecond for the node
 WAITING_MAX = 64

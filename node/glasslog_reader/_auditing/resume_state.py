@@ -19,8 +19,8 @@ from glasslog.audit.parallel_ranges import decode_range, encode_range, is_prefix
 from glasslog.claims import Claims
 from glasslog.errors import DecodeError
 from glasslog_host.errors import StoreError
-from glasslog_reader._auditing.claim_store import SqliteClaimStore
 from glasslog_reader._auditing.parallel import RANGE_LEAVES, ParallelRanges
+from glasslog_reader._auditing.sqlite_attestation_store import SqliteClaimStore
 
 _APPLICATION_ID = 0x676C6173  # "glas": identifies glasslog's state files to `file` and to the check below
 

@@ -17,7 +17,7 @@ from prov.model import ProvDocument
 from glasslog.claims import Terms
 from glasslog.claims.finding_descriptions import Examination, describe_link
 from glasslog.claims.lineage import Derivation, Lineage, NamedSource, Node, PartKind
-from glasslog.claims.model_answers import describe_named
+from glasslog.claims.model_summary import describe_named
 from glasslog.sentences import say
 from glasslog.timestamps import DateOf
 

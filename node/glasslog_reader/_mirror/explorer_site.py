@@ -7,13 +7,13 @@ from hashlib import sha256
 from pathlib import Path
 
 from glasslog.policy import POLICY_BYTES_MAX
-from glasslog.search_index.attested_log_ranges import IndexAttestation, list_path
+from glasslog.search_index.attested_index_lists import IndexAttestation, list_path
 from glasslog.search_index.shards import SMALL
 from glasslog_explorer.mirror_site_attestation import PAGE, POLICY, choose_epoch, format_policy, make_site_files
 from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, find_network
 from glasslog_explorer.search_index import Progress, update_index
 from glasslog_host.errors import StoreError
-from glasslog_host.log_folder import LogFolder
+from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._mirror.verified_copy import VerifiedCopy
 from glasslog_reader._sources.static_tiles import TilesFolder
 

@@ -15,7 +15,7 @@ from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, change_path, ha
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog.policy import POLICY_BYTES_MAX, Policy, make_policy, select_validators
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
-from glasslog.search_index.attested_log_ranges import HEAD_BYTES_MAX, HEAD_PATH, IndexAttestation, IndexHead
+from glasslog.search_index.attested_index_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexAttestation, IndexHead
 from glasslog.search_index.shards import SMALL
 from glasslog.signed_note import NOTE_BYTES_MAX
 from glasslog.tiles import TILE_WIDTH
@@ -25,8 +25,14 @@ from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, find_network
 from glasslog_explorer.search_index import IndexCheck, Progress, check_index
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import plain_lines
+from glasslog_reader._mirror.date_epoch_and_witness_files import (
+    WITNESSED,
+    Epochs,
+    check_change,
+    check_hand_over,
+    check_note,
+)
 from glasslog_reader._mirror.explorer_site import describe_index_attestations
-from glasslog_reader._mirror.side_files import WITNESSED, Epochs, check_change, check_hand_over, check_note
 from glasslog_reader._mirror.verified_copy import VerifiedCopy
 from glasslog_reader._sources import open_source
 from glasslog_reader._sources.static_tiles import TlogSource

@@ -20,9 +20,14 @@ from glasslog.policy import Policy
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.tiles import TILE_WIDTH, entries_path, tile_path, tile_width
 from glasslog_host.errors import ForkedError, StoreError
-from glasslog_host.log_folder import LogFolder
+from glasslog_host.static_log_files import LogFolder
+from glasslog_reader._mirror.date_epoch_and_witness_files import (
+    copy_dates,
+    copy_epochs,
+    copy_witnessed,
+    read_witnessed_size,
+)
 from glasslog_reader._mirror.explorer_site import Site, SiteOptions, choose_copies, update_site
-from glasslog_reader._mirror.side_files import copy_dates, copy_epochs, copy_witnessed, read_witnessed_size
 from glasslog_reader._mirror.verified_copy import has_hashes, require_entries
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader, read_published

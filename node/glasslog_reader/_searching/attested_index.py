@@ -13,7 +13,7 @@ from glasslog.errors import ProtocolError
 from glasslog.merkle import hash_leaf
 from glasslog.policy import Bft
 from glasslog.predicates.network_members import SearchIndex
-from glasslog.search_index.attested_log_ranges import (
+from glasslog.search_index.attested_index_lists import (
     HEAD_PATH,
     IndexAttestation,
     IndexHead,
@@ -34,8 +34,8 @@ from glasslog.search_index.search_keys import TYPE_BYTES, Role, make_key
 from glasslog.search_index.shards import LARGE, SMALL, Range
 from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import refuse
-from glasslog_reader._searching.proved_log import Fetch, ProvedLog
 from glasslog_reader._searching.query import Query
+from glasslog_reader._searching.verified_bundle_reader import Fetch, ProvedLog
 
 ReadFile: TypeAlias = Callable[[str, int], bytes | None]
 """A function from a path and a size limit to the file's bytes, or None if there is no such file."""

@@ -20,7 +20,7 @@ from glasslog_host.errors import StoreError
 from glasslog_host.file_io import is_held
 from glasslog_store import schema
 from glasslog_store.backup import open_replica
-from glasslog_store.ledger import Ledger, seek
+from glasslog_store.finalized_log_reader import Ledger, seek
 from glasslog_store.lmdb_environment import open_environment, store_exists
 from glasslog_store.published_log_reader import make_transition_proof
 from glasslog_store.search_index import INDEX_SUFFIX, SearchIndex

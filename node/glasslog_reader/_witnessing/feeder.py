@@ -24,7 +24,7 @@ from glasslog.witness_protocol import ANSWER_BYTES_MAX, add_cosignatures, format
 from glasslog_host.errors import ForkedError, OperatingError, refuse
 from glasslog_host.http_client import ask
 from glasslog_host.http_connection import HttpResponse, NoResponseError
-from glasslog_host.log_folder import LogFolder
+from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._witnessing.published_log import (
     ConsistencyProof,
     Log,

@@ -20,7 +20,7 @@ from glasslog.tiles import HashReader, split_entries, tile_width
 from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._sources.lmdb_store import ReplicaFolder
-from glasslog_store.ledger import Ledger
+from glasslog_store.finalized_log_reader import Ledger
 
 
 @dataclass(frozen=True)

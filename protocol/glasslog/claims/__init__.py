@@ -4,8 +4,8 @@ from glasslog.claims.attestation_index import Claims, ClaimsReader, identify
 from glasslog.claims.compliance_profiles import PROFILES, Coverage
 from glasslog.claims.digest_search import Hit, Search
 from glasslog.claims.lineage import Lineage, trace
-from glasslog.claims.model_answers import Answer
 from glasslog.claims.model_assessment import Assessment, assess
+from glasslog.claims.model_summary import Answer
 from glasslog.claims.rule_engine import CUSTODY_RULES, RULE_SET, Outcome, Question, Result, Severity
 from glasslog.claims.usage_terms import Terms, list_terms
 from glasslog.claims.verdicts import (

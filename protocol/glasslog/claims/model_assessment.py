@@ -10,7 +10,7 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.compliance_profiles import Coverage, Requirement, RequirementResult, Requirements
 from glasslog.claims.finding_descriptions import Examination, list_examinations
 from glasslog.claims.lineage import Lineage, Node, PartKind, follow, trace
-from glasslog.claims.model_answers import Answer, answer_about
+from glasslog.claims.model_summary import Answer, answer_about
 from glasslog.claims.rule_engine import Case
 from glasslog.claims.typed_attestation import Claim, list_mentions
 from glasslog.claims.usage_terms import Terms, list_terms

@@ -12,7 +12,7 @@ from hashlib import sha256
 from typing import cast
 
 from glasslog.audit.report import ClockFinding
-from glasslog.claims.model_answers import Answer
+from glasslog.claims.model_summary import Answer
 
 FORMAT = "glasslog-report/2"  # version 1 had no dates, and treated a height's time as confirmed by the validators
 

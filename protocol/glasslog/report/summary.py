@@ -11,8 +11,8 @@ from glasslog.bundle.verifier import Finalizer, name_finalizers
 from glasslog.claims import Judgement, Outcome, Question, Result, SignerVerdict, standing_sentence
 from glasslog.claims.finding_descriptions import Examination
 from glasslog.claims.lineage import Lineage
-from glasslog.claims.model_answers import describe_base
 from glasslog.claims.model_assessment import Assessment
+from glasslog.claims.model_summary import describe_base
 from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.weights_attribution import Claimant
 from glasslog.detection.finding_text import truncate

@@ -9,7 +9,7 @@ from typing import NamedTuple, TypeAlias
 
 from glasslog import codec, merkle
 from glasslog.errors import DecodeError
-from glasslog.search_index.attested_log_ranges import RangeSummary, encode_list
+from glasslog.search_index.attested_index_lists import RangeSummary, encode_list
 from glasslog.search_index.search_keys import KEY_BYTES, TYPE_BYTES
 from glasslog.search_index.shards import Range, cut_ranges
 

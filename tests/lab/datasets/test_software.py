@@ -8,7 +8,7 @@ from types import ModuleType
 
 import pytest
 
-from glasslog_lab._datasets import software
+from glasslog_lab._datasets import software_versions
 
 
 @pytest.mark.parametrize("name", ["top.py", "readers/jsonl.py", "readers/deeper/still.py"])
@@ -22,5 +22,5 @@ def test_changed_module_at_any_depth_changes_the_digest(
     digests = set[str]()
     for text in ("A = 1\n", "A = 2\n"):
         (tmp_path / name).write_text(text)
-        digests.add(software._digest_files.__wrapped__("digested"))
+        digests.add(software_versions._digest_files.__wrapped__("digested"))
     assert len(digests) == 2

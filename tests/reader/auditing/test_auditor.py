@@ -36,8 +36,8 @@ from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.process_pool import open_process_pool
 from glasslog_host.task_executors import InlineExecutor, open_cluster
 from glasslog_reader._auditing.auditor import AuditOptions, open_auditor
-from glasslog_reader._auditing.claim_store import SqliteClaimStore
 from glasslog_reader._auditing.parallel import ParallelRanges
+from glasslog_reader._auditing.sqlite_attestation_store import SqliteClaimStore
 from glasslog_reader._sources import open_source
 from glasslog_trials.bench.synthetic_log import make_replica
 from support.audit_ledger import LAB, make_statement, write_tiles_folder

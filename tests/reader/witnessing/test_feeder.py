@@ -23,7 +23,7 @@ from glasslog.witness_protocol import demand_witnesses
 from glasslog_api.fork_detection import run_comparison
 from glasslog_cli.investigate.log.compare_copies import choose_status
 from glasslog_host.errors import StoreError
-from glasslog_host.log_folder import LogFolder
+from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._witnessing import feeder as feeding
 from glasslog_reader._witnessing.feeder import Feeder
 from glasslog_reader._witnessing.published_log import of_source

@@ -10,7 +10,7 @@ from typing import Annotated
 import typer
 
 from glasslog.codes import find_next_step
-from glasslog.search_index.attested_log_ranges import IndexAttestation
+from glasslog.search_index.attested_index_lists import IndexAttestation
 from glasslog.search_index.shards import SMALL
 from glasslog_cli.options import JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, EXIT_UNCONFIRMED, print_json, print_lines

@@ -21,7 +21,7 @@ from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.file_io import read_small
 from glasslog_host.shell_commands import format_command
-from glasslog_reader._mirror.side_files import locate_witnessed, read_witnessed
+from glasslog_reader._mirror.date_epoch_and_witness_files import locate_witnessed, read_witnessed
 from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._sources.entry_reader import SourceReader, read_published
 from glasslog_reader._trust_files import read_checkpoint, read_policy_file
@@ -55,7 +55,7 @@ def feed(
     import trio
 
     from glasslog_host.genesis_file import load_genesis
-    from glasslog_host.log_folder import LogFolder
+    from glasslog_host.static_log_files import LogFolder
     from glasslog_node.config import load_config, load_witnessing
     from glasslog_node.operations.telemetry import configure_logging
     from glasslog_reader._witnessing.feeder import Feeder

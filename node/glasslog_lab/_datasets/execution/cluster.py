@@ -35,7 +35,7 @@ from glasslog_lab._datasets.options import ReadPlan, RecordFormat
 from glasslog_lab._datasets.readers.csv_chunks import RegularRowsChunk
 from glasslog_lab._datasets.readers.lines import LinesChunk
 from glasslog_lab._datasets.readers.source_files import SourceFile
-from glasslog_lab._datasets.software import NATIVE_EXTENSION, describe_software, has_native_extension
+from glasslog_lab._datasets.software_versions import NATIVE_EXTENSION, describe_software, has_native_extension
 
 _T = TypeVar("_T")
 _Arguments = TypeVarTuple("_Arguments")

@@ -33,7 +33,7 @@ from glasslog_lab._datasets.readers.source_files import (
 from glasslog_lab._datasets.readers.whole_files import FilesChunk, describe_small_files, read_small_record
 from glasslog_lab._datasets.record_digests import Record
 from glasslog_lab._datasets.record_schema import ShapeCollector
-from glasslog_lab._datasets.software import has_native_extension
+from glasslog_lab._datasets.software_versions import has_native_extension
 from glasslog_lab._file_listing import Place, find_size
 
 BATCH_KEYS_BYTES_MAX = 128 << 20  # per task: a small file can expand to very many records

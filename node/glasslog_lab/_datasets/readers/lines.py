@@ -18,7 +18,7 @@ from glasslog_lab._datasets.readers.source_files import ByteStream
 from glasslog_lab._datasets.readers.text_encoding import TEXT_HEAD_BYTES, read_utf8, refuse_encoding
 from glasslog_lab._datasets.record_digests import RECORD_BYTES_MAX, TEXT_BYTES_MAX, Record, read_bytes
 from glasslog_lab._datasets.record_schema import SHAPES_MAX, ShapeCollector
-from glasslog_lab._datasets.software import has_native_extension
+from glasslog_lab._datasets.software_versions import has_native_extension
 
 if TYPE_CHECKING:
     from glasslog_kernel.line_records import KeyedLines, Wanted

@@ -21,7 +21,7 @@ from glasslog_lab._datasets.readers.magic_bytes import (
 from glasslog_lab._datasets.readers.source_files import split_compression
 from glasslog_lab._datasets.record_digests import TEXT_BYTES_MAX, Record, read_bytes, read_sample
 from glasslog_lab._datasets.record_schema import SHAPES_MAX, ShapeCollector
-from glasslog_lab._datasets.software import has_native_extension
+from glasslog_lab._datasets.software_versions import has_native_extension
 from glasslog_lab._file_listing import Place, read_small_file
 from glasslog_lab._placeholder_files import recognise_pointer
 

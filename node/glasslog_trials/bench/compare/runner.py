@@ -13,7 +13,7 @@ from glasslog_trials.bench.compare import (
     dataset_benchmarks,
     file_hashing,
     identical_output_checks,
-    long_log,
+    log_scaling_benchmarks,
     network,
 )
 from glasslog_trials.bench.compare.process_cost import OtherWork, adopt_orphans
@@ -29,7 +29,7 @@ from glasslog_trials.bench.compare.result_types import (
 
 TRIALS: tuple[Trial, ...] = (
     *network.TRIALS, *dataset_benchmarks.TRIALS, *identical_output_checks.TRIALS, *file_hashing.TRIALS,
-    *cli_startup_benchmarks.TRIALS, *long_log.TRIALS,
+    *cli_startup_benchmarks.TRIALS, *log_scaling_benchmarks.TRIALS,
 )  # fmt: skip
 
 

@@ -139,7 +139,7 @@ def test_work_of_other_options_secret_or_software_is_not_taken(
     runs.left = runs.path.parent / "index.partial"
     runs.stop(1, secret=0)
     if not other:
-        monkeypatch.setattr("glasslog_lab._datasets.software._digest_files", lambda *_: "changed")
+        monkeypatch.setattr("glasslog_lab._datasets.software_versions._digest_files", lambda *_: "changed")
     runs.finish(**{"secret": 0} | other)
     assert runs.said == [_ANEW + "its options, secret or software differ, or its journal is damaged"]
     assert runs.keyed == 100

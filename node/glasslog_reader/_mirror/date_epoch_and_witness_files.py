@@ -29,7 +29,7 @@ from glasslog.reconfiguration.validation import check_approvals
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.tiles import TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
 from glasslog.timestamps import DATE_LIST_BYTES_MAX, DATES, DateList, find_clock_declarations, note_path
-from glasslog_host.log_folder import LogFolder
+from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._sources.static_tiles import BUNDLE_BYTES_MAX, TilesFolder, TlogSource
