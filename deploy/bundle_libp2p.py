@@ -1,4 +1,4 @@
-"""Hatchling build hook that puts an unmodified copy of py-libp2p into glasslog's wheel (specs/install.md).
+"""Hatchling build hook that puts an unmodified copy of py-libp2p into glasslog's wheel (specs/start/install.md).
 
 libp2p requires fastecdsa, which has no Linux wheel and needs a C compiler and GMP. A node never uses it, but pip cannot
 leave out a requirement of a requirement. So glasslog does not require libp2p: the wheel carries its modules and

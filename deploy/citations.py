@@ -1,4 +1,4 @@
-"""Find the specification's rules and the comments that cite them, for tests and for ``specs/rules.md``.
+"""Find the specification's rules and the comments that cite them, for tests and for ``specs/reference/rules.md``.
 
 A rule is defined by a paragraph of ``specs/*.md`` that starts with its bold id, ``**A8.**``. It is cited by that id.
 """
@@ -71,7 +71,7 @@ def find_citations(pattern: re.Pattern[str]) -> dict[str, list[tuple[str, int]]]
 def read_stated() -> dict[str, list[str]]:
     """Return the pages that define each rule, by the rule's id."""
     stated = defaultdict[str, list[str]](list)
-    for path in sorted(SPECS.glob("*.md")):
+    for path in sorted(SPECS.rglob("*.md")):
         for rule in STATED.findall(path.read_text()):
             stated[rule].append(path.name)
     return dict(stated)
@@ -91,7 +91,7 @@ def write_rules() -> str:
     ]
     sentences = {
         rule: sentence
-        for page in SPECS.glob("*.md")
+        for page in SPECS.rglob("*.md")
         for rule, sentence in _FIRST_LINE.findall(page.read_text().replace("|", "\\|"))
     }
     for rule, (page, *_) in sorted(read_stated().items(), key=lambda item: (item[1], int(item[0][1:]))):

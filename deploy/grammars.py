@@ -1,4 +1,4 @@
-"""The declarations of a predicate as CDDL, as JSON Schema and as a table: what ``specs/statements/`` holds.
+"""The declarations of a predicate as CDDL, as JSON Schema and as a table: what ``specs/reference/schemas/`` holds.
 
 A grammar cannot say all that a reader checks: a date's place in the calendar, check digits, members that go
 together. Whatever it refuses, a reader refuses too.

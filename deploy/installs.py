@@ -1,4 +1,4 @@
-"""Check the commands of specs/install.md on the commit that is checked out: ``deploy/run installs [CASE ...]``.
+"""Check the commands of specs/start/install.md on the commit that is checked out: ``deploy/run installs [CASE ...]``.
 
 Each case installs into an empty environment outside the checkout, with no compiler on ``PATH`` and no cache, and then
 runs ``glasslog demo --once``. Without arguments it runs the four documented installs, and with ``all`` every case. A

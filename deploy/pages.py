@@ -1,7 +1,7 @@
 """Generate the manual's pages from the code: ``.venv/bin/python deploy/pages.py``.
 
-These are ``specs/statements/``, ``specs/errors.md``, ``specs/rules.md``, and the tables of rules in
-``specs/auditing.md`` and ``specs/claims.md``. The explorer's table of the predicates is written with them.
+These are ``specs/reference/schemas/``, ``errors.md``, ``rules.md``, and the tables of rules in
+``auditing.md`` and ``claims.md``. The explorer's table of the predicates is written with them.
 """
 
 from __future__ import annotations
@@ -106,7 +106,7 @@ def _fill_table(page: str, head: Sequence[str], rows: Iterable[Sequence[str]]) -
 
 
 def main() -> None:
-    """Write the generated files, and delete obsolete ones from ``specs/statements/``."""
+    """Write the generated files, and delete obsolete ones from ``specs/reference/schemas/``."""
     pages = render()
     for path in (SPECS / "statements").iterdir():
         if f"statements/{path.name}" not in pages:

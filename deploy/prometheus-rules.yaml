@@ -1,4 +1,4 @@
-# Prometheus alerting rules for a node's metrics (specs/monitoring.md). List this file under `rule_files`, and scrape each
+# Prometheus alerting rules for a node's metrics (specs/guides/operators/monitoring.md). List this file under `rule_files`, and scrape each
 # node under one job:
 #
 #   scrape_configs:

@@ -1,4 +1,4 @@
-"""``glasslog.assess``: check a model's logged lineage for contradictions and gaps (specs/claims.md)."""
+"""``glasslog.assess``: check a model's logged lineage for contradictions and gaps (specs/protocol/claims.md)."""
 
 from __future__ import annotations
 

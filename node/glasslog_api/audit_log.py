@@ -1,4 +1,4 @@
-"""``glasslog.audit``: verify a complete copy of a log from its entries and signatures (specs/auditing.md)."""
+"""``glasslog.audit``: verify a complete copy of a log from its entries and signatures (specs/protocol/auditing.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Compare copies of a log, and write the evidence of a fork (specs/auditing.md)."""
+"""Compare copies of a log, and write the evidence of a fork (specs/protocol/auditing.md)."""
 
 from __future__ import annotations
 

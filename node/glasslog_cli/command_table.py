@@ -1,4 +1,4 @@
-"""The command tree, and the older spellings that still work (specs/command-line.md).
+"""The command tree, and the older spellings that still work (specs/reference/command-line.md).
 
 Other packages add commands through the entry-point group ``glasslog.commands``: each entry point is a table like
 ``COMMANDS``. Entry points are slow to read, so they are read only for help, completion and unknown words.

@@ -87,7 +87,7 @@ def explain_error(
 
 
 def list_all() -> Mapping[str, Family]:
-    """Return all error families, including the audit rules, which are defined in code (specs/auditing.md)."""
+    """Return all error families, including the audit rules, which are defined in code (specs/protocol/auditing.md)."""
     step = "audit another copy; if it has the same finding, the log itself is broken"
     rules = {code: Code(f"an audit found a violation of this rule: {rule.holds}", step) for code, rule in RULES.items()}
     families = {**list_families(), "AUDIT": Family("violations that an audit finds in a log", rules, {})}

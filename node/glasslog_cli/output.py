@@ -145,7 +145,7 @@ def print_error(line: str) -> None:
 
 
 def _exit_status(error: OperatingError | ProtocolError) -> int:
-    """Return an error's exit status, on the scale that audits use (specs/auditing.md)."""
+    """Return an error's exit status, on the scale that audits use (specs/protocol/auditing.md)."""
     match error:
         case MissingError():
             return EXIT_UNABLE

@@ -1,4 +1,4 @@
-"""Build and attest the explorer page and trust policy file that a mirror serves (specs/mirror.md, P11)."""
+"""Build and attest the explorer page and trust policy file that a mirror serves (specs/protocol/mirror.md, P11)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Build a network's explorer page: the release's HTML plus its trust policy and mirrors (specs/mirror.md, P11).
+"""Build a network's explorer page: the release's HTML plus its trust policy and mirrors (P11).
 
 The page depends on no machine, time or institute, so everybody builds identical bytes.
 """

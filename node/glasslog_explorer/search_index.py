@@ -1,4 +1,4 @@
-"""Write the static search index in a mirror's ``index/`` folder, and verify a served index (specs/search.md)."""
+"""Write the static search index in a mirror's ``index/`` folder, and verify a served index (search.md)."""
 
 from __future__ import annotations
 

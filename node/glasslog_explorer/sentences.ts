@@ -1,4 +1,4 @@
-/** Render sentences from the message catalogue that reports and commands also use (specs/report.md, G11). */
+/** Render sentences from the message catalogue that reports and commands also use (specs/protocol/report.md, G11). */
 
 /** The value of a placeholder. A string is untrusted text, and is never translated. */
 export type SentenceValue =

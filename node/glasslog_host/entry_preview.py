@@ -1,4 +1,4 @@
-"""Preview the exact bytes that an item will make public in the log (specs/secrecy.md, X3).
+"""Preview the exact bytes that an item will make public in the log (specs/protocol/secrecy.md, X3).
 
 Values that are not known yet appear as placeholders: ``<number>``, which the node assigns; ``<author>``; and
 ``<commitment>``, which depends on the number and reveals nothing.
@@ -44,7 +44,7 @@ def describe_item(item: bytes) -> dict[str, Any]:
     """
     text = None if item.startswith((SEALED_ITEM, SIGNED_START)) else to_json(decode_statement(item))
     return {
-        "id": None if text is None else sha256(item).hexdigest(),  # specs/statements.md, V6
+        "id": None if text is None else sha256(item).hexdigest(),  # specs/protocol/attestations.md, V6
         "bytes": len(item),
         "statement": None if text is None else json.loads(text),
     }

@@ -1,6 +1,6 @@
 """Read and write the genesis file: the log's first leaves in a form that people can read and compare.
 
-It has a header line, then one line per leaf in log order (specs/log.md, L1)::
+It has a header line, then one line per leaf in log order (specs/protocol/log.md, L1)::
 
     glasslog-genesis/v1 <network-name> <genesis-hash, hexadecimal>
     genesis <leaf, base64>

@@ -1,4 +1,4 @@
-"""Commands that add an extra or a package to the running installation (specs/install.md).
+"""Commands that add an extra or a package to the running installation (specs/start/install.md).
 
 The name ``glasslog`` on a package index is not this project's, so no command here asks an index for it. glasslog is
 named by the wheel, git URL or directory that it was installed from, as recorded in ``direct_url.json`` (PEP 610).

@@ -2,7 +2,7 @@
 
 A record is used only if the file's device, inode, size, mtime and ctime still match (K9). That proves the file
 unchanged only if every write updates the ctime: see ``is_reusable`` and ``flush_writes``. Records are checksummed; one
-that is corrupt, owned by another user or of another version is ignored. specs/weights.md lists the changes that the
+that is corrupt, owned by another user or of another version is ignored. weights.md lists the changes that the
 cache cannot detect.
 """
 

@@ -10,7 +10,7 @@ A submission's idempotency key is the digest of its bytes (``glasslog_lab.spool`
 logs it twice. With a spool, a submission is saved before it is sent and stays queued until a node accepts it. Without a
 spool, an unreachable node is an error.
 
-The pre-submission check runs before anything is spooled or sent (specs/statements.md, V11). ``waive=[ID]`` accepts the
+The pre-submission check runs before anything is spooled or sent (V11). ``waive=[ID]`` accepts the
 finding with the ID shown in the error; ``as_is=True`` skips the check.
 """
 

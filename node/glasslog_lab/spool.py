@@ -9,8 +9,8 @@
     SPOOL/done/                             accepted submissions, with <digest>.taken.json or <digest>.published.json
     SPOOL/refused/                          permanently rejected submissions, with the reason in <digest>.json
 
-``<digest>`` is the file's SHA-256 in hexadecimal, which for a single attestation is its ID (specs/statements.md, V6).
-It is also the idempotency key, which the node stores permanently (specs/storage.md, S10). A file is therefore logged
+``<digest>`` is the file's SHA-256 in hexadecimal, which for a single attestation is its ID (V6).
+It is also the idempotency key, which the node stores permanently (S10). A file is therefore logged
 once, however often it is sent, from any copy of the folder, concurrently or after a crash. Files are written atomically
 and durably. Attestation files with other names are imported under their digests and moved to ``done``.
 """
@@ -63,7 +63,7 @@ class Waiting:
         body: The request body.
         media_type: The body's type, a value of ``MEDIA_TYPES``.
         ids: The attestation IDs; empty for commitments and third-party signed statements.
-        as_is: Skip the pre-submission check (specs/statements.md, V14); recorded in the file's name.
+        as_is: Skip the pre-submission check (specs/protocol/attestations.md, V14); recorded in the file's name.
         waivers: IDs of findings to accept. They are sent beside the body, never in it.
     """
 

@@ -136,7 +136,7 @@ class Pacing(Section):
 
 
 class Timers(Section):
-    """Consensus timeouts (specs/consensus.md, A6). Any value is safe, but short ones cause needless view changes."""
+    """Consensus timeouts (A6). Any value is safe, but short ones cause needless view changes."""
 
     delay_ms: Millis = Field(
         default=300, description="expected message delay between members; a view waits three times this"

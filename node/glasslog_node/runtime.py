@@ -253,7 +253,7 @@ class Runtime:
         self.acted = trio.Event()
 
     def ask(self, request: OperatorRequest) -> None:
-        """Pass an operator's reconfiguration request to the replica (specs/epochs.md).
+        """Pass an operator's reconfiguration request to the replica (specs/protocol/epochs.md).
 
         Raises:
             OperatingError: CLOSING-nn or CHANGE-nn, the replica rejects it.
@@ -388,7 +388,7 @@ class Runtime:
         self._sync_server.put(request)
 
     def cosign(self, intent: Cosign) -> None:
-        """Sign a checkpoint with all three keys; the intent to sign it is already durable (specs/log.md, L9)."""
+        """Sign a checkpoint with all three keys; the intent to sign it is already durable (L9)."""
         self.step(self._sign(intent))
 
     def _sign(self, intent: Cosign) -> CosignatureMade:

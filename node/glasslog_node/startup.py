@@ -209,7 +209,7 @@ def assemble(
 async def run_node(config: NodeConfig, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
     """Run a node until cancelled. The task counts as started once it listens for peers and for HTTP.
 
-    Each epoch gets a new runtime, built from durable state as after a crash (specs/epochs.md, Y9).
+    Each epoch gets a new runtime, built from durable state as after a crash (specs/protocol/epochs.md, Y9).
 
     Raises:
         OperatingError: a key, file or address is unavailable; nothing was started.

@@ -1,4 +1,4 @@
-"""Await store commits and archive reads without blocking the event loop (specs/storage.md, S4, S16)."""
+"""Await store commits and archive reads without blocking the event loop (specs/protocol/storage.md, S4, S16)."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """List a log's entries newest first, reading backwards only as far as needed.
 
-Every returned leaf is verified against the published checkpoint (specs/mirror.md, P2). Block signatures and leaf order
+Every returned leaf is verified against the published checkpoint (P2). Block signatures and leaf order
 are not checked; that needs an audit.
 """
 

@@ -1,4 +1,4 @@
-"""Run the custody (lineage consistency) rules on unsubmitted attestations or part of a log (specs/search.md, J17)."""
+"""Run the custody (lineage consistency) rules on unsubmitted attestations or part of a log (J17)."""
 
 from __future__ import annotations
 

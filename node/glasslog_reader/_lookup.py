@@ -1,4 +1,4 @@
-"""Find attestations in a log without reading all of it, and without trusting its server (specs/search.md, J15).
+"""Find attestations in a log without reading all of it, and without trusting its server (J15).
 
 Example::
 

@@ -1,4 +1,4 @@
-"""Simulate a watermark test's null distribution by scoring a measurement under random keys (specs/watermark.md, B18).
+"""Simulate a watermark test's null distribution by scoring a measurement under random keys (B18).
 
 This is a sanity check of the measurement table. The p-value bound does not depend on it.
 """

@@ -1,4 +1,4 @@
-"""LMDB storage for a copy of the log, with backups, archives and a search index (specs/storage.md)."""
+"""LMDB storage for a copy of the log, with backups, archives and a search index (specs/protocol/storage.md)."""
 
 from glasslog_store.backup import backup_replica, open_replica
 from glasslog_store.rollback_guard import create_guard, default_guard_path

@@ -1,4 +1,4 @@
-"""Read old log entries from the archive folder they were moved to (specs/storage.md, S15 and S16).
+"""Read old log entries from the archive folder they were moved to (specs/protocol/storage.md, S15 and S16).
 
 The folder is untrusted: every tile is verified against the store's hashes on each read. It may also hang, and a blocked
 file system call cannot be cancelled, so reads run in a thread that is abandoned on timeout.

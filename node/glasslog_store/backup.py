@@ -1,4 +1,4 @@
-"""Back up a running node's store, restore a backup, and open untrusted copies (specs/storage.md, S7 and S9).
+"""Back up a running node's store, restore a backup, and open untrusted copies (specs/protocol/storage.md, S7 and S9).
 
 A *replica copy*, for auditors, has only the log. It is written row by row because LMDB's own copy would include the
 node's votes and spooled submissions, even deleted ones. A *full copy* moves a node to another disk. Both are marked as

@@ -1,4 +1,4 @@
-"""Read each epoch's membership and the reconfiguration that ended it (specs/epochs.md, Y11 and Y15).
+"""Read each epoch's membership and the reconfiguration that ended it (specs/protocol/epochs.md, Y11 and Y15).
 
 Members are stored in the log, after the reconfiguration leaf. Its height, its approvals (Y8) and the epoch transition
 proof are stored in the ``epochs`` table.

@@ -1,4 +1,4 @@
-"""Read the finalized log from a store: leaves, heights, tiles and authors' chains (specs/storage.md, S3, S8).
+"""Read the finalized log from a store: leaves, heights, tiles and authors' chains (specs/protocol/storage.md, S3, S8).
 
 All results are final and durable. Transactions last under a second: long iterations start a new one every few
 megabytes, which is safe because finalized data never changes.

@@ -1,4 +1,4 @@
-"""Open a store's LMDB environment and translate LMDB's errors (specs/storage.md, S1, S2).
+"""Open a store's LMDB environment and translate LMDB's errors (specs/protocol/storage.md, S1, S2).
 
 An environment may be open only once per process and must never cross a fork, so spawn child processes. Keep read
 transactions short: an open one prevents the reuse of every page freed after it began.

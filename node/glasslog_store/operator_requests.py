@@ -1,4 +1,4 @@
-"""Persist an operator's reconfiguration requests until they are carried out (specs/epochs.md).
+"""Persist an operator's reconfiguration requests until they are carried out (specs/protocol/epochs.md).
 
     data.closing    this validator is to close its epoch; contains the closing token (Y10)
     data.change     this reconfiguration is to be applied once the node reaches its tip (Y9)

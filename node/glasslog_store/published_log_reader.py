@@ -1,4 +1,4 @@
-"""Read the published part of a store's log, which is all that clients may see (specs/storage.md, S9)."""
+"""Read the published part of a store's log, which is all that clients may see (specs/protocol/storage.md, S9)."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ class PublishedLog:
         return self._store.tile(path.level, path.index, path.width)
 
     def dates(self) -> bytes:
-        """Return the encoded list of timestamp evidence for the published log (specs/mirror.md, P9)."""
+        """Return the encoded list of timestamp evidence for the published log (specs/protocol/mirror.md, P9)."""
         return self._store.list_dates(self.published_size()).encode()
 
     def note_of_day(self, day: str) -> bytes | None:
@@ -75,7 +75,7 @@ class PublishedLog:
         return decision.encode()
 
     def hand_over(self, epoch: int) -> bytes | None:
-        """Return the epoch transition proof for light clients (specs/light-client.md, U5), once it is complete."""
+        """Return the epoch transition proof for light clients (U5), once it is complete."""
         return make_transition_proof(self._store, epoch)
 
     def bundle(self, index: int, *, dated: bool = False) -> bytes:

@@ -1,4 +1,4 @@
-"""Encode and decode the keys and values of the store's LMDB tables (specs/storage.md, S2).
+"""Encode and decode the keys and values of the store's LMDB tables (specs/protocol/storage.md, S2).
 
 Integers are big-endian, so that byte order is numeric order. Proposals, certificates, votes and the tree's edge are
 stored in their canonical encodings.

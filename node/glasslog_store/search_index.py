@@ -1,4 +1,4 @@
-"""Index log entries by subject digest, predicate type and author (specs/storage.md, S13).
+"""Index log entries by subject digest, predicate type and author (specs/protocol/storage.md, S13).
 
 The index is a separate LMDB environment, off the commit path and derived only from the log: delete it at any time and
 ``catch_up`` rebuilds it. Rows are inserted in large sorted batches, which is three times faster.
@@ -194,7 +194,7 @@ def _rows_of(span: Span) -> Iterator[Row]:
     yield _AUTHORS, author.author.encode() + b"\0" + schema.u64(span.first_index + span.leaves - 1)
     for offset, leaf in enumerate(split_entries(span.bundle)):
         at = schema.u64(span.first_index + offset)
-        if leaf[:1] == SIGNED_START:  # a SCITT Signed Statement is indexed by its hash (specs/scrapi.md, E2)
+        if leaf[:1] == SIGNED_START:  # a SCITT Signed Statement is indexed by its hash (specs/protocol/scrapi.md, E2)
             yield _SUBJECTS, _subject_key(sha256(leaf).digest()) + at
         elif leaf[:2] == STATEMENT_START:  # [0, author, seq, statement]; sealed entries are not indexed
             statement: dict[str, Any] = cbor2.loads(leaf)[3]

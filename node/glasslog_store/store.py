@@ -1,4 +1,4 @@
-"""A node's durable store: one LMDB environment with a single writer (specs/storage.md).
+"""A node's durable store: one LMDB environment with a single writer (specs/protocol/storage.md).
 
 ``commit`` returns only when its records and the rollback guard are on stable storage, and the outbox sends nothing that
 depends on them before that (A8). A failure stops all writes, so a node never votes after failing to persist.

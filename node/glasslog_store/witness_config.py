@@ -17,7 +17,7 @@ KEYS_MAX = 2
 
 
 def check_name(value: str) -> str:
-    """Validate and return a member name (specs/log.md, names)."""
+    """Validate and return a member name (specs/protocol/log.md, names)."""
     if not is_name(value):
         raise ValueError(
             "a member name has 1 to 63 of a-z, 0-9, '.' and '-', and starts and ends with a letter or digit"

@@ -5,7 +5,7 @@
     DIR/institute-de.example.governance/governance.key
 
 This is only for testing, because one person has every key. Independent institutes bootstrap a real network with the
-same functions, by exchanging files (specs/founding.md).
+same functions, by exchanging files (specs/guides/operators/bootstrap.md).
 """
 
 from __future__ import annotations

@@ -17,7 +17,7 @@ Make single attestations, check a model's lineage against the custody rules, or 
     glasslog.assess("downloaded/", log="https://log.example", policy="policy").failures
     glasslog.audit("https://log.example", policy="policy").verdict
 
-Each function documents its arguments, and raises ``OperatingError`` with a code and a next step (specs/python.md).
+Each function documents its arguments, and raises ``OperatingError`` with a code and a next step (python.md).
 
 The modules of this package are the pure protocol: no I/O, clock, randomness or threads. The exported names are the one
 exception. They are defined in ``glasslog_api`` and other packages, and imported on first use.

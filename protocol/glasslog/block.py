@@ -1,4 +1,4 @@
-"""Attestation blocks: a batch of one author's entries and the header that signs them (specs/log.md).
+"""Attestation blocks: a batch of one author's entries and the header that signs them (specs/protocol/log.md).
 
 ``verify_header`` and ``verify_body`` validate untrusted blocks, and are the hot path of every node. Checks that need
 the log's state, such as block order and quotas, are in ``ledger``.

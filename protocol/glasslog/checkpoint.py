@@ -2,7 +2,7 @@
 
 Each validator adds three lines, in this order (C2SP tlog-cosignature): its log signature (0x01, under the origin's
 name), its Ed25519 ``cosignature/v1`` (0x04) and its ML-DSA-44 ``subtree/v1`` (0x06). The last one protects against
-quantum attacks on the others (specs/threat-model.md, T7). A cosignature is irrevocable and is never a vote; consensus
+quantum attacks on the others (T7). A cosignature is irrevocable and is never a vote; consensus
 decides when a validator may cosign. Times are seconds since 1970.
 """
 

@@ -381,7 +381,7 @@ def is_name(text: str) -> bool:
 # --- reading fields in order ------------------------------------------------------------------------
 
 
-_ITEMS_MIN, _BYTES_PER_ITEM = 1_024, 8  # every message of specs/wire.cddl stays well within; ``test_messages`` tries
+_ITEMS_MIN, _BYTES_PER_ITEM = 1_024, 8  # every message of wire.cddl stays well within; ``test_messages`` tries
 
 
 class ArrayReader:

@@ -109,7 +109,7 @@ class SignedStatement:
 
 
 def parse_signed_statement(data: bytes, *, size_max: int = LEAF_BYTES_MAX) -> SignedStatement:
-    """Parse a third party's tagged COSE_Sign1 and check that the log may accept it (RFC 9943; specs/log.md).
+    """Parse a third party's tagged COSE_Sign1 and check that the log may accept it (RFC 9943; specs/protocol/log.md).
 
     Raises:
         DecodeError: CBOR-nn if it is not canonical; COSE-02 to COSE-05 if it is not an acceptable signed statement.

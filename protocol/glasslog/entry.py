@@ -1,4 +1,4 @@
-"""Encode and decode every kind of log leaf (specs/log.md, L2).
+"""Encode and decode every kind of log leaf (specs/protocol/log.md, L2).
 
 A leaf is a deterministic-CBOR array whose first element is its kind. The exception is a third party's signed statement
 (tag 18), which is stored byte for byte. ``decode_leaf`` is strict, and ``encode_leaf`` is its inverse.

@@ -1,4 +1,4 @@
-"""Protocol errors, classified by who is at fault (specs/threat-model.md, T4).
+"""Protocol errors, classified by who is at fault (specs/concepts/threat-model.md, T4).
 
 ``ProtocolError`` and its subclasses mean that untrusted input broke a rule; they are caught where the input enters. A
 plain ``RuntimeError``, ``ValueError`` or failed ``assert`` is a bug, and stops the node. Operating errors (disk,

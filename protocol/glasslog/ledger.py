@@ -1,4 +1,4 @@
-"""The deterministic state machine that consensus replicates: appending a height (specs/log.md, L7 and L8).
+"""The deterministic state machine that consensus replicates: appending a height (specs/protocol/log.md, L7 and L8).
 
 A ``LedgerState`` is immutable: the Merkle tree's right edge and the tip of every author's chain. ``extend`` derives the
 next height's state, so each proposal has its own state on top of its parent's, and a speculative branch never touches

@@ -1,4 +1,4 @@
-"""An epoch's membership: quorum size, leader rotation, keys and jurisdictions (specs/consensus.md, A11, A15)."""
+"""An epoch's membership: quorum size, leader rotation, keys and jurisdictions (A11, A15)."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from glasslog.rule_versions import EpochRules, Rules
 
 
 def faults_tolerated(validators: int) -> int:
-    """Return f, the number of Byzantine validators that consensus tolerates (specs/threat-model.md, T1)."""
+    """Return f, the number of Byzantine validators that consensus tolerates (specs/concepts/threat-model.md, T1)."""
     return (validators - 1) // 3
 
 

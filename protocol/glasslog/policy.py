@@ -209,7 +209,7 @@ class Policy:
 
         Raises:
             ProofError: POLICY-10 for another layout; POLICY-11 if k is not n - floor((n - 1) / 3); POLICY-12 if the
-                policy also names external witnesses (specs/witnessing.md, N7).
+                policy also names external witnesses (specs/protocol/witnessing.md, N7).
         """
         if BFT_GROUP in [group.name for group in self.groups[:-1]]:
             raise ProofError("POLICY-12", "the trust policy names witnesses besides the log's own validators")
@@ -276,7 +276,7 @@ def make_policy(origin: str, network: str, membership: Membership) -> Policy:
     return Policy.build(origin, network, members)
 
 
-# --- editing a policy, and exporting it for other programs (specs/log.md, L15) --------------------
+# --- editing a policy, and exporting it for other programs (specs/protocol/log.md, L15) --------------------
 
 
 def select_validators(policy: Policy) -> Policy:

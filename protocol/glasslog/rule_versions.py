@@ -1,4 +1,4 @@
-"""The versions of the log's validation rules, and their differences (specs/epochs.md, Y17).
+"""The versions of the log's validation rules, and their differences (specs/protocol/epochs.md, Y17).
 
 Each epoch has one version, which only a reconfiguration can raise. Version 1 is frozen: logs written under it are
 always validated by it. Everything not named here, limits included, is the same in all versions.

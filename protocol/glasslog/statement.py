@@ -1,4 +1,4 @@
-"""In-toto Statement v1 as canonical CBOR, with lossless conversion to and from JSON (specs/log.md, L4).
+"""In-toto Statement v1 as canonical CBOR, with lossless conversion to and from JSON (specs/protocol/log.md, L4).
 
 In memory a statement is a map with the fields ``_type``, ``subject``, ``predicateType`` and, optionally, ``predicate``.
 It differs from the JSON in one way: in a map named ``digest``, values that are non-empty, even-length, lowercase

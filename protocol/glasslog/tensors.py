@@ -1,4 +1,4 @@
-"""A Merkle root over a model's tensors, independent of file format, with inclusion proofs (specs/weights.md).
+"""A Merkle root over a model's tensors, independent of file format, with inclusion proofs (specs/protocol/weights.md).
 
 The *content root* (K3) is an RFC 9162 tree over one record per tensor, sorted by name. A record holds the name, element
 type, shape and the BLAKE3-256 of the bytes, which the caller computes. The same tensors have the same root in any file,

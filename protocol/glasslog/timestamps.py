@@ -1,4 +1,4 @@
-"""Timestamps of log entries, and whether validators guarantee their accuracy (specs/times.md, O4 and O5).
+"""Timestamps of log entries, and whether validators guarantee their accuracy (specs/protocol/times.md, O4 and O5).
 
 An entry's date is the time of its height. The date has a lower bound if, at earlier heights, a quorum of validators
 declared in the log that they follow the clock rule (they reject stale proposals): any quorum that voted for the height
@@ -195,7 +195,7 @@ def day_of(time: int) -> str:
     return f"{era * 400 + year_of_era + (month <= 2):04d}-{month:02d}-{day:02d}"
 
 
-# --- a mirror's list of dates (specs/mirror.md, P9) -----------------------------------------------
+# --- a mirror's list of dates (specs/protocol/mirror.md, P9) -----------------------------------------------
 
 DATES = "dates/list"
 DATE_LIST_BYTES_MAX = 1 << 20

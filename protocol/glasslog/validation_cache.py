@@ -1,4 +1,4 @@
-"""Validate a block's entries quickly by matching them against cached bit patterns (specs/log.md, L6).
+"""Validate a block's entries quickly by matching them against cached bit patterns (specs/protocol/log.md, L6).
 
 An author's entries mostly differ in values, not in structure. A *shape* is learnt from an entry that passed the full
 check, ``entry.check_entry``. It describes a set of byte strings of one length that all pass that check:

@@ -1,4 +1,4 @@
-"""The log's side of C2SP tlog-witness: build requests and verify witnesses' responses (specs/witnessing.md).
+"""The log's side of C2SP tlog-witness: build requests and verify witnesses' responses (specs/protocol/witnessing.md).
 
 A witness is not a network member. It remembers a log's latest checkpoint and cosigns only consistent extensions. So
 even if all validators collude, they cannot show a split view to clients that require its cosignature.

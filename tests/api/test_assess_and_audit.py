@@ -1,4 +1,4 @@
-"""``assess`` and ``audit`` on a stored log, and the trust policy that the reading commands name (specs/python.md)."""
+"""``assess`` and ``audit`` on a stored log, and the trust policy that the reading commands name (python.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``attest_model`` and ``attest_dataset``, and the locations that their commands take (specs/python.md)."""
+"""``attest_model`` and ``attest_dataset``, and the locations that their commands take (specs/reference/python.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Releases without a content root, and releases under reading version 1, still verify (specs/weights.md, K23)."""
+"""Releases without a content root, and releases under reading version 1, still verify (K23)."""
 
 from __future__ import annotations
 

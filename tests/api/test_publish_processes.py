@@ -1,4 +1,4 @@
-"""`publish` and `verify MODEL` against a running network with two labs (specs/publishing.md)."""
+"""`publish` and `verify MODEL` against a running network with two labs (specs/reference/publishing.md)."""
 
 from __future__ import annotations
 

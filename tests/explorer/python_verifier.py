@@ -221,7 +221,7 @@ def _policy(text: str) -> object:
 
 
 def _read_validators(text: str) -> Policy:
-    """As a command reads the file (specs/auditing.md, Over HTTP)."""
+    """As a command reads the file (specs/protocol/auditing.md, Over HTTP)."""
     return read_policy(_octets(text.removeprefix("\ufeff").replace("\r\n", "\n")))
 
 

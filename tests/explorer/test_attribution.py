@@ -1,4 +1,4 @@
-"""Python and the explorer attribute claims, references and withdrawals alike (specs/claims.md, Q5 and Q6).
+"""Python and the explorer attribute claims, references and withdrawals alike (specs/protocol/claims.md, Q5 and Q6).
 
 A vector expects, for some ``weights`` and a chosen ``publisher``: whose claim is ``shown``; the ``claims`` as author,
 name and licences; why they are ``contested``; the ``references`` as citing entry, basis, resolved entry, quoted name

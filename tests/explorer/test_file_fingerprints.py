@@ -1,4 +1,4 @@
-"""The page matches fingerprints as ``model match`` does, or says less (specs/fingerprint.md, F11, F12)."""
+"""The page matches fingerprints as ``model match`` does, or says less (specs/protocol/fingerprint.md, F11, F12)."""
 
 from __future__ import annotations
 

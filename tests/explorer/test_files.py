@@ -1,4 +1,4 @@
-"""The page measures dropped files as ``attest model`` does, and says what else they are (specs/weights.md, K18)."""
+"""The page measures dropped files as ``attest model`` does, and says what else they are (K18)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A text inside opaque records is never reported missing, by Python or by the page (specs/datasets.md, D29)."""
+"""A text inside opaque records is never reported missing, by Python or by the page (D29)."""
 
 from __future__ import annotations
 

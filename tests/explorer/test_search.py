@@ -1,4 +1,4 @@
-"""Search finds what a plain scan finds, and notices an index that hides a hit (specs/search.md, J12 to J14)."""
+"""Search finds what a plain scan finds, and notices an index that hides a hit (J12 to J14)."""
 
 from __future__ import annotations
 

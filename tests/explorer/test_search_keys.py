@@ -1,4 +1,4 @@
-"""TypeScript works out the same keys as Python (specs/search.md, J2 to J4)."""
+"""TypeScript works out the same keys as Python (specs/protocol/search.md, J2 to J4)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Is my text in it? From the question to the verdict, by the page and by Python (specs/datasets.md, D20 to D23)."""
+"""Is my text in it? From the question to the verdict, by the page and by Python (D20 to D23)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The browser's digests of a text are Python's, and those that a dataset has of it (specs/datasets.md, D15, D19)."""
+"""The browser's digests of a text are Python's, and those that a dataset has of it (D15, D19)."""
 
 from __future__ import annotations
 

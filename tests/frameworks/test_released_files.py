@@ -1,4 +1,4 @@
-"""What frameworks save of a recorded training, and what glasslog says of it: the table of specs/weights.md, by rows."""
+"""What frameworks save of a recorded training, and what glasslog says of it: the table of weights.md, by rows."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Local folders, Hugging Face cache snapshots and hf:// locations (specs/locations.md)."""
+"""Local folders, Hugging Face cache snapshots and hf:// locations (specs/reference/locations.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The vault, erasure, disclosure, escrow and the clock, on disk and from the command line (specs/secrecy.md)."""
+"""The vault, erasure, disclosure, escrow and the clock, on disk and from the command line (secrecy.md)."""
 
 from __future__ import annotations
 

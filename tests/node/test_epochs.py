@@ -1,4 +1,4 @@
-"""A network of runtimes ends its epoch and goes on in the next, from what is on disk (specs/epochs.md)."""
+"""A network of runtimes ends its epoch and goes on in the next, from what is on disk (specs/protocol/epochs.md)."""
 
 from __future__ import annotations
 

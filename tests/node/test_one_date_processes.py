@@ -1,4 +1,4 @@
-"""An entry has one date, whichever command says it, and however late it is asked (specs/times.md, O4)."""
+"""An entry has one date, whichever command says it, and however late it is asked (specs/protocol/times.md, O4)."""
 
 from __future__ import annotations
 

@@ -84,7 +84,7 @@ def test_a_full_block_is_accepted_and_one_entry_more_is_not_built() -> None:
     block = _build(_entries(BLOCK_ENTRIES_MAX))
     assert _verify(block.leaf, block.entries) == block
     for count in (0, BLOCK_ENTRIES_MAX + 1):
-        with pytest.raises(ValueError, match="outside a block.s count or size limits"):
+        with pytest.raises(ValueError, match=r"outside a block.s count or size limits"):
             _build(_entries(count))
 
 
@@ -98,7 +98,7 @@ def test_a_block_of_too_many_bytes_is_neither_built_nor_accepted() -> None:
         }
     )
     entries = [number_entry("lab", index, big) for index in range(18)]
-    with pytest.raises(ValueError, match="outside a block.s count or size limits"):
+    with pytest.raises(ValueError, match=r"outside a block.s count or size limits"):
         _build(entries)
     fits = _build(entries[:17])
     assert _verify(fits.leaf, fits.entries) == fits

@@ -1,4 +1,4 @@
-"""specs/wire.cddl against real bytes, by a CDDL tool that shares nothing with the code."""
+"""specs/protocol/wire.cddl against real bytes, by a CDDL tool that shares nothing with the code."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ from support.wire_values import (
 cddl = pytest.importorskip("cddl_verifier", reason="the CDDL tool `cddl-verifier` is not installed")
 logging.getLogger("cddl_verifier").setLevel(logging.CRITICAL)  # it logs an error for each alternative that does not fit
 
-CDDL = (SPECS / "wire.cddl").read_text()
+CDDL = (SPECS / "protocol/wire.cddl").read_text()
 ROOT = "any-bytes"
 H, S = bytes(32), bytes(64)
 

@@ -1,4 +1,4 @@
-"""Lookups return complete, proved results or an error, whatever the server does (specs/search.md, J15 and J16)."""
+"""Lookups return complete, proved results or an error, whatever the server does (J15 and J16)."""
 
 from __future__ import annotations
 

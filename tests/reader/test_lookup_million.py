@@ -1,4 +1,4 @@
-"""``verify --log`` transfers under 5 MB from a log of a million entries (specs/search.md)."""
+"""``verify --log`` transfers under 5 MB from a log of a million entries (specs/protocol/search.md)."""
 
 from __future__ import annotations
 

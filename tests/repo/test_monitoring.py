@@ -19,7 +19,7 @@ from support.paths import ROOT, SPECS
 
 RULES = ROOT / "deploy" / "prometheus-rules.yaml"
 DASHBOARD = ROOT / "deploy" / "grafana-dashboard.json"
-PAGE = (SPECS / "monitoring.md").read_text()
+PAGE = (SPECS / "guides/operators/monitoring.md").read_text()
 NAME = re.compile(r"\b(?:glasslog|process)_[a-z_]+\b")
 ROW = re.compile(r"^\| (`.+?`) \| (0|\d+ (?:min|h)) \| ", re.MULTILINE)
 

@@ -12,7 +12,7 @@ from glasslog_store.witness_config import WitnessSettings
 from support.paths import SPECS
 from surface.settings import describe_settings
 
-PAGE = (SPECS / "operating.md").read_text()
+PAGE = (SPECS / "guides/operators/run-a-node.md").read_text()
 ROW = re.compile(r"^\| `([a-zA-Z_.]+)` \| ([^|]+) \| ([^|]+) \| [^|]+ \|$", re.MULTILINE)
 
 

@@ -79,7 +79,7 @@ def test_every_spec_file_named_exists() -> None:
 
 
 def test_citation_is_found_in_comments_and_docstrings_only() -> None:
-    source = '"""Obeys A8 (specs/log.md)."""\nx = "L3"  # as S12 says\nT1 = 4\n'
+    source = '"""Obeys A8 (specs/protocol/log.md)."""\nx = "L3"  # as S12 says\nT1 = 4\n'
     prose = " ".join(text for _, text in read_prose(source))
     assert CITED.findall(prose) == ["S12", "A8"]
     assert FILE_NAMED.findall(prose) == ["log.md"]

@@ -1,4 +1,4 @@
-"""The durability contract (specs/storage.md, S1 to S7): what is there after a crash, a full disk, a rollback."""
+"""The durability contract (S1 to S7): what is there after a crash, a full disk, a rollback."""
 
 from __future__ import annotations
 

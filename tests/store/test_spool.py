@@ -1,4 +1,4 @@
-"""The spool (specs/storage.md, S10 to S12): nothing acknowledged is lost or doubled, whatever comes between."""
+"""The spool (S10 to S12): nothing acknowledged is lost or doubled, whatever comes between."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a stranger may state to spoil the history of another's model (specs/claims.md, Q6)."""
+"""What a stranger may state to spoil the history of another's model (specs/protocol/claims.md, Q6)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is no longer as it was released, on purpose. Whoever adds a line here tells users too (specs/releases.md)."""
+"""What is no longer as it was released, on purpose. Whoever adds a line here tells users too (compatibility.md)."""
 
 from __future__ import annotations
 

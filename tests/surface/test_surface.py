@@ -53,12 +53,12 @@ def test_commands_end_and_print_as_released(tmp_path: Path, release: str) -> Non
 
 def test_every_documented_module_is_part_of_the_surface() -> None:
     """A submodule that is missing from the list can lose names unnoticed, as `recorder.torch` did."""
-    pages = [ROOT / "README.md", ROOT / "node/glasslog_lab/README.md", *ROOT.glob("specs/*.md")]
+    pages = [ROOT / "README.md", *ROOT.glob("specs/**/*.md")]
     text = "\n".join(page.read_text() for page in pages)
     imported = set(re.findall(r"^from (glasslog_[\w.]+) import", text, re.MULTILINE))
     integrations = {f"glasslog_lab.recorder.{name}" for name in re.findall(r"`recorder\.(\w+)\.\w+", text)}
     assert "glasslog_lab.recorder.torch" in integrations
-    internal = {"glasslog_reader._lookup"}  # a specification shows it, and specs/releases.md does not promise it
+    internal = {"glasslog_reader._lookup"}  # a specification shows it, and compatibility.md does not promise it
     assert (imported | integrations) - internal <= {*MODULES, *NAMES}
 
 

@@ -88,7 +88,7 @@ def test_slow_rows_run_when_they_are_named(capsys: pytest.CaptureFixture[str]) -
 
 
 def test_manual_has_every_row() -> None:
-    page = (SPECS / "speed.md").read_text()
+    page = (SPECS / "reference/benchmarks.md").read_text()
     assert [row.name for row in choose((), slow=True) if f"`{row.name}`" not in page] == []
 
 

@@ -1,4 +1,4 @@
-"""``glasslog bench imprints``: small models trained here, strangers and copies (specs/fingerprint.md, F10)."""
+"""``glasslog bench imprints``: small models trained here, strangers and copies (specs/protocol/fingerprint.md, F10)."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def write_figures(found: dict[str, Any]) -> Iterator[str]:
 
 def test_page_and_findings_say_what_was_measured() -> None:
     found = json.loads(MEASURED.read_text())
-    page = (MEASURED.parents[2] / "specs" / "fingerprint.md").read_text()
+    page = (MEASURED.parents[2] / "specs" / "protocol/fingerprint.md").read_text()
     assert [said for said in write_figures(found) if said not in page] == []
     assert str(sum(one["pairs"] for one in found["second"])) == findings._PAIRS
     assert found["bound"] <= float(findings._RATE)

@@ -125,7 +125,7 @@ def list_values(results: Results, evasion: str, share: float, way: str) -> str:
 
 def test_the_page_says_what_was_measured() -> None:
     results = Results.open(MEASURED, json.loads(MEASURED.read_text())["about"])
-    page = (MEASURED.parents[2] / "specs" / "watermark.md").read_text().splitlines()
+    page = (MEASURED.parents[2] / "specs" / "protocol/watermark.md").read_text().splitlines()
     assert [row for row in write_rows(results) if row not in page] == []
 
 

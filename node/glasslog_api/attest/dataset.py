@@ -1,4 +1,4 @@
-"""``glasslog.attest_dataset``: commit to the records of a dataset (specs/datasets.md)."""
+"""``glasslog.attest_dataset``: commit to the records of a dataset (specs/protocol/datasets.md)."""
 
 from __future__ import annotations
 
@@ -251,7 +251,7 @@ def _open_index(index: Path, secret: Path | None, croissant: Path | None, *, has
 
 @dataclass(frozen=True, slots=True)
 class _OverlapPlan:
-    """The settings of a new n-gram index, with the dataset pair that selects its n-grams (specs/overlap.md, H5)."""
+    """The settings of a new n-gram index, with the dataset pair that selects its n-grams (H5)."""
 
     one_in: int
     epoch: bytes

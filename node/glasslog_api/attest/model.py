@@ -1,4 +1,4 @@
-"""``glasslog.attest_model``: commit to the tensors and files of a model (specs/weights.md)."""
+"""``glasslog.attest_model``: commit to the tensors and files of a model (specs/protocol/weights.md)."""
 
 from __future__ import annotations
 

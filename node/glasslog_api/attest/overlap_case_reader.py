@@ -1,4 +1,4 @@
-"""Read an overlap case: a folder with the proof bundles or attestations of two datasets (specs/overlap.md, H6)."""
+"""Read an overlap case: a folder with the proof bundles or attestations of two datasets (H6)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Hash the base model and datasets of a training run before it starts (specs/custody.md, C12)."""
+"""Hash the base model and datasets of a training run before it starts (specs/protocol/custody.md, C12)."""
 
 from __future__ import annotations
 

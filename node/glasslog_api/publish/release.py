@@ -1,4 +1,4 @@
-"""``glasslog.publish``: attest a model with its whole lineage, and write its proof file (specs/publishing.md)."""
+"""``glasslog.publish``: attest a model with its whole lineage, and write its proof file (publishing.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``glasslog.verify``: check that a download is what its publisher released (specs/publishing.md)."""
+"""``glasslog.verify``: check that a download is what its publisher released (specs/reference/publishing.md)."""
 
 from __future__ import annotations
 

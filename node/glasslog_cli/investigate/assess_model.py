@@ -91,7 +91,7 @@ def describe(details: AssessDetails, search: str) -> list[str]:
 def describe_lineage(
     lineage: Lineage, terms: Mapping[bytes, Terms], examinations: Iterable[Examination], date: DateOf
 ) -> list[str]:
-    """Format the lineage tree, releases, detected derivations (specs/findings.md, Z8), withdrawals and gaps."""
+    """Format the lineage tree, releases, detected derivations (Z8), withdrawals and gaps."""
     return [
         *draw_text(lineage, terms, date),
         *describe_releases(lineage, date),
@@ -102,7 +102,7 @@ def describe_lineage(
 
 
 def _describe_tests(examinations: Iterable[Examination]) -> list[str]:
-    """Format the attested results of detection tests, with their supporting facts (specs/findings.md, Z3)."""
+    """Format the attested results of detection tests, with their supporting facts (specs/protocol/findings.md, Z3)."""
     lines: list[str] = []
     for group in group_examinations(examinations):
         first = group[0]

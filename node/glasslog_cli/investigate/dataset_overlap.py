@@ -1,4 +1,4 @@
-"""``glasslog dataset overlap``: estimate how much of one dataset is in another, with proofs (specs/overlap.md)."""
+"""``glasslog dataset overlap``: estimate how much of one dataset is in another, with proofs (overlap.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``glasslog attest fingerprint`` and ``model match``: recognise modified copies of weights (specs/fingerprint.md)."""
+"""``glasslog attest fingerprint`` and ``model match``: recognise modified copies of weights (fingerprint.md)."""
 
 from __future__ import annotations
 

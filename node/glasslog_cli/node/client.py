@@ -79,7 +79,7 @@ class NodeClient:
             except BrokenOffError:
                 if not again:
                     raise
-                response = ask()  # a node closes its connections between two epochs (specs/epochs.md, Y9)
+                response = ask()  # a node closes its connections between two epochs (specs/protocol/epochs.md, Y9)
         except NoResponseError as e:
             raise RequestError("CLIENT-01", f"no answer from {self._address}: {e}", self._next_step, status=0) from e
         if response.status >= 400:
@@ -150,7 +150,7 @@ def _problem(response: HttpResponse, address: str) -> RequestError:
 
 
 def _concise_problem(response: HttpResponse) -> RequestError:
-    """Parse a concise problem document, as the SCITT routes return it (specs/scrapi.md, E7)."""
+    """Parse a concise problem document, as the SCITT routes return it (specs/protocol/scrapi.md, E7)."""
     from glasslog import codec
 
     value = codec.decode(response.body, size_max=1 << 16)

@@ -110,7 +110,7 @@ def _read(file: str) -> tuple[bytes, str]:
 
 
 def _check_items(items: Sequence[bytes], file: str, waivers: frozenset[str]) -> None:
-    """Run the pre-submission check locally, so that secrets never leave the machine (specs/statements.md, V11).
+    """Run the pre-submission check locally, so that secrets never leave the machine (V11).
 
     Raises:
         RequestError: GATE-nn, with the file's name.

@@ -1,4 +1,4 @@
-"""``glasslog attest dataset``: commit to a dataset's records (specs/datasets.md)."""
+"""``glasslog attest dataset``: commit to a dataset's records (specs/protocol/datasets.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``glasslog node beacon``: publish randomness beacon values, and read them from the log (specs/watermark.md, B4)."""
+"""``glasslog node beacon``: publish randomness beacon values, and read them from the log (B4)."""
 
 from __future__ import annotations
 

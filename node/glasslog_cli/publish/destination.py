@@ -401,5 +401,5 @@ def _describe_sending(receipts: Sequence[Receipt], to: Destination) -> dict[str,
 
 
 def _id(item: bytes) -> str:
-    """Return an attestation's id (specs/statements.md, V6)."""
+    """Return an attestation's id (specs/protocol/attestations.md, V6)."""
     return sha256(item).hexdigest()

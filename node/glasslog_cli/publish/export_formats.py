@@ -1,4 +1,4 @@
-"""``glasslog attest export``: write attestations in standard formats (specs/formats.md)."""
+"""``glasslog attest export``: write attestations in standard formats (specs/protocol/formats.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``glasslog attest import``: convert documents in standard formats to attestations (specs/formats.md)."""
+"""``glasslog attest import``: convert documents in standard formats to attestations (specs/protocol/formats.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``glasslog publish``: attest a model with its lineage, and write its proof file (specs/publishing.md)."""
+"""``glasslog publish``: attest a model with its lineage, and write its proof file (specs/reference/publishing.md)."""
 
 from __future__ import annotations
 

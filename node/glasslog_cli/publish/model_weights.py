@@ -1,4 +1,4 @@
-"""``glasslog attest model``, ``model diff``, ``model prove`` and the verifier of tensor proofs (specs/weights.md)."""
+"""``glasslog attest model``, ``model diff``, ``model prove`` and the verifier of tensor proofs (weights.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``glasslog record``, ``attest run`` and ``replay``, and the verification of run journals (specs/custody.md)."""
+"""``glasslog record``, ``attest run`` and ``replay``, and the verification of run journals (custody.md)."""
 
 from __future__ import annotations
 

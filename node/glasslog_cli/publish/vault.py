@@ -1,4 +1,4 @@
-"""``glasslog vault``: commitments, selective disclosure, key escrow and stored originals (specs/secrecy.md)."""
+"""``glasslog vault``: commitments, selective disclosure, key escrow and stored originals (secrecy.md)."""
 
 from __future__ import annotations
 

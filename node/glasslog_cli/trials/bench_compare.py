@@ -1,4 +1,4 @@
-"""``glasslog bench compare``: measure each performance goal against its baseline (specs/speed.md)."""
+"""``glasslog bench compare``: measure each performance goal against its baseline (specs/reference/benchmarks.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-/** Answer the standard questions about one model, as `glasslog model assess` does (specs/claims.md, Q6 and Q12). */
+/** Answer the standard questions about one model, as `glasslog model assess` does (Q6 and Q12). */
 
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";

@@ -1,4 +1,4 @@
-/** An artifact in a lineage (a model, run or dataset), with the attestations that define it (specs/claims.md, Q5). */
+/** An artifact in a lineage (a model, run or dataset), with the attestations that define it (Q5). */
 
 import { toHex } from "../verifier/bytes.ts";
 import type { Entry } from "../verifier/types.ts";

@@ -1,5 +1,5 @@
 /**
- * Attribute models and datasets to their authors, and resolve references to attestations (specs/claims.md, Q5 and Q6).
+ * Attribute models and datasets to their authors, and resolve references to attestations (Q5 and Q6).
  * This mirrors the Python implementation; tests/explorer/attribution_vectors.json keeps the two in step.
  */
 

@@ -1,4 +1,4 @@
-/** Look up claims by ID, subject or reference, with caching and a limit per look-up (specs/claims.md, Q6). */
+/** Look up claims by ID, subject or reference, with caching and a limit per look-up (specs/protocol/claims.md, Q6). */
 
 import type { Finder, Paging, Query, SearchResult } from "../search/types.ts";
 import { equal, toHex } from "../verifier/bytes.ts";

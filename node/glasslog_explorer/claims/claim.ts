@@ -1,4 +1,4 @@
-/** A claim: one parsed glasslog attestation with its log index and author (specs/claims.md, Q4). */
+/** A claim: one parsed glasslog attestation with its log index and author (specs/protocol/claims.md, Q4). */
 
 import { equal, toHex } from "../verifier/bytes.ts";
 import type { Entry, Subject } from "../verifier/types.ts";
@@ -11,7 +11,7 @@ export const RECORDS = "glasslogRecordsV1";
 export const HEAD = "glasslogHeadV1";
 export const STATEMENT = "glasslogStatementV1";
 
-/** The digest algorithm that identifies each kind of artifact (specs/statements.md, V5). */
+/** The digest algorithm that identifies each kind of artifact (specs/protocol/attestations.md, V5). */
 export const ALGORITHMS = { model: TENSORS, run: HEAD, dataset: RECORDS } satisfies Record<ArtifactRef["kind"], string>;
 
 export type Claim<K extends Kind = Kind> = {

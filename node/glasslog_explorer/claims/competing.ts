@@ -1,4 +1,4 @@
-/** Collect the competing claims of several authors on one digest (specs/claims.md, Q6). */
+/** Collect the competing claims of several authors on one digest (specs/protocol/claims.md, Q6). */
 
 import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";

@@ -1,4 +1,4 @@
-/** Assemble the content of a dataset's page: its source, its terms and its users (specs/claims.md, Q5, Q6). */
+/** Assemble the content of a dataset's page: its source, its terms and its users (specs/protocol/claims.md, Q5, Q6). */
 
 import type { Finder } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";

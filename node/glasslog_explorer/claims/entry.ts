@@ -1,4 +1,4 @@
-/** Describe a single log entry without looking up any other (specs/statements.md, V2). */
+/** Describe a single log entry without looking up any other (specs/protocol/attestations.md, V2). */
 
 import { type Sentence, say } from "../sentences.ts";
 import type { Entry, Statement } from "../verifier/types.ts";

@@ -1,4 +1,4 @@
-/** Describe a graded finding using only the fields of its attestation (specs/findings.md, Z3 and Z7). */
+/** Describe a graded finding using only the fields of its attestation (specs/protocol/findings.md, Z3 and Z7). */
 
 import { type Sentence, type SentenceValue, say } from "../sentences.ts";
 import type { GradedFinding, TestedRule } from "./declarations.ts";

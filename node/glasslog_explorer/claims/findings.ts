@@ -1,4 +1,4 @@
-/** Collect graded findings, with the log's records of each suspect and reference (specs/findings.md, Z3 to Z5). */
+/** Collect graded findings, with the log's records of each suspect and reference (Z3 to Z5). */
 
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";

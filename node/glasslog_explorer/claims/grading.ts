@@ -1,5 +1,5 @@
 /**
- * Recompute a finding's p-value bound, overlap bounds and grade from its own numbers (specs/findings.md, Z2 and Z5).
+ * Recompute a finding's p-value bound, overlap bounds and grade from its own numbers (Z2 and Z5).
  */
 
 import { type Sentence, type SentenceValue, say } from "../sentences.ts";

@@ -1,4 +1,4 @@
-/** Assemble the content of a model's page: warnings, answers, timeline and lineage (specs/claims.md, Q5, Q6, Q12). */
+/** Assemble the content of a model's page: warnings, answers, timeline and lineage (Q5, Q6, Q12). */
 
 import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";

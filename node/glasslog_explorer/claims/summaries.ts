@@ -1,4 +1,4 @@
-/** Summarise one attestation in a sentence or two, in the same words as a report (specs/report.md). */
+/** Summarise one attestation in a sentence or two, in the same words as a report (specs/protocol/report.md). */
 
 import { type Sentence, type SentenceValue, say } from "../sentences.ts";
 import { describeReplay } from "./answers.ts";

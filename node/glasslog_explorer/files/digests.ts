@@ -1,4 +1,4 @@
-/** Compute the digests of dropped files and their model's content root in one pass (specs/weights.md, K1, K3, K18). */
+/** Compute the digests of dropped files and their model's content root in one pass (K1, K3, K18). */
 
 import { blake3 } from "@noble/hashes/blake3.js";
 import { sha256 } from "@noble/hashes/sha2.js";

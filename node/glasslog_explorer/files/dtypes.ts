@@ -1,4 +1,4 @@
-/** Decode tensor bytes into numbers, including ggml's quantized blocks (specs/fingerprint.md, F1). */
+/** Decode tensor bytes into numbers, including ggml's quantized blocks (specs/protocol/fingerprint.md, F1). */
 
 import { viewOf } from "./file-reader.ts";
 import { GGML_TYPES } from "./gguf.ts";

@@ -1,4 +1,4 @@
-/** Read a file of any size in chunks, and classify why its tensors cannot be read (specs/weights.md, K10). */
+/** Read a file of any size in chunks, and classify why its tensors cannot be read (specs/protocol/weights.md, K10). */
 
 import { fromUtf8 } from "../verifier/bytes.ts";
 

@@ -1,4 +1,4 @@
-/** Detect a dropped file's type from its first bytes (specs/weights.md, K6, K18). */
+/** Detect a dropped file's type from its first bytes (specs/protocol/weights.md, K6, K18). */
 
 import { type Sentence, say } from "../sentences.ts";
 import { fromHex } from "../verifier/bytes.ts";

@@ -1,4 +1,4 @@
-/** Compute the weight fingerprint of a local model: the sign bits of every matrix (specs/fingerprint.md, F1, F3). */
+/** Compute the weight fingerprint of a local model: the sign bits of every matrix (F1, F3). */
 
 import { say } from "../sentences.ts";
 import { type Line, PACKINGS, type Packing, Rows } from "./dtypes.ts";

@@ -1,4 +1,4 @@
-/** Recognise matrices computed from a formula, which unrelated models also share (specs/fingerprint.md, F6). */
+/** Recognise matrices computed from a formula, which unrelated models also share (F6). */
 
 import type { Pause } from "./permuted-rows.ts";
 import { compareSigns, MATCH } from "./significance.ts";

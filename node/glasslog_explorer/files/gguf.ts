@@ -1,4 +1,4 @@
-/** Parse the header of a little-endian GGUF file of version 2 or 3 (specs/weights.md, K2, K10, K17). */
+/** Parse the header of a little-endian GGUF file of version 2 or 3 (specs/protocol/weights.md, K2, K10, K17). */
 
 import {
   countElements,

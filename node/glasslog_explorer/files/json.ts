@@ -1,4 +1,4 @@
-/** Parse JSON strictly, for headers and shard indexes: no duplicate keys, exact integers (specs/weights.md, K16). */
+/** Parse JSON strictly, for headers and shard indexes: no duplicate keys, exact integers (K16). */
 
 import { FileError, requireValid } from "./file-reader.ts";
 

@@ -1,4 +1,4 @@
-/** Read weight fingerprints from the log's attestations (specs/fingerprint.md, F5, F11). */
+/** Read weight fingerprints from the log's attestations (specs/protocol/fingerprint.md, F5, F11). */
 
 import { digestOf, readClaim, TENSORS } from "../claims/claim.ts";
 import type { MatrixSize } from "../claims/declarations.ts";

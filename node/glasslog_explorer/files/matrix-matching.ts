@@ -1,4 +1,4 @@
-/** Compare each fingerprinted matrix with every local matrix of the same size (specs/fingerprint.md, F4, F12). */
+/** Compare each fingerprinted matrix with every local matrix of the same size (F4, F12). */
 
 import { PACKINGS, Rows } from "./dtypes.ts";
 import { attempt, FileError, readBytes } from "./file-reader.ts";

@@ -1,4 +1,4 @@
-/** Search a matrix for a fingerprint's rows when the rows may be permuted (specs/fingerprint.md, F4). */
+/** Search a matrix for a fingerprint's rows when the rows may be permuted (specs/protocol/fingerprint.md, F4). */
 
 import type { Line } from "./dtypes.ts";
 import { centre, compareLines, dot, spread } from "./significance.ts";

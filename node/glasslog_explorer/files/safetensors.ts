@@ -1,4 +1,4 @@
-/** Parse a safetensors header strictly: every byte must be accounted for (specs/weights.md, K10, K16). */
+/** Parse a safetensors header strictly: every byte must be accounted for (specs/protocol/weights.md, K10, K16). */
 
 import {
   countElements,

@@ -1,4 +1,4 @@
-/** Group dropped files into the shards of one model (specs/weights.md, K8). */
+/** Group dropped files into the shards of one model (specs/protocol/weights.md, K8). */
 
 import { type Sentence, say } from "../sentences.ts";
 import { type InspectedFile, inspectFile } from "./file-types.ts";

@@ -1,4 +1,4 @@
-/** Compute the z-score of the similarity between two matrices' sign bits (specs/fingerprint.md, F4). */
+/** Compute the z-score of the similarity between two matrices' sign bits (specs/protocol/fingerprint.md, F4). */
 
 import type { MatrixSigns, Signs } from "./types.ts";
 

@@ -1,4 +1,4 @@
-/** Compute a fingerprint's sign bits (SimHash), bit-identical on every machine (specs/fingerprint.md, F3). */
+/** Compute a fingerprint's sign bits (SimHash), bit-identical on every machine (specs/protocol/fingerprint.md, F3). */
 
 import { shake256 } from "@noble/hashes/sha3.js";
 import { utf8 } from "../verifier/bytes.ts";

@@ -21,7 +21,7 @@ export interface FileDigests {
   pointers: FileDigest[];
   /** Null, like `root`, unless the files contain one complete model. */
   format: Format | null;
-  /** The content root (specs/weights.md, K3). */
+  /** The content root (specs/protocol/weights.md, K3). */
   root: Uint8Array | null;
   /** How many tensors are under `root`. */
   tensors: number;
@@ -35,7 +35,7 @@ export interface Signs {
   bits: Uint8Array;
 }
 
-/** The sign bits of a matrix's sampled rows and columns (specs/fingerprint.md, F3). */
+/** The sign bits of a matrix's sampled rows and columns (specs/protocol/fingerprint.md, F3). */
 export interface MatrixSigns {
   rows: number;
   columns: number;

@@ -11,7 +11,7 @@ import type { Page, Screen } from "./screen.ts";
 import { type CopyComparison, compareWith, listOtherCopies, readAgain, refreshSession, type Visit } from "./session.ts";
 import { describeCompared, signed, signedAt } from "./verification-state.ts";
 
-/** Validators sign at least this often, even while the log is idle (specs/log.md, L9). */
+/** Validators sign at least this often, even while the log is idle (specs/protocol/log.md, L9). */
 const ROUND_MS = 10_000;
 const SILENT_MS = 60_000;
 const ALERTS = 10;

@@ -9,7 +9,7 @@ import { command, downloadFile, paragraph } from "./components.ts";
 import type { Child } from "./dom.ts";
 import type { Screen } from "./screen.ts";
 
-/** The name that `glasslog log search --proofs` gives the same proof (specs/claims.md, Q9). */
+/** The name that `glasslog log search --proofs` gives the same proof (specs/protocol/claims.md, Q9). */
 function nameProof({ index, author }: Entry): string {
   return `${index}-${author.name}.bundle`;
 }

@@ -1,5 +1,5 @@
 /**
- * Read from a dataset's attestation what its records are, and whether a text can be looked up (specs/datasets.md, D22).
+ * Read from a dataset's attestation what its records are, and whether a text can be looked up (D22).
  */
 
 import { type Sentence, say } from "../sentences.ts";

@@ -1,5 +1,5 @@
 /**
- * The API of "Is my text in it?": write a question for a dataset's owner, and verify the answer (specs/datasets.md,
+ * The API of "Is my text in it?": write a question for a dataset's owner, and verify the answer (datasets.md,
  * D23).
  */
 

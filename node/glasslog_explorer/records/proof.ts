@@ -1,4 +1,4 @@
-/** Verify a record's inclusion or non-inclusion proof for a dataset (specs/datasets.md, D4 to D6, D13, D14). */
+/** Verify a record's inclusion or non-inclusion proof for a dataset (D4 to D6, D13, D14). */
 
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 as hash } from "@noble/hashes/sha2.js";

@@ -1,4 +1,4 @@
-/** Write the question file about a text and parse the answer file. Both survive email (specs/datasets.md, D20, D21). */
+/** Write the question file about a text and parse the answer file. Both survive email (D20, D21). */
 
 import { say } from "../sentences.ts";
 import { fromHex, sha256, toHex, utf8 } from "../verifier/bytes.ts";

@@ -1,4 +1,4 @@
-/** Compute the digests by which a text is looked up, identically to Python (specs/datasets.md, D2, D15, D19). */
+/** Compute the digests by which a text is looked up, identically to Python (D2, D15, D19). */
 
 import STEPS from "../../../protocol/glasslog/records/unicode-14.json" with { type: "json" };
 import { say } from "../sentences.ts";

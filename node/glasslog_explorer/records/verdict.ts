@@ -1,4 +1,4 @@
-/** Decide what an answer proves about a text in a dataset, identically to Python (specs/datasets.md, D1, D22). */
+/** Decide what an answer proves about a text in a dataset, identically to Python (D1, D22). */
 
 import { type Sentence, say } from "../sentences.ts";
 import { type Dataset, describeScope, explainScope, isSameDigest, type LookupScope } from "./dataset.ts";

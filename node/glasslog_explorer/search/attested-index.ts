@@ -1,4 +1,4 @@
-/** Find the index list that validators attested, and detect conflicting attestations (specs/search.md, J8 and J12). */
+/** Find the index list that validators attested, and detect conflicting attestations (J8 and J12). */
 
 import { equal, sha256 } from "../verifier/bytes.ts";
 import { Cache } from "../verifier/cache.ts";

@@ -1,4 +1,4 @@
-/** Read the search index files in `index/`: head, lists and shards (specs/search.md, J1 and J5 to J9). */
+/** Read the search index files in `index/`: head, lists and shards (specs/protocol/search.md, J1 and J5 to J9). */
 
 import { equal, toHex } from "../verifier/bytes.ts";
 import { Cache } from "../verifier/cache.ts";

@@ -1,4 +1,4 @@
-/** Search a verified log through its static index and its newest, unindexed leaves (specs/search.md, J12 to J14). */
+/** Search a verified log through its static index and its newest, unindexed leaves (J12 to J14). */
 
 import type { Log } from "../verifier/log.ts";
 import { WIDTH } from "../verifier/tree.ts";

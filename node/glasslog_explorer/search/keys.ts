@@ -1,4 +1,4 @@
-/** Derive the search keys of a leaf and of a query (specs/search.md, J2 and J3). */
+/** Derive the search keys of a leaf and of a query (specs/protocol/search.md, J2 and J3). */
 
 import { fromHex, sha256, toHex, utf8 } from "../verifier/bytes.ts";
 import { isMap } from "../verifier/cbor.ts";

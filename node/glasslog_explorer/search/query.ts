@@ -1,5 +1,5 @@
 /**
- * Execute one query: from index rows to entry bundles to matching leaves, up to one page of results (specs/search.md,
+ * Execute one query: from index rows to entry bundles to matching leaves, up to one page of results (search.md,
  * J13).
  */
 

@@ -1,4 +1,4 @@
-/** Tokenize names and queries (specs/search.md, J4). Characters are classified by code point, so all browsers agree. */
+/** Tokenize names and queries (J4). Characters are classified by code point, so all browsers agree. */
 
 /** The ASCII folding of U+00C0 to U+017F. */
 const LATIN =

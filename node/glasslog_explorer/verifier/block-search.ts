@@ -1,4 +1,4 @@
-/** Locate the header of an entry's block, and the end markers around its height (specs/log.md, L7 and L13). */
+/** Locate the header of an entry's block, and the end markers around its height (specs/protocol/log.md, L7 and L13). */
 
 import { BLOCK_ENTRIES_MAX, type Header, readHeader } from "./header.ts";
 import { type Kind, kindOf, type LeafOf, readLeaf, readLeafOf } from "./leaves.ts";

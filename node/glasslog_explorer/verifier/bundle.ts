@@ -1,4 +1,4 @@
-/** Encode and decode proof bundle files (specs/log.md, L11 and L13). */
+/** Encode and decode proof bundle files (specs/protocol/log.md, L11 and L13). */
 
 import { join } from "./bytes.ts";
 import { encode } from "./cbor.ts";

@@ -1,4 +1,4 @@
-/** Deterministic CBOR (specs/log.md, L2), and well-formed CBOR in third parties' headers (specs/scrapi.md, E3). */
+/** Deterministic CBOR (L2), and well-formed CBOR in third parties' headers (E3). */
 
 import { compare, fromUtf8, join, toBigInt, toHex, uint64, utf8 } from "./bytes.ts";
 import { Refusal } from "./refusal.ts";

@@ -1,5 +1,5 @@
 /**
- * Read validators' declarations that they follow the clock rule, which give dates a lower bound (specs/times.md, O5).
+ * Read validators' declarations that they follow the clock rule, which give dates a lower bound (O5).
  */
 
 import type { LocatedLeaf } from "./block-search.ts";
@@ -23,7 +23,7 @@ export interface Vote {
   follows: boolean;
 }
 
-/** Parse a leaf as a clock rule declaration or withdrawal, if its predicate matches specs/statements/. */
+/** Parse a leaf as a clock rule declaration or withdrawal, if its predicate matches specs/reference/schemas/. */
 export function readVote(leaf: Uint8Array): Vote | null {
   const entry = kindOf(leaf) === "statement" ? attempt(() => readLeafOf("statement", leaf)) : null;
   if (entry === null || entry instanceof Refusal) return null;

@@ -1,4 +1,4 @@
-/** Read the files that a copy serves to prove the dates of entries (specs/mirror.md, P9; specs/light-client.md, U6). */
+/** Read the files that a copy serves to prove the dates of entries (P9; U6). */
 
 import type { LocatedLeaf } from "./block-search.ts";
 import { fromUtf8 } from "./bytes.ts";

@@ -1,4 +1,4 @@
-/** Verify epoch transition proofs, which link one epoch's validators to the next (specs/light-client.md, U5). */
+/** Verify epoch transition proofs, which link one epoch's validators to the next (U5). */
 
 import { equal } from "./bytes.ts";
 import { Fields } from "./fields.ts";

@@ -1,4 +1,4 @@
-/** Read each epoch's membership from the verified leaves (specs/epochs.md, Y8 and Y16). */
+/** Read each epoch's membership from the verified leaves (specs/protocol/epochs.md, Y8 and Y16). */
 
 import { seek } from "./block-search.ts";
 import { sha256 } from "./bytes.ts";

@@ -1,4 +1,4 @@
-/** Read the arrays of specs/wire.cddl, field by field. */
+/** Read the arrays of specs/protocol/wire.cddl, field by field. */
 
 import { utf8 } from "./bytes.ts";
 import { decodeItem, type Item } from "./cbor.ts";

@@ -1,5 +1,5 @@
 /**
- * Parse and verify block headers, with which authors sign their entries (specs/log.md, L6; specs/epochs.md, Y14 and
+ * Parse and verify block headers, with which authors sign their entries (L6; Y14 and
  * Y17).
  */
 

@@ -1,4 +1,4 @@
-/** glasslog's verifier for browsers and Node.js (specs/javascript.md). */
+/** glasslog's verifier for browsers and Node.js (specs/reference/javascript.md). */
 
 export { fromHex, toHex } from "./bytes.ts";
 export { followHandOver } from "./epoch-transition.ts";

@@ -1,4 +1,4 @@
-/** Parse every kind of leaf, without verifying it (specs/wire.cddl; specs/log.md, L2, L4, L5 and L7). */
+/** Parse every kind of leaf, without verifying it (specs/protocol/wire.cddl; L2, L4, L5 and L7). */
 
 import { decodeItem, decodeLoose, type Item, type Key, readItem, Tagged } from "./cbor.ts";
 import { Fields } from "./fields.ts";

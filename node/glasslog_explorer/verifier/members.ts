@@ -1,4 +1,4 @@
-/** Parse an epoch's members from their leaves (specs/log.md, L1; consensus rules A11 and A15). */
+/** Parse an epoch's members from their leaves (specs/protocol/log.md, L1; consensus rules A11 and A15). */
 
 import { equal, toHex } from "./bytes.ts";
 import { type LeafOf, readLeafOf } from "./leaves.ts";

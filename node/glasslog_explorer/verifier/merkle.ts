@@ -1,4 +1,4 @@
-/** The RFC 9162 Merkle tree with SHA-256 (specs/log.md, L3). Sizes exceed 32 bits, so bit shifts are avoided. */
+/** The RFC 9162 Merkle tree with SHA-256 (L3). Sizes exceed 32 bits, so bit shifts are avoided. */
 
 import { equal, sha256 } from "./bytes.ts";
 

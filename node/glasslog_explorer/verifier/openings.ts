@@ -1,4 +1,4 @@
-/** Verify the reveal of a sealed entry, complete or field by field (specs/log.md, L5; specs/secrecy.md, X4 to X6). */
+/** Verify the reveal of a sealed entry, complete or field by field (L5; X4 to X6). */
 
 import { equal, sha256, uint64 } from "./bytes.ts";
 import { DEPTH_MAX, encode, type Item, type Key, toValue } from "./cbor.ts";

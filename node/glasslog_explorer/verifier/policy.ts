@@ -1,5 +1,5 @@
 /**
- * Parse and evaluate a general C2SP tlog-policy, which says whose signatures a checkpoint needs (specs/log.md, L10).
+ * Parse and evaluate a general C2SP tlog-policy, which says whose signatures a checkpoint needs (L10).
  */
 
 import { toHex, utf8 } from "./bytes.ts";

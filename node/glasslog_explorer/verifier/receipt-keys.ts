@@ -1,4 +1,4 @@
-/** Parse receipt keys and the file that maps them to validators (specs/receipts.md, R4; specs/scrapi.md, E10). */
+/** Parse receipt keys and the file that maps them to validators (R4; E10). */
 
 import { p256 } from "@noble/curves/nist.js";
 import { concat, equal, fromBase64, sha256, toHex } from "./bytes.ts";

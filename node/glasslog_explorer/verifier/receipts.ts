@@ -1,4 +1,4 @@
-/** Verify COSE receipts, and signed statements that carry them (specs/receipts.md, R1 to R5; specs/scrapi.md, E3). */
+/** Verify COSE receipts, and signed statements that carry them (R1 to R5; E3). */
 
 import { fromUtf8, toHex } from "./bytes.ts";
 import { decodeItem, encode, type Item, type Key, readItem, Tagged } from "./cbor.ts";

@@ -1,4 +1,4 @@
-/** Verify signatures by exactly the rules that validators use (specs/log.md, L16). */
+/** Verify signatures by exactly the rules that validators use (specs/protocol/log.md, L16). */
 
 import { ed25519 } from "@noble/curves/ed25519.js";
 import { bytesToNumberLE } from "@noble/curves/utils.js";

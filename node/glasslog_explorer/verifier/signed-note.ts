@@ -1,4 +1,4 @@
-/** Parse C2SP signed notes and checkpoints, and verify their three kinds of signature (specs/log.md, L10). */
+/** Parse C2SP signed notes and checkpoints, and verify their three kinds of signature (specs/protocol/log.md, L10). */
 
 import { base64, concat, equal, fromBase64, fromUtf8, sha256, toBigInt, toHex, uint64, utf8 } from "./bytes.ts";
 import { HASH_BYTES } from "./merkle.ts";

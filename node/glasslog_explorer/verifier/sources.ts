@@ -1,4 +1,4 @@
-/** Read a copy's files from a URL (specs/auditing.md, Over HTTP; specs/mirror.md, P7) or from local files. */
+/** Read a copy's files from a URL (specs/protocol/auditing.md, Over HTTP; P7) or from local files. */
 
 import { join, toHex } from "./bytes.ts";
 import { Refusal } from "./refusal.ts";

@@ -1,5 +1,5 @@
 /**
- * Parse in-toto statements as stored in the log (specs/log.md, L4), under both rules versions (specs/epochs.md, Y17).
+ * Parse in-toto statements as stored in the log (L4), under both rules versions (Y17).
  */
 
 import { sha256 } from "./bytes.ts";

@@ -1,5 +1,5 @@
 /**
- * Verify C2SP tlog-proofs. They carry no author's signature, so a corrupt quorum could forge one (specs/log.md, L12).
+ * Verify C2SP tlog-proofs. They carry no author's signature, so a corrupt quorum could forge one (L12).
  */
 
 import { fromBase64, fromUtf8 } from "./bytes.ts";

@@ -1,4 +1,4 @@
-/** Read a copy's tiles and entry bundles, verifying each against one Merkle root (specs/mirror.md, P2 and P6). */
+/** Read a copy's tiles and entry bundles, verifying each against one Merkle root (P2 and P6). */
 
 import { equal } from "./bytes.ts";
 import { Cache } from "./cache.ts";

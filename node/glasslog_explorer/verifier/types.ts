@@ -12,7 +12,7 @@ export interface Subject {
   digest: Record<string, Uint8Array | string>;
 }
 
-/** An in-toto statement (specs/log.md, L4). `value` is all of it, and `id` the SHA-256 of its bytes (V6). */
+/** An in-toto statement (specs/protocol/log.md, L4). `value` is all of it, and `id` the SHA-256 of its bytes (V6). */
 export interface Statement {
   id: Uint8Array;
   type: string;
@@ -37,7 +37,7 @@ export interface Entry {
   leaf: Uint8Array;
 }
 
-/** The date of an entry in milliseconds since 1970 (specs/times.md, O4), and whether it has a lower bound (O5). */
+/** The date of an entry in milliseconds since 1970 (O4), and whether it has a lower bound (O5). */
 export interface EntryDate {
   time: number;
   isBounded: boolean;

@@ -1,4 +1,4 @@
-/** Parse the trust policy of an epoch's validators, and verify checkpoints against it (specs/log.md, L10; U3). */
+/** Parse the trust policy of an epoch's validators, and verify checkpoints against it (L10; U3). */
 
 import { readPolicy, verifyLines } from "./policy.ts";
 import { exact, Refusal } from "./refusal.ts";

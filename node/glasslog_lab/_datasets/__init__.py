@@ -1,4 +1,4 @@
-"""Read datasets record by record, and commit to the records with Merkle roots (specs/datasets.md).
+"""Read datasets record by record, and commit to the records with Merkle roots (specs/protocol/datasets.md).
 
 ``measure.measure_dataset`` is the entry point. ``readers`` split files into chunks of records, ``execution`` digests
 the chunks in parallel, and ``index`` stores the digests for proofs.

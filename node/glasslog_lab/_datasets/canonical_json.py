@@ -1,4 +1,4 @@
-"""Parse JSON and write it in canonical form: RFC 8785, but with exact 64-bit integers (specs/datasets.md, D3).
+"""Parse JSON and write it in canonical form: RFC 8785, but with exact 64-bit integers (specs/protocol/datasets.md, D3).
 
 Two serialisations of the same value are the same record. RFC 8785 would round long integers, so two records that differ
 only in a long identifier would collide.

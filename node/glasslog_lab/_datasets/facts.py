@@ -1,6 +1,6 @@
 """Read the facts declared about a dataset, from its owner's TOML file or a Croissant description (D9).
 
-Facts use the fields of the `dataset` predicate (specs/statements/README.md), except the measured ones. The owner's
+Facts use the fields of the `dataset` predicate (attestation-types.md), except the measured ones. The owner's
 facts take precedence; facts that come only from Croissant are marked as declared and unverified.
 """
 

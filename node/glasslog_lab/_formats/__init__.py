@@ -1,1 +1,1 @@
-"""Import third-party ML metadata and signatures as attestations, and export attestations (specs/formats.md)."""
+"""Import third-party ML metadata and signatures as attestations, and export attestations (formats.md)."""

@@ -2,7 +2,7 @@
 
 A document is *declared* by default, *enclosed* if its signature verifies only under a key that it embeds, *signed* if
 it verifies under a trusted key, and *rehashed* if the files that it names were also hashed locally. Nothing else counts
-as verified (specs/formats.md, M3).
+as verified (specs/protocol/formats.md, M3).
 """
 
 from __future__ import annotations

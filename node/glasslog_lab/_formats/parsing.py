@@ -1,4 +1,4 @@
-"""Parse untrusted JSON, base64, paths and digests strictly, with one-line errors (specs/formats.md, M2).
+"""Parse untrusted JSON, base64, paths and digests strictly, with one-line errors (specs/protocol/formats.md, M2).
 
 JSON must be RFC 8259 without duplicate keys, and is limited in size, depth and number range. A ``Cursor`` tracks the
 position of a value, so that every error names the file and the field.

@@ -1,1 +1,1 @@
-"""The private side of commitments: the vault, encrypted envelopes, key escrow, heartbeats (specs/secrecy.md)."""
+"""The private side of commitments: the vault, encrypted envelopes, key escrow, heartbeats (secrecy.md)."""

@@ -1,8 +1,8 @@
-"""Content-addressed store for the original documents that attestations cite (specs/statements.md, V7).
+"""Content-addressed store for the original documents that attestations cite (specs/protocol/attestations.md, V7).
 
 Each original is stored as ``<first two digits>/<SHA-256 in hex>`` with mode 0600. Its file name appears only in the
 attestation, so untrusted names never become paths. Erasing an original invalidates no proof, because the log holds only
-its digest. Overwriting is not reliable on flash, copy-on-write or journalling file systems (specs/secrecy.md, X7).
+its digest. Overwriting is not reliable on flash, copy-on-write or journalling file systems (X7).
 """
 
 from __future__ import annotations

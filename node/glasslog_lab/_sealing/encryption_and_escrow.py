@@ -1,4 +1,4 @@
-"""Generate recipient keys, encrypted envelopes and Shamir escrow shares (specs/secrecy.md, X8 and X12)."""
+"""Generate recipient keys, encrypted envelopes and Shamir escrow shares (specs/protocol/secrecy.md, X8 and X12)."""
 
 from __future__ import annotations
 

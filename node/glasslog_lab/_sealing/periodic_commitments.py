@@ -1,4 +1,4 @@
-"""Log exactly one commitment per period, so that timing reveals nothing about a lab (specs/secrecy.md, X10).
+"""Log exactly one commitment per period, so that timing reveals nothing about a lab (specs/protocol/secrecy.md, X10).
 
 ``next_move`` decides and ``tick`` acts: it combines the queued items into one commitment and sends it. An
 unacknowledged commitment is resent under the same key before anything else, so downtime never causes a burst.

@@ -1,4 +1,4 @@
-"""Encrypted storage for the content behind a lab's commitments, with erasure (specs/secrecy.md, X7).
+"""Encrypted storage for the content behind a lab's commitments, with erasure (specs/protocol/secrecy.md, X7).
 
 ``vault.key``        32 bytes, wraps the entries' keys
 ``keys/ID``          an entry's key, wrapped

@@ -1,4 +1,4 @@
-"""Record every update of a training run in a verifiable hash chain (specs/custody.md).
+"""Record every update of a training run in a verifiable hash chain (specs/protocol/custody.md).
 
 Use ``Recorder`` in a custom loop, or the modules ``torch``, ``jax``, ``huggingface`` and ``lightning``.
 """

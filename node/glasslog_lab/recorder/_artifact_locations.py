@@ -1,4 +1,4 @@
-"""Store the locations of a run's base model, datasets and outputs beside its journal (specs/custody.md, C12).
+"""Store the locations of a run's base model, datasets and outputs beside its journal (specs/protocol/custody.md, C12).
 
 The file holds local paths. It is private: nothing in it enters the journal or an attestation.
 """

@@ -1,7 +1,7 @@
 """Build the attestations for a recorded run, its segments and a replay from the run's journal.
 
 The run's attestation contains only the fields that its owner chooses to publish. The run ID commits to the rest, which
-can be revealed by sharing the journal's start record (specs/custody.md, C1).
+can be revealed by sharing the journal's start record (specs/protocol/custody.md, C1).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Hash in-memory tensors during training, without copying them (specs/custody.md, C2).
+"""Hash in-memory tensors during training, without copying them (specs/protocol/custody.md, C2).
 
 Hashing runs on the calling thread: a snapshot for a background thread would cost as much and double the memory.
 """

@@ -1,4 +1,4 @@
-"""Read and write the recorder's journal, one crash-safe append-only file per run (specs/custody.md, C7).
+"""Read and write the recorder's journal, one crash-safe append-only file per run (specs/protocol/custody.md, C7).
 
 The file is a magic line, then big-endian frames of ``uint32 length || uint32 CRC-32 || tag || content``: the start,
 records and segment boundaries. A torn last frame is dropped. A crash cannot damage earlier frames, so that is an error.

@@ -1,7 +1,7 @@
 """The recorder's background thread, which chains events, writes them to the journal and ends segments.
 
 A write failure never stops the thread. The event is lost, and the next record that can be written is preceded by a
-declared gap (specs/custody.md, C5).
+declared gap (specs/protocol/custody.md, C5).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Run an unmodified training command under the recorder, for ``glasslog record`` (specs/custody.md, C9, C13).
+"""Run an unmodified training command under the recorder, for ``glasslog record`` (specs/protocol/custody.md, C9, C13).
 
 The command replaces this process, so it keeps its own exit status and signals. Each Python that it starts loads
 ``injected/sitecustomize.py``, which attaches the recorder when torch is imported.

@@ -1,4 +1,4 @@
-"""The framework-independent ``Recorder``, which never blocks or crashes a training run (specs/custody.md, C7)."""
+"""The framework-independent ``Recorder``, which never blocks or crashes a training run (C7)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Replay sampled segments of a recorded run and compare every step (specs/custody.md, C10).
+"""Replay sampled segments of a recorded run and compare every step (specs/protocol/custody.md, C10).
 
 The lab supplies a function ``replay(first_step, last_step)``. It restores the state after ``first_step - 1``, yields it
 as a ``Replayed``, then runs each step and yields the resulting state.

@@ -1,4 +1,4 @@
-"""Tensor lists of a run's start, checkpoints and close, stored beside its journal (specs/custody.md, C11).
+"""Tensor lists of a run's start, checkpoints and close, stored beside its journal (specs/protocol/custody.md, C11).
 
 A journal records only content roots. With the list behind a root, a release can be linked to a recorded state after
 the weights of that state are gone.

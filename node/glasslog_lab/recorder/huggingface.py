@@ -1,4 +1,4 @@
-"""Record a Hugging Face ``Trainer`` with ``Trainer(callbacks=[callback(folder)])`` (specs/custody.md, C9).
+"""Record a Hugging Face ``Trainer`` with ``Trainer(callbacks=[callback(folder)])`` (specs/protocol/custody.md, C9).
 
 Under ``glasslog record`` no callback is needed: ``watch_module`` makes transformers and PEFT report loads and saves.
 """

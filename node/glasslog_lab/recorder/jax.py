@@ -1,4 +1,4 @@
-"""Record JAX training by wrapping an Optax optimizer (specs/custody.md, C9)."""
+"""Record JAX training by wrapping an Optax optimizer (specs/protocol/custody.md, C9)."""
 
 from __future__ import annotations
 

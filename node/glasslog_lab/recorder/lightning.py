@@ -1,4 +1,4 @@
-"""Record a Lightning ``Trainer`` with ``Trainer(callbacks=[callback(folder)])`` (specs/custody.md, C9)."""
+"""Record a Lightning ``Trainer`` with ``Trainer(callbacks=[callback(folder)])`` (specs/protocol/custody.md, C9)."""
 
 from __future__ import annotations
 

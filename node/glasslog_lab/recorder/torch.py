@@ -1,4 +1,4 @@
-"""Record every optimizer step of a PyTorch model with ``attach(folder, model)`` (specs/custody.md, C9).
+"""Record every optimizer step of a PyTorch model with ``attach(folder, model)`` (specs/protocol/custody.md, C9).
 
 Global optimizer hooks see every step. GradScaler skips a step without calling any hook, so its ``step`` is wrapped to
 record the skip. torch is imported lazily.

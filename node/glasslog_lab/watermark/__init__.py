@@ -1,4 +1,4 @@
-"""Public API for serving watermarked outputs, so that models distilled from them can be detected (specs/watermark.md).
+"""Public API for serving watermarked outputs, so that models distilled from them can be detected (watermark.md).
 
 ``huggingface`` and ``vllm`` have logits processors for text. ``labels`` watermarks and measures a classifier.
 

@@ -1,4 +1,4 @@
-"""Watermark a classifier's labels, and build the score table of a suspect classifier (specs/watermark.md, B8 and B12).
+"""Watermark a classifier's labels, and build the score table of a suspect classifier (B8 and B12).
 
 Read the key with ``ServingKey.read(path)``. ``glasslog watermark apply`` and ``measure`` do the same for whole files.
 """

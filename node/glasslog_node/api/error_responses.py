@@ -25,7 +25,7 @@ _TITLE, _DETAIL = -1, -2
 
 
 def speaks_cbor(path: str) -> bool:
-    """Return whether a path belongs to SCRAPI, whose clients expect errors in CBOR (specs/scrapi.md, E7)."""
+    """Return whether a path belongs to SCRAPI, whose clients expect errors in CBOR (specs/protocol/scrapi.md, E7)."""
     return path == "/entries" or path.startswith(("/entries/", "/.well-known/scitt-keys"))
 
 

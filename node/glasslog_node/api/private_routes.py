@@ -44,7 +44,7 @@ _STAGES = {stage.name.lower(): stage for stage in Stage}
 
 
 def change_routes(service: ReconfigurationService, token: str, limits: BodyLimits) -> list[Route]:
-    """Return the authenticated routes that close an epoch and apply a reconfiguration (specs/epochs.md)."""
+    """Return the authenticated routes that close an epoch and apply a reconfiguration (specs/protocol/epochs.md)."""
 
     async def show(request: Request) -> Response:
         check_token(request, token)

@@ -67,7 +67,7 @@ def read_routes(reader: PublishedLog, witnessed: Path | None = None) -> list[Rou
     """Return the read-only routes of a log.
 
     The same tiles are also served under ``/witnessed``, with the checkpoint from the folder ``witnessed``
-    (specs/witnessing.md, N4).
+    (specs/protocol/witnessing.md, N4).
     """
     bundles = EntryBundleCache()
 
@@ -136,7 +136,7 @@ def read_routes(reader: PublishedLog, witnessed: Path | None = None) -> list[Rou
 
 
 def _date_routes(reader: PublishedLog) -> list[Route]:
-    """Return the routes for timestamp evidence, at the same paths as in a mirror (specs/mirror.md, P9)."""
+    """Return the routes for timestamp evidence, at the same paths as in a mirror (specs/protocol/mirror.md, P9)."""
 
     async def dates(request: Request) -> Response:
         return file_response(request, reader.dates(), CHANGING, "application/json")
@@ -154,7 +154,7 @@ def _date_routes(reader: PublishedLog) -> list[Route]:
 
 
 def _epoch_routes(reader: PublishedLog) -> list[Route]:
-    """Return the routes for reconfigurations and epoch transition proofs (specs/epochs.md, Y8 and Y11)."""
+    """Return the routes for reconfigurations and epoch transition proofs (specs/protocol/epochs.md, Y8 and Y11)."""
 
     async def change(request: Request) -> Response:
         epoch = read_number(request.path_params["epoch"], "the epoch")
@@ -176,7 +176,7 @@ def _epoch_routes(reader: PublishedLog) -> list[Route]:
     return [
         Route("/v1/changes/{epoch}", change),
         Route("/v1/handovers/{epoch}", hand_over),
-        Route("/change/{epoch}", change),  # the paths in a mirror (specs/mirror.md, P10)
+        Route("/change/{epoch}", change),  # the paths in a mirror (specs/protocol/mirror.md, P10)
         Route("/handover/{epoch}", hand_over),
     ]
 
@@ -288,7 +288,7 @@ def compress(data: bytes) -> bytes:
 
 
 def site_routes(site: Site) -> list[Route]:
-    """Return the routes of the explorer's page, trust policy and search index (specs/mirror.md, P14)."""
+    """Return the routes of the explorer's page, trust policy and search index (specs/protocol/mirror.md, P14)."""
     compressed = lru_cache(1)(compress)
 
     async def page(request: Request) -> Response:

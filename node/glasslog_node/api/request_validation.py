@@ -92,7 +92,7 @@ def refuse_token(body: bytes, token: str) -> None:
 
 
 def read_as_is(request: Request) -> bool:
-    """Return ``?as_is=``, which skips the pre-submission check (specs/statements.md, V14).
+    """Return ``?as_is=``, which skips the pre-submission check (specs/protocol/attestations.md, V14).
 
     Raises:
         RequestError: HTTP-13 (400), neither true nor false.
@@ -104,7 +104,7 @@ def read_as_is(request: Request) -> bool:
 
 
 def read_waive(request: Request) -> frozenset[str]:
-    """Return ``?waive=``, the pre-submission findings to ignore (specs/statements.md, V14).
+    """Return ``?waive=``, the pre-submission findings to ignore (specs/protocol/attestations.md, V14).
 
     Raises:
         RequestError: GATE-06 (400), a malformed waiver.

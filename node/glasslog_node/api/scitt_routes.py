@@ -1,6 +1,6 @@
 """SCITT HTTP routes (draft-ietf-scitt-scrapi-11): public receipts and keys, and private registration.
 
-The rules are in specs/scrapi.md. All responses, including errors, are CBOR.
+The rules are in specs/protocol/scrapi.md. All responses, including errors, are CBOR.
 """
 
 from __future__ import annotations
@@ -173,7 +173,7 @@ def read_statement(body: bytes) -> bytes:
 
 
 def read_entry_id(text: str) -> int | bytes:
-    """Parse an entry ID from a path (specs/scrapi.md, E2): a log index, or the SHA-256 of a leaf.
+    """Parse an entry ID from a path (specs/protocol/scrapi.md, E2): a log index, or the SHA-256 of a leaf.
 
     Raises:
         RequestError: SCITT-02 (400), it is neither.

@@ -1,4 +1,4 @@
-"""Split messages into frames on a member link, and reassemble them (specs/wire.md, W3).
+"""Split messages into frames on a member link, and reassemble them (specs/protocol/wire.md, W3).
 
 A frame is ``flags (1 byte) || length (3 bytes, big-endian) || data``, with 1 <= length <= FRAME_BYTES_MAX. Bit 0 of
 ``flags`` marks a message's last frame and bit 1 the bulk lane; other bits are rejected. Frames are ordered within a

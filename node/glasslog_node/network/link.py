@@ -4,7 +4,7 @@ The side that dialled opens the stream, so a connection has exactly one. Queued 
 so a step's votes cost one frame, one encryption and one system call per peer. Bulk messages are split, and each write
 has at most one bulk piece, so a vote never waits for more than that.
 
-Both sides first send a hello and check the other's, so both know why a link was rejected (specs/wire.md, W2):
+Both sides first send a hello and check the other's, so both know why a link was rejected (specs/protocol/wire.md, W2):
 
     "glasslog" || version uint16 || genesis-hash 32 || run 16 || name length uint8 || name
     then, in link version 2: lowest uint16 || highest uint16 || software length uint8 || software

@@ -1,4 +1,4 @@
-"""Rate-limit each peer's messages with a token bucket (specs/wire.md, W7).
+"""Rate-limit each peer's messages with a token bucket (specs/protocol/wire.md, W7).
 
 A unit is about 50 microseconds of CPU time, for a message and its response. The limits are generous: an honest member
 stays far below them even in a network of forty, and a flooding one gets about a seventh of a core. Excess messages are
@@ -17,7 +17,7 @@ from glasslog.limits import REQUEST_BLOCKS_MAX
 UNITS_PER_SECOND = 3_000
 BURST_UNITS = 30_000
 
-# Message type (specs/wire.md) -> base cost, and bytes per extra unit. Certificates cost per signature, requests for
+# Message type (wire.md) -> base cost, and bytes per extra unit. Certificates cost per signature, requests for
 # them per view, and block bodies per entry.
 _COSTS: dict[int, tuple[int, int]] = {
     1: (4, 1_024),

@@ -37,7 +37,7 @@ class Endpoint:
 class PeerAddress:
     """A member's raw Ed25519 network key and its address, which is None if only the member dials.
 
-    ``other_keys`` are also accepted, because the member may be in another epoch (specs/epochs.md, Y13). ``former_key``
+    ``other_keys`` are also accepted, because the member may be in another epoch (Y13). ``former_key``
     is the one among them that was rotated out; it is valid until the member connects with its new key.
     """
 

@@ -1,4 +1,4 @@
-"""The low-priority child process that builds the explorer's search index (specs/mirror.md, P15).
+"""The low-priority child process that builds the explorer's search index (specs/protocol/mirror.md, P15).
 
 Its arguments are STORE and FOLDER. For each line on standard input it updates the index to the published log and prints
 the index's size and digest. Any other output is the reason why it exited.

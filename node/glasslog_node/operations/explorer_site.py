@@ -1,4 +1,4 @@
-"""Maintain the explorer's page and search index, and attest them in the log (specs/mirror.md, P14, P15, P16).
+"""Maintain the explorer's page and search index, and attest them in the log (specs/protocol/mirror.md, P14, P15, P16).
 
 A child process builds the index. It takes no network input, because a validator signs its result.
 

@@ -40,7 +40,7 @@ class Cause:
 
 @dataclass(frozen=True, slots=True)
 class Accusation:
-    """A member's proven equivocation: two conflicting signed messages (specs/consensus.md, A14)."""
+    """A member's proven equivocation: two conflicting signed messages (specs/protocol/consensus.md, A14)."""
 
     accused: str
     fault: str
@@ -67,7 +67,7 @@ class PeerStatus:
 
 @dataclass(frozen=True, slots=True)
 class RecoveryStatus:
-    """The recovery progress of a node that lost its state (specs/consensus.md, A10)."""
+    """The recovery progress of a node that lost its state (specs/protocol/consensus.md, A10)."""
 
     why: str | None
     needed: int  # number of validators that must reply

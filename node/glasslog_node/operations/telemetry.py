@@ -151,7 +151,7 @@ class Metrics:
 def read_anonymous_rss() -> float:
     """Return this process's anonymous resident memory in bytes.
 
-    Mapped LMDB pages are page cache and would dominate the total (specs/storage.md). If the kernel does not report them
+    Mapped LMDB pages are page cache and would dominate the total (storage.md). If the kernel does not report them
     separately, psutil's USS is used instead.
     """
     try:
@@ -192,7 +192,7 @@ def release_memory() -> None:
         trim(0)
 
 
-# The names and meanings are a stable interface (specs/monitoring.md). An unknown value has no sample.
+# The names and meanings are a stable interface (specs/guides/operators/monitoring.md). An unknown value has no sample.
 _PLAIN: tuple[tuple[str, str, Callable[[NodeStatus], float | None]], ...] = (
     ("ready", "1 if this node is ready to serve clients", lambda node: node.unready is None),
     ("finalized_height", "Highest finalized height on this node", lambda node: node.height),

@@ -1,1 +1,1 @@
-"""The node's SCITT transparency service: registers Signed Statements and issues receipts (specs/scrapi.md)."""
+"""The node's SCITT transparency service: registers Signed Statements and issues receipts (specs/protocol/scrapi.md)."""

@@ -1,6 +1,6 @@
 """Look up SCITT Signed Statements and sign Merkle roots for their receipts.
 
-One signature covers every entry under a root (specs/receipts.md, R2), so it is cached per log size. Anyone with the log
+One signature covers every entry under a root (R2), so it is cached per log size. Anyone with the log
 can add the inclusion proof, which is why the public process needs no key (see ``relay``).
 """
 

@@ -47,7 +47,7 @@ class StatementRefusedError(RequestError):
 
 
 class PresubmissionError(StatementRefusedError):
-    """A batch that the pre-submission check rejected as a whole (specs/statements.md, V11)."""
+    """A batch that the pre-submission check rejected as a whole (specs/protocol/attestations.md, V11)."""
 
     def __init__(self, cause: GateError) -> None:
         RequestError.__init__(
@@ -63,7 +63,7 @@ class Batch:
 
     ``statements`` may come from a fast heuristic split, which is correct whenever all items validate, because no
     statement is a prefix of another. If one fails, ``exactly`` splits by decoding, so that the error names the right
-    item. ``sealed`` allows sealed items (specs/secrecy.md, X2). ``as_is`` skips the pre-submission check, and
+    item. ``sealed`` allows sealed items (specs/protocol/secrecy.md, X2). ``as_is`` skips the pre-submission check, and
     ``waivers`` lists findings to ignore (statements.md, V14).
     """
 
@@ -135,7 +135,7 @@ def read_ndjson_batch(body: bytes, rules: Rules = FIRST) -> Batch:
 
 
 def read_cose_batch(body: bytes) -> Batch:
-    """Return a batch of one SCITT Signed Statement, unchanged (RFC 9943; specs/log.md, L2).
+    """Return a batch of one SCITT Signed Statement, unchanged (RFC 9943; specs/protocol/log.md, L2).
 
     Raises:
         StatementRefusedError: CBOR-nn or COSE-nn, it is invalid.

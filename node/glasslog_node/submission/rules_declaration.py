@@ -1,4 +1,4 @@
-"""Declare in the log, once, which voting rules this validator follows (specs/times.md, O5).
+"""Declare in the log, once, which voting rules this validator follows (specs/protocol/times.md, O5).
 
 The log itself is searched for an existing declaration, because the store may have been lost, and because an operator
 withdraws the declaration before a downgrade.

@@ -409,7 +409,7 @@ class Author(SubmissionService):
     ) -> list[bytes]:
         """Replace the entries of items that are not plain statements, which few blocks have.
 
-        A SCITT Signed Statement is logged unchanged, without its number (specs/log.md, L6). A sealed item becomes its
+        A SCITT Signed Statement is logged unchanged, without its number (L6). A sealed item becomes its
         commitment, which covers the number (L5).
         """
         special = (SIGNED_START, _SEALED) if sealed else (SIGNED_START,)

@@ -1,1 +1,1 @@
-"""Audit large logs in parallel, in bounded memory, and resumably (specs/auditing.md)."""
+"""Audit large logs in parallel, in bounded memory, and resumably (specs/protocol/auditing.md)."""

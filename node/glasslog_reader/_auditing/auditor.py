@@ -54,7 +54,7 @@ def select_publisher(claims: Claims, report: Report, root: bytes, publisher: str
 
 
 def measure_software() -> Software:
-    """Return the name, version and digest of the packages that audit and build reports (specs/report.md, G6).
+    """Return the name, version and digest of the packages that audit and build reports (specs/protocol/report.md, G6).
 
     The digest is SHA-256 over ``sha256sum``-style lines for every file in these packages except bytecode, sorted by
     path.

@@ -1,4 +1,4 @@
-"""Audit ranges of a log in parallel, in local processes or on a Dask cluster (specs/auditing.md, Large logs).
+"""Audit ranges of a log in parallel, in local processes or on a Dask cluster (specs/protocol/auditing.md, Large logs).
 
 A range's result includes its attestations, so only a few ranges are in flight at a time to bound memory.
 """

@@ -1,4 +1,4 @@
-"""Store a log's attestations in SQLite, so that large logs need little memory (specs/auditing.md, Large logs).
+"""Store a log's attestations in SQLite, so that large logs need little memory (specs/protocol/auditing.md, Large logs).
 
 SQLite is in the standard library and sorts on disk. Indexes are built once, at the first query, because a bulk build is
 several times faster than updating them on every insert.

@@ -1,1 +1,1 @@
-"""Maintain and check static mirrors: tlog-tiles folders that any web server or bucket can serve (specs/mirror.md)."""
+"""Maintain and check static mirrors: tlog-tiles folders that any web server or bucket can serve (mirror.md)."""

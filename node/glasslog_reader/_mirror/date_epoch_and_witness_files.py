@@ -1,4 +1,4 @@
-"""Copy and verify a mirror's date list, witnessed checkpoint and epoch transitions (specs/mirror.md, P8, P9, P10)."""
+"""Copy and verify a mirror's date list, witnessed checkpoint and epoch transitions (P8, P9, P10)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Turn a mirror into an explorer site by adding the page, trust policy and search index (specs/mirror.md, P12)."""
+"""Turn a mirror into an explorer site by adding the page, trust policy and search index (P12)."""
 
 from __future__ import annotations
 

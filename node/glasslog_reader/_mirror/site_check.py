@@ -1,4 +1,4 @@
-"""Check a mirror's explorer page, trust policy, search index and side files against its log (specs/mirror.md, P13)."""
+"""Check a mirror's explorer page, trust policy, search index and side files against its log (P13)."""
 
 from __future__ import annotations
 

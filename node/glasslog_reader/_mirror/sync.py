@@ -1,4 +1,4 @@
-"""Update a mirror from a node or another mirror (specs/mirror.md, P1 to P12).
+"""Update a mirror from a node or another mirror (specs/protocol/mirror.md, P1 to P12).
 
 Every file is verified against the checkpoint before it gets its final name, and the checkpoint is written last. An
 interrupted sync therefore leaves a complete earlier mirror plus some verified files.

@@ -1,4 +1,4 @@
-"""Read a copy of a log, verifying every leaf against the copy's checkpoint (specs/mirror.md, P2)."""
+"""Read a copy of a log, verifying every leaf against the copy's checkpoint (specs/protocol/mirror.md, P2)."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""Write audit reports as files: reproducible bundles, HTML, PDF and the examiner's signature (specs/report.md)."""
+"""Write audit reports as files: reproducible bundles, HTML, PDF and the examiner's signature (report.md)."""

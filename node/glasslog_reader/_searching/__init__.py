@@ -1,1 +1,1 @@
-"""Search a remote log: proved entry bundles, the attested index, and related attestations (specs/search.md)."""
+"""Search a remote log: proved entry bundles, the attested index, and related attestations (search.md)."""

@@ -1,4 +1,4 @@
-"""Query the validator-attested part of a log's search index for candidate entry bundles (specs/search.md, J15)."""
+"""Query the validator-attested part of a log's search index for candidate entry bundles (J15)."""
 
 from __future__ import annotations
 

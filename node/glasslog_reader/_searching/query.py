@@ -1,4 +1,4 @@
-"""Define search queries, and match log entries against them (specs/search.md, J2 and J13)."""
+"""Define search queries, and match log entries against them (specs/protocol/search.md, J2 and J13)."""
 
 from __future__ import annotations
 

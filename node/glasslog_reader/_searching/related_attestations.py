@@ -1,4 +1,4 @@
-"""Collect the attestations that a lineage, or a set of pending attestations, depends on (specs/search.md, J16).
+"""Collect the attestations that a lineage, or a set of pending attestations, depends on (J16).
 
 The search goes upward only: from a model to its runs, datasets and bases, never to their other users.
 """

@@ -1,4 +1,4 @@
-"""Open a log for reading from a node's store, a mirror's folder or a URL (specs/auditing.md).
+"""Open a log for reading from a node's store, a mirror's folder or a URL (specs/protocol/auditing.md).
 
 Each kind of source is imported on demand, so that auditing a mirror needs no LMDB.
 """
@@ -32,7 +32,7 @@ class Upstream(Source, Protocol):
         ...
 
     def hand_over(self, epoch: int) -> bytes | None:
-        """Return the proof of the transition from an epoch to the next (specs/light-client.md, U5), if it is kept."""
+        """Return the proof of the transition from an epoch to the next (U5), if it is kept."""
         ...
 
     def blocks_of(self, author: str) -> Iterator[range] | None:

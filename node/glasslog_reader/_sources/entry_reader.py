@@ -1,4 +1,4 @@
-"""Read single entries from any log source, to build proof bundles without a node (specs/log.md, L11)."""
+"""Read single entries from any log source, to build proof bundles without a node (specs/protocol/log.md, L11)."""
 
 from __future__ import annotations
 

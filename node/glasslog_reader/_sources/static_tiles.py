@@ -26,7 +26,7 @@ _HASH_TILE = re.compile(r"tile/[0-9]+/")
 
 
 def find_compression(path: str, data: bytes) -> str | None:
-    """Detect gzip or zstd compression of a log file by its magic bytes (specs/mirror.md, P7).
+    """Detect gzip or zstd compression of a log file by its magic bytes (specs/protocol/mirror.md, P7).
 
     Files that begin with a hash can have these bytes by chance, so a tile's length is checked too and shards are
     skipped.

@@ -1,1 +1,1 @@
-"""Submit a log's checkpoints to public witnesses, and store their cosignatures (specs/witnessing.md)."""
+"""Submit a log's checkpoints to public witnesses, and store their cosignatures (specs/protocol/witnessing.md)."""

@@ -1,4 +1,4 @@
-"""Submit each new checkpoint to every witness, and publish it once a quorum has cosigned (specs/witnessing.md).
+"""Submit each new checkpoint to every witness, and publish it once a quorum has cosigned (witnessing.md).
 
 Each witness has its own task, so that a slow or offline one delays neither the others nor the log (N1). A cosignature
 is stored durably before it counts.

@@ -1,4 +1,4 @@
-"""A light client that verifies log entries without storing the log (specs/light-client.md).
+"""A light client that verifies log entries without storing the log (specs/protocol/light-client.md).
 
 It needs only the base installation. Example::
 

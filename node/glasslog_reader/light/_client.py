@@ -1,4 +1,4 @@
-"""Fetch and verify checkpoints and entries, keeping the trusted state in one file (specs/light-client.md).
+"""Fetch and verify checkpoints and entries, keeping the trusted state in one file (specs/protocol/light-client.md).
 
 The checks themselves are in ``glasslog.light``. A failed check raises ``LightError`` and an I/O problem
 ``OperatingError``; both have ``code``, ``fact`` and ``next_step``.

@@ -1,4 +1,4 @@
-"""Measure the accuracy of overlap estimates on two real texts, and their resistance to gaming (specs/overlap.md)."""
+"""Measure the accuracy of overlap estimates on two real texts, and their resistance to gaming (overlap.md)."""
 
 from __future__ import annotations
 

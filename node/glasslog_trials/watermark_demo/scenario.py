@@ -190,7 +190,7 @@ class WatermarkDemo:
         )
 
     async def _attest(self, suspect: Suspect) -> dict[str, Any]:
-        """Have a neutral member attest a suspect model, because only that proves its date (specs/watermark.md, B18)."""
+        """Have a neutral member attest a suspect model, because only that proves its date (B18)."""
         words = "attest", "model", suspect.path("safetensors"), "--name", f"digits, {suspect.name}"
         return await _run(*words, "-o", suspect.path("json"), *_log_as(self.witness))
 

@@ -1,4 +1,4 @@
-"""Audit a copy of the log by recomputing everything from its leaves and signatures (specs/auditing.md)."""
+"""Audit a copy of the log by recomputing everything from its leaves and signatures (specs/protocol/auditing.md)."""
 
 import sys
 from types import ModuleType

@@ -1,4 +1,4 @@
-"""Find authors who signed two different blocks with one number in two copies of a log (specs/log.md, L6; A14).
+"""Find authors who signed two different blocks with one number in two copies of a log (specs/protocol/log.md, L6; A14).
 
 A fork of the log does not implicate its authors, whose blocks may merely be ordered differently. An author is named
 only for two conflicting blocks, signed with a key that a quorum of the auditor's trust policy vouches for.
@@ -44,7 +44,7 @@ def find_author_forks(
 
     The logs diverge at leaf ``start``. Neither is trusted: only headers with a valid author signature count, or a
     tampered copy could frame an author or hide an offence. The blocks must be of the same epoch, because an author
-    signs its unfinalized blocks again in the next epoch (specs/epochs.md, Y14).
+    signs its unfinalized blocks again in the next epoch (specs/protocol/epochs.md, Y14).
     """
     epoch_history = _read_vouched(*ours)
     if not epoch_history or len(estimate_epochs(theirs[0]) or ()) > len(

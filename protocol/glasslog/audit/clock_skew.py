@@ -1,4 +1,4 @@
-"""Report wrong clocks in an audit, as notices and never as faults (specs/auditing.md; times.md, O5 and O6).
+"""Report wrong clocks in an audit, as notices and never as faults (specs/protocol/auditing.md; times.md, O5 and O6).
 
 A clock that is wrong for a year affects a million blocks, so each author gets one notice, with the count and the worst
 case.

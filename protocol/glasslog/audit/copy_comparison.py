@@ -1,4 +1,4 @@
-"""Compare two copies or checkpoints of a log to detect a fork, and find who signed both (specs/auditing.md)."""
+"""Compare two copies or checkpoints of a log to detect a fork, and find who signed both (auditing.md)."""
 
 from __future__ import annotations
 

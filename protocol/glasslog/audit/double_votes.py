@@ -1,4 +1,4 @@
-"""Find conflicting certificates in two nodes' archives, and who voted for both (specs/auditing.md, AUDIT-23; A14).
+"""Find conflicting certificates in two nodes' archives, and who voted for both (auditing.md, AUDIT-23; A14).
 
 Vote keys come from a log's own membership leaves, which are not trusted by themselves. A validator is named only if it
 cosigned a root over those leaves with a key of the auditor's trust policy. Otherwise an attacker who controls a quorum

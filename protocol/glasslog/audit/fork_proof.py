@@ -1,4 +1,4 @@
-"""Prove that two signed checkpoints are a fork, and name who signed both (specs/auditing.md, AUDIT-22; T1, L10).
+"""Prove that two signed checkpoints are a fork, and name who signed both (auditing.md, AUDIT-22; T1, L10).
 
 A cosignature irrevocably states that the signer stores every leaf below a size under this root (L9). So a validator
 that signed two inconsistent roots misbehaved, or its key was stolen. Names come only from the auditor's trust policy,

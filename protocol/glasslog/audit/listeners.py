@@ -55,7 +55,7 @@ class Listener(Protocol):
         del closed
 
     def enter_epoch(self, epoch_info: EpochMembership) -> None:
-        """Receive the new epoch's members, after a reconfiguration's height (specs/epochs.md, Y8)."""
+        """Receive the new epoch's members, after a reconfiguration's height (specs/protocol/epochs.md, Y8)."""
         del epoch_info
 
 

@@ -1,4 +1,4 @@
-"""Tell an incomplete copy from a tampered one, by downgrading findings caused by missing leaves (specs/auditing.md)."""
+"""Tell an incomplete copy from a tampered one, by downgrading findings caused by missing leaves (auditing.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Describe a log's reconfigurations, and verify their approvals (specs/epochs.md, Y16; AUDIT-24)."""
+"""Describe a log's reconfigurations, and verify their approvals (specs/protocol/epochs.md, Y16; AUDIT-24)."""
 
 from __future__ import annotations
 

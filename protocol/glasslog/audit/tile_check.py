@@ -1,4 +1,4 @@
-"""Verify a copy's stored Merkle tiles, against its leaves (specs/log.md, L3) or a checkpoint (specs/mirror.md, P2)."""
+"""Verify a copy's stored Merkle tiles, against its leaves (L3) or a checkpoint (P2)."""
 
 from __future__ import annotations
 

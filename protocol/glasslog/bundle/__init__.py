@@ -1,4 +1,4 @@
-"""Bundles: self-contained proofs that verify one log entry offline (specs/log.md, L11 and L13).
+"""Bundles: self-contained proofs that verify one log entry offline (specs/protocol/log.md, L11 and L13).
 
 A bundle is one deterministic-CBOR array, and every part of it is verified: each leaf by an inclusion proof against the
 checkpoint, the checkpoint by a quorum of the trust policy's keys, and the author's signature by the key in its

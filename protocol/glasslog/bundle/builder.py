@@ -1,4 +1,4 @@
-"""Build bundles from a copy of the log, and export them as tlog-proofs (specs/log.md, L11, L12 and L13)."""
+"""Build bundles from a copy of the log, and export them as tlog-proofs (specs/protocol/log.md, L11, L12 and L13)."""
 
 from __future__ import annotations
 

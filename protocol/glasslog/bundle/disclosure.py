@@ -1,4 +1,4 @@
-"""Selective disclosure: reveal a sealed entry to one reader, with its bundle (specs/secrecy.md, X6, X8 and X9)."""
+"""Selective disclosure: reveal a sealed entry to one reader, with its bundle (X6, X8 and X9)."""
 
 from __future__ import annotations
 

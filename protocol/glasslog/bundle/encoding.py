@@ -1,4 +1,4 @@
-"""Encode and decode the bundle file, one deterministic-CBOR array (specs/log.md, L11 and L13)."""
+"""Encode and decode the bundle file, one deterministic-CBOR array (specs/protocol/log.md, L11 and L13)."""
 
 from __future__ import annotations
 

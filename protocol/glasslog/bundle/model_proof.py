@@ -1,4 +1,4 @@
-"""``glasslog.proof``: the bundles of a release and its whole lineage, in one file (specs/publishing.md).
+"""``glasslog.proof``: the bundles of a release and its whole lineage, in one file (specs/reference/publishing.md).
 
 Nothing in the file is trusted. The bundles are verified against the reader's trust policy, and each attachment counts
 only if a verified attestation has its digest.

@@ -1,6 +1,6 @@
 """Verify a bundle offline: its parts against each other, and its checkpoint against the trust policy (L11).
 
-Version 2 also proves the entry's date (specs/log.md, L13; times.md, O4 and O5).
+Version 2 also proves the entry's date (specs/protocol/log.md, L13; times.md, O4 and O5).
 """
 
 from __future__ import annotations

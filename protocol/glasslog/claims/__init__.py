@@ -1,4 +1,4 @@
-"""Check the attestations of an audited log for consistency, with the custody rules (specs/claims.md)."""
+"""Check the attestations of an audited log for consistency, with the custody rules (specs/protocol/claims.md)."""
 
 from glasslog.claims.attestation_index import Claims, ClaimsReader, identify
 from glasslog.claims.compliance_profiles import PROFILES, Coverage

@@ -31,7 +31,7 @@ _SUSPECTS = (PartKind.MODEL, PartKind.DATASET)
 class Examination:
     """A graded finding with its suspect and reference, prepared for display.
 
-    ``grade`` is recomputed from the finding's numbers (specs/findings.md, Z5), and is *nothing* if it was withdrawn.
+    ``grade`` is recomputed from the finding's numbers (Z5), and is *nothing* if it was withdrawn.
     ``brief`` summarises the outcome. ``facts`` give the p-value bound, broken or unchecked rules, and overstatements.
     ``says``, ``does_not_show``, ``suspect_called`` and ``reference_called`` are the examiner's own text.
     """
@@ -73,7 +73,7 @@ class Examination:
 def list_examinations(claims: Claims, lineage: Lineage | None) -> list[Examination]:
     """Return the graded findings about a lineage, and those that tested other models against it; all, if it is None.
 
-    Findings are grouped by examiner and suspect, and in log order within a group (specs/findings.md, Z4).
+    Findings are grouped by examiner and suspect, and in log order within a group (specs/protocol/findings.md, Z4).
     """
     claims = claims.logged  # a withdrawn finding is listed as withdrawn
     found: Iterable[Claim[GradedFinding]] = claims.every(GradedFinding)

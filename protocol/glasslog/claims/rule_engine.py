@@ -1,4 +1,4 @@
-"""Define and register custody rules, and collect their results (specs/claims.md, Q1 and Q3)."""
+"""Define and register custody rules, and collect their results (specs/protocol/claims.md, Q1 and Q3)."""
 
 from __future__ import annotations
 

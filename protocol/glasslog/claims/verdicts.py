@@ -1,4 +1,4 @@
-"""Run the custody rules and derive four separate verdicts (specs/claims.md, Q2).
+"""Run the custody rules and derive four separate verdicts (specs/protocol/claims.md, Q2).
 
 They cover the log's integrity (ledger), the signers' keys (signer), the attestations' consistency (claims) and their
 truth (world, never assessed).

@@ -80,7 +80,7 @@ def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] 
 def count_attempts(
     claims: Claims, case: VerifiedCase, suspect: Mapping[str, bytes], reference: Mapping[str, bytes]
 ) -> LogCounts:
-    """Return the counts and dates from a complete log that a watermark test depends on (specs/watermark.md, B17)."""
+    """Return the counts and dates from a complete log that a watermark test depends on (B17)."""
     owners = _list_owners(claims, case.owner)
     shown = min(_list_reveals(claims, case), default=None)
     until = claims.size if shown is None else shown

@@ -1,1 +1,1 @@
-"""Byzantine fault-tolerant consensus: the Simplex protocol, by the rules of specs/consensus.md."""
+"""Byzantine fault-tolerant consensus: the Simplex protocol, by the rules of specs/protocol/consensus.md."""

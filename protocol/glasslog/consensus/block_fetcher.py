@@ -1,4 +1,4 @@
-"""Fetch missing blocks from peers, avoiding requests for blocks in flight (specs/consensus.md, A9)."""
+"""Fetch missing blocks from peers, avoiding requests for blocks in flight (specs/protocol/consensus.md, A9)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The pool of unfinalized blocks, and which validators store them (specs/consensus.md, A9; T3).
+"""The pool of unfinalized blocks, and which validators store them (specs/protocol/consensus.md, A9; T3).
 
 The pool finds the chain of blocks from an author's tip to a reference, the blocks that a leader may propose, and the
 blocks that are missing. It holds headers and hashes, not bodies.

@@ -1,4 +1,4 @@
-"""Catch-up synchronization for a replica that has fallen behind (specs/consensus.md, A7, A18).
+"""Catch-up synchronization for a replica that has fallen behind (specs/protocol/consensus.md, A7, A18).
 
 A lagging validator and a non-voting replica do the same: ask a peer that is ahead for a run of finalized heights,
 verify the run's one finalize certificate, fetch its blocks, execute them and ask for more.

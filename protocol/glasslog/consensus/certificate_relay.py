@@ -1,4 +1,4 @@
-"""Forward certificates to validators that may lack them (specs/consensus.md, A7).
+"""Forward certificates to validators that may lack them (specs/protocol/consensus.md, A7).
 
 Votes go to every validator, so each forms its own certificates. Forwarding only helps a validator that missed votes. It
 happens one message delay later, and only to validators that have not shown progress by then.

@@ -1,4 +1,4 @@
-"""Cosign finalized heights and publish checkpoints (specs/log.md, L9, L10, L14 and L15).
+"""Cosign finalized heights and publish checkpoints (specs/protocol/log.md, L9, L10, L14 and L15).
 
 A vote is never a cosignature: a finalize vote can be for a view that is later abandoned, but a cosignature is
 irrevocable. So a validator cosigns a height only after finalizing and executing it. It cosigns every such height, not
@@ -30,7 +30,7 @@ LINES_MAX = 64  # deferred per validator; further cosignatures are verified at o
 
 
 class DeferredCosignatures:
-    """Cosignatures whose verification is postponed while heights follow quickly (specs/log.md, L15).
+    """Cosignatures whose verification is postponed while heights follow quickly (specs/protocol/log.md, L15).
 
     Verifying and storing a signed checkpoint is a fifth of a small height's cost. It is skipped if no local client
     waits for that checkpoint and a larger one is about to replace it.
@@ -71,7 +71,7 @@ class DeferredCosignatures:
 
 
 class TransitionCheckpoints:
-    """The collector of the two signed checkpoints that prove an epoch transition (specs/epochs.md, Y11).
+    """The collector of the two signed checkpoints that prove an epoch transition (specs/protocol/epochs.md, Y11).
 
     The previous and the current validators each sign the size at which the epoch began. A client that trusts the
     previous validators can thus move its trust to the current ones. The first epoch has neither checkpoint.

@@ -1,4 +1,4 @@
-"""Closing statements: the signed final states with which validators leave an epoch (specs/epochs.md).
+"""Closing statements: the signed final states with which validators leave an epoch (specs/protocol/epochs.md).
 
 A validator that has closed signs nothing more in that epoch (Y5). Every node derives the same tip, the epoch's last
 height, from the closing statements (Y6).

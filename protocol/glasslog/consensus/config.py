@@ -49,10 +49,10 @@ class Timing:
     status: int = 2_000  # between two status messages
     recovery_pace: int = 8_000  # minimum pause before a peer's recovery request advances views again; doubles (A12)
     cosign_rest: int = 30_000  # after state loss, the wait before cosigning a height that may have been cosigned (A10)
-    drain_max: int = 60_000  # once a quorum is draining, every validator closes within this time (specs/epochs.md, Y5)
+    drain_max: int = 60_000  # once a quorum is draining, every validator closes within this time (Y5)
     gather: int = 500  # late cosignatures are added to a published checkpoint in batches this far apart (log.md, L15)
     burst: int = 16  # checkpoints in quick succession; then one per ``gather``, unless a local entry waits (L15)
-    proof_of_life: int = 10_000  # an idle validator cosigns the same checkpoint again (specs/log.md, L9)
+    proof_of_life: int = 10_000  # an idle validator cosigns the same checkpoint again (specs/protocol/log.md, L9)
 
     @property
     def timeout(self) -> int:

@@ -1,4 +1,4 @@
-"""Collect validators' cosignatures and assemble them into signed checkpoints (specs/log.md, L9 and L10)."""
+"""Collect validators' cosignatures and assemble them into signed checkpoints (specs/protocol/log.md, L9 and L10)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The events that ``Replica.step`` consumes and the effects that it returns (specs/consensus.md, "The seam").
+"""The events that ``Replica.step`` consumes and the effects that it returns (specs/protocol/consensus.md, "The seam").
 
 Contract for the I/O layer: carry out the effects of all steps in the order in which they were returned, through ONE
 queue. Nothing that comes after a ``Persist`` may become visible outside the process, by message, HTTP response or
@@ -93,7 +93,7 @@ class RefusedAsDuplicate:
     peer: str
 
 
-# Operator requests (specs/epochs.md). The replica does not persist them: the I/O layer stores each one and repeats it
+# Operator requests (epochs.md). The replica does not persist them: the I/O layer stores each one and repeats it
 # after every start. A request that cannot be carried out returns a ``RequestRefused`` effect.
 
 

@@ -1,4 +1,4 @@
-"""End an epoch and move to the next one (specs/epochs.md, Y4 to Y10, Y13).
+"""End an epoch and move to the next one (specs/protocol/epochs.md, Y4 to Y10, Y13).
 
 The operator asks the replica to drain. It stops appending blocks, and closes the epoch once the log is idle; after that
 it signs nothing more in the epoch. Later it learns the reconfiguration that a quorum approved, from the operator or

@@ -1,4 +1,4 @@
-"""Evidence of equivocation: two conflicting messages signed by one key (specs/consensus.md, A14).
+"""Evidence of equivocation: two conflicting messages signed by one key (specs/protocol/consensus.md, A14).
 
 Evidence holds only signed bytes, so every node reaches the same verdict on it. It never expires and triggers no
 automatic penalty: it is logged like any other attestation, and the members decide what follows.

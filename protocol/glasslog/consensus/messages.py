@@ -1,4 +1,4 @@
-"""The messages that consensus replicas exchange (specs/wire.md). ``wire`` encodes them."""
+"""The messages that consensus replicas exchange (specs/protocol/wire.md). ``wire`` encodes them."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ LINK_VERSION = LINK_VERSIONS[0]
 
 
 class VoteKind(IntEnum):
-    """The three kinds of vote and certificate (specs/consensus.md, A16)."""
+    """The three kinds of vote and certificate (specs/protocol/consensus.md, A16)."""
 
     NOTARIZE = 1
     NULLIFY = 2
@@ -65,7 +65,7 @@ class Proposal:
 
     @property
     def digest(self) -> bytes:
-        """SHA-256 over the domain and the canonical proposal (specs/consensus.md, A17)."""
+        """SHA-256 over the domain and the canonical proposal (specs/protocol/consensus.md, A17)."""
         return _digest_of(self)
 
 
@@ -194,7 +194,7 @@ class Chain:
 
 @dataclass(frozen=True, slots=True)
 class Cosignature:
-    """A validator's three signatures on a checkpoint (specs/log.md, L9). ``time`` is in seconds."""
+    """A validator's three signatures on a checkpoint (specs/protocol/log.md, L9). ``time`` is in seconds."""
 
     size: int
     root: bytes
@@ -309,5 +309,5 @@ Message: TypeAlias = (
 
 @lru_cache(64)  # all voters in a view sign the same message
 def vote_bytes(genesis_hash: bytes, epoch: int, view: int, kind: VoteKind, digest: bytes) -> bytes:
-    """Return the bytes a vote signs: domain, network, epoch, view, kind, digest (specs/consensus.md, A16)."""
+    """Return the bytes a vote signs: domain, network, epoch, view, kind, digest (specs/protocol/consensus.md, A16)."""
     return codec.encode([VOTE_DOMAIN, genesis_hash, epoch, view, int(kind), digest])

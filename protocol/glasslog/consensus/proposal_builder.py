@@ -1,4 +1,4 @@
-"""Choose the parent and the blocks of a leader's proposal (specs/consensus.md, A9, A12)."""
+"""Choose the parent and the blocks of a leader's proposal (specs/protocol/consensus.md, A9, A12)."""
 
 from __future__ import annotations
 

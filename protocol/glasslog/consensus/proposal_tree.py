@@ -1,4 +1,4 @@
-"""The tree of unfinalized proposals, each with its speculative ledger state (specs/consensus.md, A2)."""
+"""The tree of unfinalized proposals, each with its speculative ledger state (specs/protocol/consensus.md, A2)."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """A consensus replica as a pure state machine: ``step(now, event) -> effects``.
 
-The protocol is Simplex (Chan & Pass 2023) by the rules A1 to A21 of specs/consensus.md. In each view one leader
+The protocol is Simplex (Chan & Pass 2023) by the rules A1 to A21 of consensus.md. In each view one leader
 proposes the next height on top of a notarized parent. Upon the proposal, validators that hold its blocks and can
 recompute its root sign *notarize*. Upon q notarize votes, everybody enters the next view and signs *finalize*. Upon q
 finalize votes the height and all its ancestors are final. A validator whose timer ends first signs *nullify*; upon q of

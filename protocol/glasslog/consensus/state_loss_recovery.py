@@ -1,4 +1,4 @@
-"""Recover a member that lost its state (T5) without risking a double vote (specs/consensus.md, A10, A12).
+"""Recover a member that lost its state (T5) without risking a double vote (specs/protocol/consensus.md, A10, A12).
 
 To have signed in view v, it held a certificate for v-1. So at least n-2f other honest validators signed in v-1, and
 each of them had stored a certificate for v-2. Replies from n-f peers include one of those, so the highest reported view

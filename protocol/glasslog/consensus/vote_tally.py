@@ -1,6 +1,6 @@
 """Count votes into certificates for each unfinalized view, and decide what a validator may sign.
 
-The rules on a validator's own votes are all in ``Round.may_*`` (specs/consensus.md, A1, A3, A4). They depend only on
+The rules on a validator's own votes are all in ``Round.may_*`` (A1, A3, A4). They depend only on
 its persisted votes, so a rebroadcast or restart can never sign what the first pass would not. Other validators' votes
 are verified before they count (A14, A15).
 """

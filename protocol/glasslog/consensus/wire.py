@@ -1,4 +1,4 @@
-"""Encode and decode consensus messages (specs/wire.md, W4; specs/wire.cddl).
+"""Encode and decode consensus messages (specs/protocol/wire.md, W4; specs/protocol/wire.cddl).
 
 Every message is one deterministic-CBOR array whose first element is its type. ``decode_message`` is the exact inverse
 of ``encode_message``, and raises ``DecodeError`` for anything else. Signatures are *not* checked here: ``Replica.step``

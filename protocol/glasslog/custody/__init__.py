@@ -1,4 +1,4 @@
-"""A training run's chain of custody: a hash chain with one record per optimizer step (specs/custody.md).
+"""A training run's chain of custody: a hash chain with one record per optimizer step (specs/protocol/custody.md).
 
 The chain is published in segments. A recorder appends records (``Chain``), an auditor with the records repeats the same
 transitions (``verify_run``), and a reader with only the log checks that the segments join (``verify_segments``). A

@@ -1,4 +1,4 @@
-"""Describe a test's finding from its structured fields, not the examiner's prose (specs/findings.md, Z3).
+"""Describe a test's finding from its structured fields, not the examiner's prose (specs/protocol/findings.md, Z3).
 
 A caller with the log supplies the names of the suspect and the reference. Otherwise the attestation's names are used.
 """

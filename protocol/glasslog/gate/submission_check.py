@@ -1,6 +1,6 @@
 """Check attestations before submission for schema violations, misspelt names, malformed digests and secrets.
 
-Results are cached by structure (specs/statements.md, V11 and V12).
+Results are cached by structure (specs/protocol/attestations.md, V11 and V12).
 """
 
 from __future__ import annotations
@@ -161,7 +161,7 @@ def _allow(lengths: tuple[int, ...]) -> str:
 def find_item_faults(item: bytes) -> Iterator[Fault]:
     """Yield the faults in one well-formed item of a submission.
 
-    A sealed item passes, because its content was checked before it was sealed (specs/secrecy.md, X2).
+    A sealed item passes, because its content was checked before it was sealed (specs/protocol/secrecy.md, X2).
     """
     if item.startswith(SIGNED_START):
         yield from _check_signed(item)

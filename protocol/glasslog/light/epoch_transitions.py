@@ -1,7 +1,7 @@
 """Follow a log's validator set from epoch to epoch with epoch transition proofs (U5).
 
 An epoch's last height ends with the hash of the next epoch's members, and both validator sets cosign that size. A
-transition proof consists of that leaf, those members and the two signed checkpoints (specs/epochs.md, Y11 and Y12).
+transition proof consists of that leaf, those members and the two signed checkpoints (Y11 and Y12).
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ def warn_of_retired_keys(seen: int, now: int) -> str:
     """Return a warning if a reconfiguration was followed from a checkpoint over a year old, else an empty string.
 
     ``seen`` and ``now`` are seconds since 1970, with 0 for never. Retired keys can leak, which allows a long-range
-    attack on a client that starts far back (specs/epochs.md, Y12).
+    attack on a client that starts far back (specs/protocol/epochs.md, Y12).
     """
     if now - seen <= _RECENT_SECONDS:
         return ""

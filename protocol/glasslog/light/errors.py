@@ -1,4 +1,4 @@
-"""The light client's errors, each with a code and a next step (specs/light-client.md).
+"""The light client's errors, each with a code and a next step (specs/protocol/light-client.md).
 
 ``LightError`` and most of its subclasses mean that some input failed verification. ``UnknowableError`` means that no
 proof could establish a claim without the whole log (U9).

@@ -1,4 +1,4 @@
-"""A light client's trusted state, and the checks that advance it (specs/light-client.md).
+"""A light client's trusted state, and the checks that advance it (specs/protocol/light-client.md).
 
 ``TrustedLog`` is immutable: each step returns the next state or raises. It never moves to a smaller or an inconsistent
 checkpoint (U4). There is no I/O here. A ``LedgerReader`` is an untrusted server's log, and ``ServedTree`` verifies

@@ -54,7 +54,7 @@ class NormalForms:
 
 @record
 class OverlapIndex:
-    """A commitment to a sample of the texts' n-grams, for measuring overlap with another dataset (specs/overlap.md)."""
+    """A commitment to a sample of the texts' n-grams, for measuring overlap with another dataset (overlap.md)."""
 
     root: Commitment = member("Merkle root of the sampled n-grams (glasslogRecordsV1).")
     kept: Count = member("Number of sampled n-grams.")

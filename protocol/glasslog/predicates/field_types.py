@@ -79,7 +79,7 @@ ORDER = "glasslogOrderV1"  # Merkle root of a dataset's records in their origina
 STEPS = "glasslogStepsV1"  # root over a segment's step records
 HEAD = "glasslogHeadV1"  # head of a run's step chain
 STATEMENT = "glasslogStatementV1"  # SHA-256 of a statement's canonical CBOR: the statement's id
-SEALED = "glasslogSealedV1"  # the commitment of a sealed entry (specs/log.md, L5)
+SEALED = "glasslogSealedV1"  # the commitment of a sealed entry (specs/protocol/log.md, L5)
 
 # Allowed digest lengths in bytes: in-toto's fixed-length algorithms (DigestSet v1.1), some others, and glasslog's.
 DIGEST_BYTES: Mapping[str, tuple[int, ...]] = {

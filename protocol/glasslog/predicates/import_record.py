@@ -41,7 +41,7 @@ class ImportRecord(Predicate):
 
     format: Name = member("The format that the imported documents were read as.")
     verdict: Literal["declared", "enclosed-key", "signed", "rehashed"] = member(
-        "The level to which the imported documents were verified (specs/formats.md, M3)."
+        "The level to which the imported documents were verified (specs/protocol/formats.md, M3)."
     )
     signers: tuple[Commitment, ...] = member(
         "Keys whose signature verified, by sha256 of the SubjectPublicKeyInfo in DER.", default=()

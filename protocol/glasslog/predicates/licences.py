@@ -1,7 +1,7 @@
 """Validate SPDX licence expressions (SPDX 3.0.1, annex B), and suggest corrections for misspelt ones.
 
 Readers accept any plausible text, because the log contains old entries. The pre-submission check requires a well-formed
-expression with identifiers from the SPDX list (specs/statements.md, V13).
+expression with identifiers from the SPDX list (specs/protocol/attestations.md, V13).
 """
 
 from __future__ import annotations

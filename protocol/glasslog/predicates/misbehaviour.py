@@ -1,4 +1,4 @@
-"""Wrap proof of a member's misbehaviour, such as equivocation, in an attestation (specs/consensus.md, A14).
+"""Wrap proof of a member's misbehaviour, such as equivocation, in an attestation (specs/protocol/consensus.md, A14).
 
 The attestation carries the complete canonical evidence, so that anybody can verify it from the log alone. Its other
 fields only repeat that content for searching.

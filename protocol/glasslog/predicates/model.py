@@ -74,7 +74,7 @@ class RecordedState:
 
 @record
 class Operation:
-    """A reproducible operation that was applied to the tensors (specs/weights.md, K15)."""
+    """A reproducible operation that was applied to the tensors (specs/protocol/weights.md, K15)."""
 
     name: Literal["tied", "renamed", "part", "adapter", "cast", "merged-adapter", "average", "moving-average"] = member(
         "The operation."

@@ -33,7 +33,7 @@ class DisclosedTo:
 class Disclosure(Predicate):
     """Record that a sealed entry was disclosed to a recipient.
 
-    The entry's author submits it, also sealed (specs/secrecy.md, X9).
+    The entry's author submits it, also sealed (specs/protocol/secrecy.md, X9).
     """
 
     NAME = "disclosure"
@@ -49,7 +49,7 @@ class Disclosure(Predicate):
 
 @record
 class SearchIndex(Predicate):
-    """Vouch for the search index served with the log (specs/search.md, J8).
+    """Vouch for the search index served with the log (specs/protocol/search.md, J8).
 
     A validator attests this after building the index from the leaves. Readers ignore such attestations by other
     authors.
@@ -98,7 +98,7 @@ class Author(Predicate):
 
 @record
 class DeclaredReceiptKey(Predicate):
-    """Declare the key that signs a node's SCITT receipts, so that clients can verify it (specs/scrapi.md, E9).
+    """Declare the key that signs a node's SCITT receipts, so that clients can verify it (specs/protocol/scrapi.md, E9).
 
     A replaced key stays declared, because old receipts need it.
     """
@@ -141,12 +141,12 @@ class CompromiseNotice(Predicate):
         return time >= self.since if self.last_trusted_entry is None else number > self.last_trusted_entry
 
 
-CLOCK_RULE = 1  # O1 of specs/times.md
+CLOCK_RULE = 1  # O1 of specs/protocol/times.md
 
 
 @record
 class ValidatorRules(Predicate):
-    """Declare the clock rule that a validator votes by. Its latest declaration counts (specs/times.md, O5).
+    """Declare the clock rule that a validator votes by. Its latest declaration counts (specs/protocol/times.md, O5).
 
     A node logs this when it first votes by the rule, and must withdraw it before a downgrade to software without the
     rule.
@@ -161,7 +161,7 @@ class ValidatorRules(Predicate):
     )
 
     times: Annotated[int, UintKind(least=CLOCK_RULE)] = member(
-        "Version of the clock rule for heights: 1 is O1 of specs/times.md."
+        "Version of the clock rule for heights: 1 is O1 of specs/protocol/times.md."
     )
 
 

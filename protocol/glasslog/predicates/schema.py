@@ -2,8 +2,8 @@
 
 A predicate is a frozen dataclass whose annotations give each field's kind (see ``field_types``). Names
 are ``snake_case`` in Python and ``lowerCamelCase`` in a statement, where None is omitted. Undeclared fields are ignored
-(in-toto parsing rules) and invalid ones are refused. The CDDL (RFC 8610) and JSON Schema in ``specs/statements/`` are
-generated from the same declarations.
+(in-toto parsing rules) and invalid ones are refused. The CDDL (RFC 8610) and JSON Schema in
+``specs/reference/schemas/`` are generated from the same declarations.
 """
 
 from __future__ import annotations
@@ -120,7 +120,7 @@ class ChoiceKind:
 
 @dataclass(frozen=True, slots=True)
 class DigestSetKind:
-    """in-toto's DigestSet: algorithm to digest. Hexadecimal in JSON, bytes in memory and CBOR (specs/log.md, L4)."""
+    """in-toto's DigestSet: algorithm to digest. Hexadecimal in JSON, bytes in memory and CBOR (L4)."""
 
     def load(self, value: Value, path: str) -> dict[str, bytes | str]:
         """Return the digests; errors as ``load_record``."""

@@ -1,4 +1,4 @@
-"""Predicates for keyed text watermarks: the test plan, key commitment and randomness beacon (specs/watermark.md).
+"""Predicates for keyed text watermarks: the test plan, key commitment and randomness beacon (watermark.md).
 
 They are logged before any model can have been distilled from the watermarked outputs.
 """
@@ -28,7 +28,7 @@ class Beacon(Predicate):
     previous: Commitment | None = member("The author's previous beacon, by id; omitted in its first.", default=None)
 
     def seen_at(self, index: int) -> int:
-        """Return the log size when the beacon at log index ``index`` was generated (specs/watermark.md, B4).
+        """Return the log size when the beacon at log index ``index`` was generated (specs/protocol/watermark.md, B4).
 
         The size is self-reported, but is capped at ``index``, because the author cannot have seen later entries.
         """

@@ -1,4 +1,4 @@
-"""The withdrawal predicate, and the rules for which attestations it applies to (specs/claims.md, Q14).
+"""The withdrawal predicate, and the rules for which attestations it applies to (specs/protocol/claims.md, Q14).
 
 A withdrawn attestation stays in the log, which is append-only (V8).
 """

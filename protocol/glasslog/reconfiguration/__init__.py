@@ -1,1 +1,1 @@
-"""Bootstrap a network and reconfigure its membership: candidates, approvals and epochs (specs/epochs.md)."""
+"""Bootstrap a network and reconfigure its membership: candidates, approvals and epochs (specs/protocol/epochs.md)."""

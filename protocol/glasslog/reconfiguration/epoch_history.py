@@ -1,4 +1,4 @@
-"""Read a log's membership history, epoch by epoch, from its leaves (A13; specs/epochs.md, Y8, Y15, Y16)."""
+"""Read a log's membership history, epoch by epoch, from its leaves (A13; specs/protocol/epochs.md, Y8, Y15, Y16)."""
 
 from __future__ import annotations
 

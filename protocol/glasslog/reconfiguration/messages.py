@@ -1,6 +1,6 @@
 """The signed messages of a reconfiguration: candidacies, the reconfiguration itself and approvals (Y2, Y6, Y7).
 
-All are deterministic CBOR (specs/wire.cddl). ``validation`` verifies them.
+All are deterministic CBOR (specs/protocol/wire.cddl). ``validation`` verifies them.
 """
 
 from __future__ import annotations

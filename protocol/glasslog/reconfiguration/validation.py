@@ -1,4 +1,4 @@
-"""Validate a reconfiguration: its candidates, next membership and approvals (specs/epochs.md, Y2 and Y7)."""
+"""Validate a reconfiguration: its candidates, next membership and approvals (specs/protocol/epochs.md, Y2 and Y7)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Commit to a dataset's records, and prove that a record is or is not among them (specs/datasets.md)."""
+"""Commit to a dataset's records, and prove that a record is or is not among them (specs/protocol/datasets.md)."""
 
 from glasslog.records.digests import (
     BUCKETS,

@@ -1,6 +1,6 @@
 """Compute a record's digest, and its key in the tree: the digest itself, or the digest blinded with a secret.
 
-Blinding (specs/datasets.md, D4) stops a third party from testing guesses against a published root or proof. The secret
+Blinding (D4) stops a third party from testing guesses against a published root or proof. The secret
 derives one key for each of 65,536 buckets of digests, and the root commits to all of them. So a lab cannot change a key
 later, and reveals only one key to prove one record.
 """

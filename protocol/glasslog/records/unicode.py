@@ -1,4 +1,4 @@
-"""Apply Unicode 14 on any Python, for normal forms and word splitting (specs/datasets.md, D15; specs/overlap.md, H1).
+"""Apply Unicode 14 on any Python, for normal forms and word splitting (D15; H1).
 
 Unicode never changes how an assigned character is normalised or case-folded. So a later version behaves like version 14
 once the characters assigned since then are treated as unassigned.

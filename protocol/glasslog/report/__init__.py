@@ -1,4 +1,4 @@
-"""Build a reproducible audit report as a pure data structure (specs/report.md)."""
+"""Build a reproducible audit report as a pure data structure (specs/protocol/report.md)."""
 
 from glasslog.report.attestation import make_statement
 from glasslog.report.builder import ReportInputs, build_report

@@ -80,7 +80,7 @@ _CLOCKS = (
     Clock("date of an attestation", "the time of its height, proposed by one validator, the leader."
           f" Within {DATE_WITHIN_SECONDS} s: a quorum of validators had attested that they reject heights whose time is"
           " far from their clocks, and any quorum that voted for this height shares an honest validator with them"
-          " (specs/times.md, O4 and O5). Claimed by the leader: the leader may have backdated the height"),
+          " (specs/protocol/times.md, O4 and O5). Claimed by the leader: the leader may have backdated the height"),
     Clock("no later than", "the validators' own clocks: by then an honest validator had signed a checkpoint with the"
           f" attestation; or the date plus {DATE_WITHIN_SECONDS} s, if that bound applies and is earlier"),
     Clock("finalized", "each validator's own clock, under its own signature"),
@@ -149,7 +149,7 @@ def _depths(traced: Lineage) -> dict[bytes, int]:
 def group_tests(examinations: Sequence[Examination], date: DateOf) -> tuple[TestGroup, ...]:
     """Group the first test results (graded findings) by suspect model and examiner (G12).
 
-    The report notes that only the examiner vouches that the measurements are the suspect's (specs/findings.md, Z6).
+    The report notes that only the examiner vouches that the measurements are the suspect's (Z6).
     """
     return tuple([_show_group(found, date) for found in group_examinations(examinations[:TESTS_MAX])])
 

@@ -1,7 +1,7 @@
 """COSE receipts (RFC 9942): one validator's signature over a Merkle root, with a proof that leads to it.
 
 A receipt speaks for one validator, never for a quorum; ``count_signers`` counts distinct validators by keys that the
-caller already trusts (specs/receipts.md, R5). The detached payload is only the root, so the protected header also
+caller already trusts (R5). The detached payload is only the root, so the protected header also
 carries the checkpoint, which must have the proof's size and root.
 """
 

@@ -33,7 +33,7 @@ class TransparentStatement:
 
     @property
     def id(self) -> bytes:
-        """SHA-256 of the leaf's bytes: the entry's id (specs/scrapi.md, E2)."""
+        """SHA-256 of the leaf's bytes: the entry's id (specs/protocol/scrapi.md, E2)."""
         return sha256(self.leaf).digest()
 
     def encode(self) -> bytes:

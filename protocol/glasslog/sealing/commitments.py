@@ -1,4 +1,4 @@
-"""The hash commitment in a sealed entry, and the openings that reveal its content (specs/log.md, L5)."""
+"""The hash commitment in a sealed entry, and the openings that reveal its content (specs/protocol/log.md, L5)."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def compute_commitment(genesis_hash: bytes, author: str, number: int, salt: byte
 
 
 def encode_item(salt: bytes, content_root: bytes) -> bytes:
-    """Encode the item that a lab submits for a sealed entry: ``[salt, content-root]``, 69 bytes (specs/secrecy.md, X2).
+    """Encode the item that a lab submits for a sealed entry: ``[salt, content-root]``, 69 bytes (X2).
 
     Raises:
         ValueError: either is not 32 bytes.

@@ -1,4 +1,4 @@
-"""Hybrid post-quantum encryption of a disclosure to one named reader (specs/secrecy.md, X8).
+"""Hybrid post-quantum encryption of a disclosure to one named reader (specs/protocol/secrecy.md, X8).
 
 An envelope has two layers, and an attacker must break both: a libsodium sealed box to the reader's X25519 key, inside a
 secret box keyed by ML-KEM-768 (FIPS 203). The caller supplies all randomness.

@@ -1,4 +1,4 @@
-"""The file format and checks for k-of-n secret shares held in escrow (specs/secrecy.md, X12).
+"""The file format and checks for k-of-n secret shares held in escrow (specs/protocol/secrecy.md, X12).
 
 The caller does the secret sharing with a library. Each share lists the digests of all shares and a commitment to the
 secret, so a wrong share is detected before the shares are combined.

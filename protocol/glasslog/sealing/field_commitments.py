@@ -1,4 +1,4 @@
-"""Commit to a statement field by field, for selective disclosure (specs/log.md, L5; specs/secrecy.md, X4 to X6).
+"""Commit to a statement field by field, for selective disclosure (L5; X4 to X6).
 
 A field's name is the RFC 6901 pointer to a scalar value, such as ``/subject/0/digest/sha256``. All salts are derived
 from one 32-byte secret, so there is only one secret to keep or erase, and no salt reveals another. Leaves are sorted by

@@ -1,4 +1,4 @@
-"""Combine the openings that reveal a sealed entry, and encode them as a file (specs/secrecy.md, X6)."""
+"""Combine the openings that reveal a sealed entry, and encode them as a file (specs/protocol/secrecy.md, X6)."""
 
 from __future__ import annotations
 

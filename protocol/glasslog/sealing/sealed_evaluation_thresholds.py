@@ -1,4 +1,4 @@
-"""Pre-registered evaluation thresholds that stay hidden until they are revealed (specs/secrecy.md, X11).
+"""Pre-registered evaluation thresholds that stay hidden until they are revealed (specs/protocol/secrecy.md, X11).
 
 The threshold is committed in a sealed entry. A public attestation, ``predicate.sealed = {commitment, openBy}``,
 announces it, so that anybody can count the thresholds that were never revealed. The reveal is the threshold in the

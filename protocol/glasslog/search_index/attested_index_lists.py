@@ -1,4 +1,4 @@
-"""The search index's range lists, validators' attestations of them, and its head file (specs/search.md, J7 to J9)."""
+"""The search index's range lists, validators' attestations of them, and its head file (J7 to J9)."""
 
 from __future__ import annotations
 

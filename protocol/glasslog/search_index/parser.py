@@ -1,4 +1,4 @@
-"""Parse the search index's lists and shards, and find the ranges that validators attested (specs/search.md, J15)."""
+"""Parse the search index's lists and shards, and find the ranges that validators attested (J15)."""
 
 from __future__ import annotations
 

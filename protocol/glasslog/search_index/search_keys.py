@@ -1,4 +1,4 @@
-"""Derive a leaf's search keys from its digests, names, author and type (specs/search.md, J2, J3, J4).
+"""Derive a leaf's search keys from its digests, names, author and type (specs/protocol/search.md, J2, J3, J4).
 
 The derivation ignores predicate types and must never change. Characters are given by code point, so that no Unicode
 version changes an index.

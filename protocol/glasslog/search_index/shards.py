@@ -1,4 +1,4 @@
-"""Split a log into ranges, and build each range's shards of search keys (specs/search.md, J1, J5 and J6)."""
+"""Split a log into ranges, and build each range's shards of search keys (specs/protocol/search.md, J1, J5 and J6)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The optional native (Rust) extension that digests datasets faster, with identical results (specs/datasets.md).
+"""The optional native (Rust) extension that digests datasets faster, with identical results (datasets.md).
 
 It is internal to glasslog, which detects it in ``glasslog_lab._datasets.software_versions``. The modules here are typed
 wrappers of the Rust functions. All functions release the GIL and are thread-safe.
@@ -6,7 +6,7 @@ wrappers of the Rust functions. All functions release the GIL and are thread-saf
 
 from glasslog_kernel.boundary import KernelError
 
-# Increase this, here and in glasslog_lab/_datasets/software_versions.py, whenever a function's inputs or outputs change.
-INTERFACE = 4
+# Increase this, here and in glasslog_lab/_datasets/software_versions.py, whenever a function's inputs or outputs
+change.INTERFACE = 4
 
 __all__ = ["INTERFACE", "KernelError"]

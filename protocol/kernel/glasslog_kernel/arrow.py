@@ -1,4 +1,4 @@
-"""Compute the record keys of Arrow record batches directly from their buffers (specs/datasets.md, D3).
+"""Compute the record keys of Arrow record batches directly from their buffers (specs/protocol/datasets.md, D3).
 
 Each buffer is passed with its size, so a bad offset in a file cannot read out of bounds. Arrow's C data interface has
 no sizes.

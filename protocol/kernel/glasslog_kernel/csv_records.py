@@ -1,4 +1,4 @@
-"""Find runs of CSV rows that the native parser can handle, and hash them to record keys (specs/datasets.md, D3)."""
+"""Find runs of CSV rows that the native parser can handle, and hash them to record keys (D3)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Compute the keys of records that are whole files or WebDataset samples (specs/datasets.md, D2 and D15)."""
+"""Compute the keys of records that are whole files or WebDataset samples (specs/protocol/datasets.md, D2 and D15)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Blind, sort and merge record keys, and hash their Merkle trees (specs/datasets.md, D2, D4, D5 and D7)."""
+"""Blind, sort and merge record keys, and hash their Merkle trees (specs/protocol/datasets.md, D2, D4, D5 and D7)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Compute the keys of records that are lines of text or JSON (specs/datasets.md, D3)."""
+"""Compute the keys of records that are lines of text or JSON (specs/protocol/datasets.md, D3)."""
 
 from __future__ import annotations
 

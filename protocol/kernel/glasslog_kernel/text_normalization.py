@@ -1,4 +1,4 @@
-"""Compute the normal forms of texts (specs/datasets.md, D15), using this Python's Unicode tables."""
+"""Compute the normal forms of texts (specs/protocol/datasets.md, D15), using this Python's Unicode tables."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Split texts into words, and sample the n-grams for an overlap index (specs/overlap.md, H1 and H2)."""
+"""Split texts into words, and sample the n-grams for an overlap index (specs/protocol/overlap.md, H1 and H2)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-//! The hashes of the record tree and of the order tree (specs/datasets.md, D5 and D7).
+//! The hashes of the record tree and of the order tree (specs/protocol/datasets.md, D5 and D7).
 //!
 //! Both are hashed level by level: the nodes of a level do not depend on one another, and two are hashed in step.
 

@@ -1,4 +1,4 @@
-//! The native extension that makes glasslog digest datasets faster, with identical results (specs/datasets.md).
+//! The native extension that makes glasslog digest datasets faster, with identical results (datasets.md).
 //!
 //! The Python in `glasslog_lab._datasets` is the reference. Doubtful or invalid input is handed back to it, so errors
 //! are worded in one place. Nothing here reads or writes a file.

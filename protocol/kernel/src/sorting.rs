@@ -1,4 +1,4 @@
-//! Sorting keys into entries: a key of 32 bytes and how often it came, 8 bytes (specs/datasets.md, D12).
+//! Sorting keys into entries: a key of 32 bytes and how often it came, 8 bytes (specs/protocol/datasets.md, D12).
 
 use crate::boundary::{Arguments, Misuse, Parts};
 

@@ -1,4 +1,4 @@
-//! The words of texts, and the sequences of them that an index keeps (specs/overlap.md, H1 and H2).
+//! The words of texts, and the sequences of them that an index keeps (specs/protocol/overlap.md, H1 and H2).
 //!
 //! All that is known of Unicode is Python's. No white space takes part in folding, so what stands between two spaces
 //! can be folded apart from the rest: `list_unfolded` hands out what is not ASCII, and `find_sequences` takes it back.

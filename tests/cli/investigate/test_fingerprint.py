@@ -1,4 +1,4 @@
-"""``attest imprint`` and ``trace``, as owners and examiners type them (specs/fingerprint.md)."""
+"""``attest imprint`` and ``trace``, as owners and examiners type them (specs/protocol/fingerprint.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Reading version 3: formats by content, WARC, decoded n-grams and Unicode 14 (specs/datasets.md, D16)."""
+"""Reading version 3: formats by content, WARC, decoded n-grams and Unicode 14 (specs/protocol/datasets.md, D16)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Imprints of weights: a changed copy is found, and no innocent is (specs/fingerprint.md)."""
+"""Imprints of weights: a changed copy is found, and no innocent is (specs/protocol/fingerprint.md)."""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ from support.paths import SPECS
 EPOCH = sha256(b"drawn afterwards").digest()
 RULES = ("H6", "H7", "H8", "H10", "H11")
 OWN, STRANGE = make_texts(150, 60, 1), make_texts(150, 60, 2)
-PAGES = [page.read_text("utf-8") for page in sorted(SPECS.glob("*.md"))]
+PAGES = [page.read_text("utf-8") for page in sorted(SPECS.rglob("*.md"))]
 
 
 class Asked:

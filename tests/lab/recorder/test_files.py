@@ -1,4 +1,4 @@
-"""The tensor lists and inputs that the recorder stores beside a journal (specs/custody.md, C11, C12)."""
+"""The tensor lists and inputs that the recorder stores beside a journal (specs/protocol/custody.md, C11, C12)."""
 
 from __future__ import annotations
 

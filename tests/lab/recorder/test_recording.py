@@ -1,4 +1,4 @@
-"""The recorder without a framework: journals, seams, faults of the disk, hostile journals (specs/custody.md)."""
+"""The recorder without a framework: journals, seams, faults of the disk, hostile journals (custody.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Replay: exact, within tolerance, diverged; a tampered segment is found whenever it is sampled (specs/custody.md)."""
+"""Replay: exact, within tolerance, diverged; a tampered segment is found whenever it is sampled (custody.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The recorder on real PyTorch trainings (specs/custody.md). Skipped without torch."""
+"""The recorder on real PyTorch trainings (specs/protocol/custody.md). Skipped without torch."""
 
 from __future__ import annotations
 

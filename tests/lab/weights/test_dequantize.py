@@ -1,4 +1,4 @@
-"""The numbers behind a tensor's bytes, and how near two models are (specs/weights.md, K12)."""
+"""The numbers behind a tensor's bytes, and how near two models are (specs/protocol/weights.md, K12)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Four institutes found a network as specs/founding.md says: each on its own host, and only files are exchanged."""
+"""Four institutes found a network as bootstrap.md says: each on its own host, and only files are exchanged."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from support.running_testnet import declared, wait_until
 from system.chaos.hosts import Hosts, open_hosts
 from system.chaos.test_chaos_namespaces import check_hosts
 
-PAGE = SPECS / "founding.md"
+PAGE = SPECS / "guides/operators/bootstrap.md"
 COMMANDS = commands(PAGE)
 PLACES = ("DE", "FR", "JP", "BR")  # in the order of the hosts; the page speaks as the first
 

@@ -1,4 +1,4 @@
-"""A network changes by the commands of its manual: a fifth validator joins four that run (specs/operating.md)."""
+"""A network changes by the commands of its manual: a fifth validator joins four that run (run-a-node.md)."""
 
 from __future__ import annotations
 

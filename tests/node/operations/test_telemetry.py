@@ -114,7 +114,7 @@ def test_every_metric_is_explained() -> None:
     names = {
         line.split()[2].removesuffix("_total") for line in text.splitlines() if line.startswith("# HELP glasslog_")
     }
-    page = (SPECS / "monitoring.md").read_text()
+    page = (SPECS / "guides/operators/monitoring.md").read_text()
     assert [name for name in sorted(names) if f"`{name}" not in page and not name.endswith("_created")] == []
 
 

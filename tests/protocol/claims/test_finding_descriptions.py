@@ -1,4 +1,4 @@
-"""Graded findings: what their own numbers bear, and how a log tells them (specs/findings.md)."""
+"""Graded findings: what their own numbers bear, and how a log tells them (specs/protocol/findings.md)."""
 
 from __future__ import annotations
 

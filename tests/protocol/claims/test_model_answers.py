@@ -1,4 +1,4 @@
-"""What a log answers about one model: no more than was stated, and by whom (specs/claims.md, Q12)."""
+"""What a log answers about one model: no more than was stated, and by whom (specs/protocol/claims.md, Q12)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whom a replica asks for a missing block, and when it asks the next one (specs/consensus.md, A9)."""
+"""Whom a replica asks for a missing block, and when it asks the next one (specs/protocol/consensus.md, A9)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Closing statements, and where they say that an epoch ends (specs/epochs.md, Y5 and Y6)."""
+"""Closing statements, and where they say that an epoch ends (specs/protocol/epochs.md, Y5 and Y6)."""
 
 from __future__ import annotations
 

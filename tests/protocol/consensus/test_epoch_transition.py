@@ -1,4 +1,4 @@
-"""How one validator leaves its epoch: it drains, closes, and crosses with an approved change (specs/epochs.md)."""
+"""How one validator leaves its epoch: it drains, closes, and crosses with an approved change (epochs.md)."""
 
 from __future__ import annotations
 

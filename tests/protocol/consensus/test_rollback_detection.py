@@ -1,4 +1,4 @@
-"""A validator finds out by the others that its store is older than it seems (specs/consensus.md, A20 and A21)."""
+"""A validator finds out by the others that its store is older than it seems (A20 and A21)."""
 
 from __future__ import annotations
 

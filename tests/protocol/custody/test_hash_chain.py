@@ -1,4 +1,4 @@
-"""The step chain: what follows what, and what breaks it (specs/custody.md)."""
+"""The step chain: what follows what, and what breaks it (specs/protocol/custody.md)."""
 
 from __future__ import annotations
 

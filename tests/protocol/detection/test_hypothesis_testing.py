@@ -1,4 +1,4 @@
-"""Whom a test of coins accuses, and whom not: each innocent here was accused by an easier test (specs/watermark.md)."""
+"""Whom a test of coins accuses, and whom not: each innocent here was accused by an easier test (watermark.md)."""
 
 from __future__ import annotations
 

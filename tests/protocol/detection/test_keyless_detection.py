@@ -1,4 +1,4 @@
-"""Exact draws: what the numbers of a measured suspect may be called, and what voids them (specs/watermark.md, B19)."""
+"""Exact draws: what the numbers of a measured suspect may be called, and what voids them (B19)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How rarely chance leans to coins, counted over all coins there can be (specs/watermark.md, B1)."""
+"""How rarely chance leans to coins, counted over all coins there can be (specs/protocol/watermark.md, B1)."""
 
 from __future__ import annotations
 

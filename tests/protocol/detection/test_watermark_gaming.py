@@ -1,4 +1,4 @@
-"""What who accuses could choose once the key is known, and what others could spoil (specs/watermark.md, B14 to B18)."""
+"""What who accuses could choose once the key is known, and what others could spoil (B14 to B18)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The report as a document: what it says of honest, dishonest and broken ledgers (specs/report.md)."""
+"""The report as a document: what it says of honest, dishonest and broken ledgers (specs/protocol/report.md)."""
 
 from __future__ import annotations
 

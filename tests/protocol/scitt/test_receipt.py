@@ -1,4 +1,4 @@
-"""Receipts: one spelling, one root, one validator's word each; and thresholds count validators (specs/receipts.md)."""
+"""Receipts: one spelling, one root, one validator's word each; and thresholds count validators (receipts.md)."""
 
 from __future__ import annotations
 

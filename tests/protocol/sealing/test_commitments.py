@@ -1,4 +1,4 @@
-"""Sealed content: fields, openings, envelopes, escrow files, periods and bars (specs/secrecy.md, X2 to X12)."""
+"""Sealed content: fields, openings, envelopes, escrow files, periods and bars (X2 to X12)."""
 
 from __future__ import annotations
 

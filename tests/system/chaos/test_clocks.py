@@ -1,6 +1,6 @@
 """No clock moves a date: real nodes with clocks that are wrong by a month and an hour, and with the released software.
 
-specs/times.md: O1 to O5 and O7.
+specs/protocol/times.md: O1 to O5 and O7.
 """
 
 from __future__ import annotations

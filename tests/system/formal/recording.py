@@ -1,4 +1,4 @@
-"""What a simulated network's honest validators do, as events of specs/consensus_trace.qnt.
+"""What a simulated network's honest validators do, as events of specs/protocol/consensus_trace.qnt.
 
 The recorder sits at the simulation's two seams. Where a replica is made, its answers to every event are seen as they
 come: what it now knows. In the transcript they are seen as they are carried out: what is now durable and what has left.
@@ -353,7 +353,7 @@ def write_traces(folder: Path, traces: list[Trace]) -> Path:
     """A file with these traces as data of the module ``recorded``, and the model to follow them."""
     (network,) = {trace.network for trace in traces}
     validators, faulty, losers = network
-    specs = relative(SPECS / "consensus_trace", folder)
+    specs = relative(SPECS / "protocol/consensus_trace", folder)
     lines = [f'  import traceEvents.* from "{specs}"']
     for number, trace in enumerate(traces):
         chunks = [trace.events[at : at + CHUNK] for at in range(0, len(trace.events), CHUNK)]

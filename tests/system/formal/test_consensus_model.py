@@ -1,4 +1,4 @@
-"""The voting rules as a model (specs/consensus.qnt): its scenarios, its invariants, and what must break them."""
+"""The voting rules as a model (consensus.qnt): its scenarios, its invariants, and what must break them."""
 
 from __future__ import annotations
 
@@ -92,10 +92,10 @@ WEAKENED = {
 @pytest.mark.parametrize("rule", WEAKENED)
 def test_rule_taken_from_the_model_is_missed(quint: Quint, tmp_path: Path, rule: str) -> None:
     text, weaker, invariant = WEAKENED[rule]
-    model = (SPECS / "consensus.qnt").read_text()
+    model = (SPECS / "protocol/consensus.qnt").read_text()
     assert model.count(text) == 1
     (tmp_path / "consensus.qnt").write_text(model.replace(text, weaker))
-    shutil.copy(SPECS / INSTANCES, tmp_path / INSTANCES)
+    shutil.copy(SPECS / "protocol" / INSTANCES, tmp_path / INSTANCES)
     module = write_module(tmp_path, INSTANCES, "four")
     module.write_text(re.sub(r'from "[^"]*/consensus"', 'from "./consensus"', module.read_text()))
     step = "stepToEnd" if rule.startswith("Y") else "step"

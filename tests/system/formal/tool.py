@@ -72,11 +72,11 @@ def install_quint() -> Installed:
 
 def write_module(folder: Path, source: str, name: str) -> Path:
     """A file with one module of a file of specs/ alone: quint's start costs what it reads."""
-    text = (SPECS / source).read_text()
+    text = (SPECS / "protocol" / source).read_text()
     found = re.search(rf"^module {name} \{{\n.*?^\}}\n", text, re.MULTILINE | re.DOTALL)
     assert found is not None, f"no module {name} in {source}"
     path = folder / f"{name}.qnt"
-    path.write_text(found.group().replace('from "./', f'from "{relative(SPECS, folder)}/'))
+    path.write_text(found.group().replace('from "./', f'from "{relative(SPECS, folder)}/protocol/'))
     return path
 
 

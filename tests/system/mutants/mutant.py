@@ -24,7 +24,7 @@ class Mutant:
     """One fault. It is dead when a seed of *world* gives one of the *findings*, or *test* fails."""
 
     name: str  # what the core does wrong, as a sentence without its subject
-    rule: str  # of specs/consensus.md or specs/log.md
+    rule: str  # of specs/protocol/consensus.md or specs/protocol/log.md
     edits: tuple[Edit, ...]
     findings: tuple[str, ...]  # how a violation begins; of a test: what pytest says of it
     world: World = ORDINARY

@@ -1,4 +1,4 @@
-"""Runs every runbook of ``deploy/drills/`` as it stands, on the machines of a real network under load.
+"""Runs every runbook of ``specs/guides/runbooks/`` as it stands, on the machines of a real network under load.
 
 What has to hold after each: the node votes, every validator's own entries are published, every acknowledged entry is
 on every replica once, and no key is convicted.

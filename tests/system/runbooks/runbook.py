@@ -1,4 +1,4 @@
-"""A runbook of ``deploy/drills/`` as a shell takes it: every ``sh`` block, in order.
+"""A runbook of ``specs/guides/runbooks/`` as a shell takes it: every ``sh`` block, in order.
 
 Where several act, a block's first line is a comment that says who runs it. The page's first block is then what each
 types first on a node's machine.
@@ -13,7 +13,7 @@ from textwrap import dedent
 
 from support.paths import ROOT
 
-DRILLS = ROOT / "deploy" / "drills"
+DRILLS = ROOT / "specs" / "guides" / "runbooks"
 STRICT = "set -eux"  # the shell ends at the first command that fails, and says which it runs
 _BLOCK = re.compile(r"^( *)```sh\n(.*?)^\1```$", re.DOTALL | re.MULTILINE)
 

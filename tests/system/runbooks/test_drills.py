@@ -37,7 +37,7 @@ def test_commands_of_a_drill_are_whole(drill: Path) -> None:
 
 
 def test_manual_lists_every_drill() -> None:
-    page = (DRILLS.parents[1] / "specs" / "operating.md").read_text()
+    page = (DRILLS.parents[1] / "specs" / "guides/operators/run-a-node.md").read_text()
     listed = set(re.findall(r"\(\.\./deploy/drills/([a-z-]+\.md)\)", page))
     assert sorted(listed) == [drill.name for drill in list_drills()]
 

@@ -1,4 +1,4 @@
-"""Networks whose members change while they run (specs/epochs.md): planned changes, and repairs after lost disks.
+"""Networks whose members change while they run (epochs.md): planned changes, and repairs after lost disks.
 
 ``Institutes`` are the people: they close, propose, check, approve and apply, each at a moment of its own. Some of the
 faulty validators go on voting after they closed, and faulty institutes approve whatever they are shown.

@@ -1,7 +1,7 @@
 """What must hold after every event, restated with arithmetic of its own: no production predicate judges here.
 
 Only ``codec.encode``, ``Member`` fields and the records themselves are production code; quorums, digests, chains,
-roots and signing discipline are worked out again from specs/consensus.md and specs/log.md.
+roots and signing discipline are worked out again from specs/protocol/consensus.md and specs/protocol/log.md.
 """
 
 from __future__ import annotations

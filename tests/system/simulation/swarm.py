@@ -218,7 +218,7 @@ def draw_behind(validators: int, seed: int) -> Swarm:
 
 
 def draw_changes(validators: int, seed: int) -> Swarm:
-    """Draw a network whose members change under load (specs/epochs.md).
+    """Draw a network whose members change under load (specs/protocol/epochs.md).
 
     Its faulty validators close and go on voting, or one loses its disk, comes late or has a wrong clock, or a change
     has to mend more than f lost disks. In most seeds people are brisk: then the weather meets the epoch's end, and a

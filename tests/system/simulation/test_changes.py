@@ -1,4 +1,4 @@
-"""Schedules that broke earlier drafts of how an epoch ends, each aimed at one rule (specs/epochs.md)."""
+"""Schedules that broke earlier drafts of how an epoch ends, each aimed at one rule (specs/protocol/epochs.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``deploy/run soak``: the long-running evidence, and one report of it (specs/evidence.md)."""
+"""``deploy/run soak``: the long-running evidence, and one report of it (specs/project/testing.md)."""
 
 from __future__ import annotations
 

@@ -55,7 +55,7 @@ PARTS = (
 
 @dataclass(frozen=True)
 class Outcome:
-    """What a part wrote, or why it wrote nothing. Figures and tables are the part's own (specs/evidence.md)."""
+    """What a part wrote, or why it wrote nothing. Figures and tables are the part's own (specs/project/testing.md)."""
 
     part: str
     passed: bool

@@ -77,7 +77,7 @@ def render(setting: Setting, outcomes: Iterable[Outcome]) -> str:
     lines = [
         "# Long run",
         "",
-        f"**{'All held' if held else 'Something failed'}.** How to read and repeat this: specs/evidence.md.",
+        f"**{'All held' if held else 'Something failed'}.** How to read and repeat this: specs/project/testing.md.",
         "",
         *table(
             [

@@ -1,4 +1,4 @@
-"""What recording costs: two models that are alike, one of them recorded, trained by turns (specs/custody.md, C2).
+"""What recording costs: two models that are alike, one of them recorded, trained by turns (C2).
 
 ``PYTHONPATH=tests python -m system.speed.recorder``: a 4 M parameter transformer at 16 x 128 tokens, CPU, level L2.
 Needs torch. Ratios only; each pair is one step of either kind, in random order.

@@ -1,4 +1,4 @@
-"""The table of tamperings: everything that is done to something honest, and how it is found (specs/tamperings.md)."""
+"""The table of tamperings: everything that is done to something honest, and how it is found (tamperings.md)."""
 
 from __future__ import annotations
 

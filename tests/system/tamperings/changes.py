@@ -1,7 +1,7 @@
 """Any change of a small published replica, in each of its forms: a store's rows, a mirror's files, a bundle's items.
 
 What is changed is drawn, not listed: a byte anywhere; a row, file, leaf, line or item dropped, doubled or put for
-another. Either it is found, or what was changed is what specs/auditing.md says that nobody trusts.
+another. Either it is found, or what was changed is what specs/protocol/auditing.md says that nobody trusts.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ NODE_S_OWN = ("chains", "indices", "meta/finalize", "meta/floor", "meta/generati
 
 
 def trusted_rows(parts: Parts) -> Parts:
-    """What an audit goes by, as specs/auditing.md says: without what a node finds its own leaves by.
+    """What an audit goes by, as specs/protocol/auditing.md says: without what a node finds its own leaves by.
 
     A certificate that is not there is not missed: an archive holds what its node received.
     """

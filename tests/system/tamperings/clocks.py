@@ -1,4 +1,4 @@
-"""Clocks that lie apart: what an audit notes of them while the log stays whole (specs/auditing.md, Clocks)."""
+"""Clocks that lie apart: what an audit notes of them while the log stays whole (specs/protocol/auditing.md, Clocks)."""
 
 from __future__ import annotations
 

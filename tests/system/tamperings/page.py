@@ -1,4 +1,4 @@
-"""Render the table as ``specs/tamperings.md``, which ``python -m system.tamperings`` writes and a test checks."""
+"""Render the table as ``tamperings.md``, which ``python -m system.tamperings`` writes and a test checks."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from support.paths import SPECS
 from system.tamperings.catalogue import ORIGINALS
 from system.tamperings.row import Original, Tampering
 
-PAGE = SPECS / "tamperings.md"
+PAGE = SPECS / "reference/tamperings.md"
 HEAD = """# What an audit catches
 
 This page lists {count} ways to alter a log, or what is made of one, and how each is found.

@@ -1,4 +1,4 @@
-"""What others keep and hand on: mirrors of a log, reports, examiners' signatures (specs/mirror.md, report.md)."""
+"""What others keep and hand on: mirrors of a log, reports, examiners' signatures (mirror.md, report.md)."""
 
 from __future__ import annotations
 

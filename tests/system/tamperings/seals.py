@@ -1,4 +1,4 @@
-"""What a lab seals, opens, discloses and puts in escrow (specs/secrecy.md)."""
+"""What a lab seals, opens, discloses and puts in escrow (specs/protocol/secrecy.md)."""
 
 from __future__ import annotations
 

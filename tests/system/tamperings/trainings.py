@@ -1,4 +1,4 @@
-"""What a lab keeps of a training: its journal on disk, and the segments with their records (specs/custody.md)."""
+"""What a lab keeps of a training: its journal on disk, and the segments with their records (custody.md)."""
 
 from __future__ import annotations
 

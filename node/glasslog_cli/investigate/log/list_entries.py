@@ -261,13 +261,13 @@ class _Listing:
         return lines
 
     def _describe_basis(self, counts: Counts) -> str:
-        """Return a phrase that says how the entries' dates were determined (specs/times.md, O5)."""
+        """Return a phrase that says how the entries' dates were determined (specs/protocol/times.md, O5)."""
         if not self.basis_known:
             return "on an unknown basis: this copy does not record the validators' voting rules"
         return f"{' or '.join(sorted(counts.bases))}{'; --csv and --json say which' if len(counts.bases) > 1 else ''}"
 
 
-# --- rows, with the same fields in text, CSV and JSON (specs/listing.md) ---
+# --- rows, with the same fields in text, CSV and JSON (specs/reference/listing.md) ---
 
 
 def describe_kind(kind: str) -> str:

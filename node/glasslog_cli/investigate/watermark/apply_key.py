@@ -1,4 +1,4 @@
-"""``glasslog watermark apply`` and ``watermark evaluate`` (specs/watermark.md, B8 and B9)."""
+"""``glasslog watermark apply`` and ``watermark evaluate`` (specs/protocol/watermark.md, B8 and B9)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Decide which files of a dataset hold records, and in which format (specs/datasets.md, D3 and D18).
+"""Decide which files of a dataset hold records, and in which format (specs/protocol/datasets.md, D3 and D18).
 
 Choose each file's record format as release 0.1.0 did, for ``--reading 1`` (D16).
 """

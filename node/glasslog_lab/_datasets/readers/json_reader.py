@@ -1,4 +1,4 @@
-"""Read records from JSON files: JSON Lines, concatenated values, or one array (specs/datasets.md, D17)."""
+"""Read records from JSON files: JSON Lines, concatenated values, or one array (specs/protocol/datasets.md, D17)."""
 
 from __future__ import annotations
 

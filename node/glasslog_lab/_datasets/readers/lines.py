@@ -1,4 +1,4 @@
-"""Split text files into chunks of whole lines, and read each line as a text or JSON record (specs/datasets.md, D3)."""
+"""Split text files into chunks of whole lines, and read each line as a text or JSON record (D3)."""
 
 from __future__ import annotations
 

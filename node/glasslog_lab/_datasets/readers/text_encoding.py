@@ -1,4 +1,4 @@
-"""Detect a text file's encoding and convert it to UTF-8 (specs/datasets.md, D17).
+"""Detect a text file's encoding and convert it to UTF-8 (specs/protocol/datasets.md, D17).
 
 A byte order mark or valid UTF-8 settles the encoding. Legacy code pages cannot be told apart, because each decodes any
 bytes, so the user must name one.

@@ -1,4 +1,4 @@
-"""Read WARC and WET files: each response, resource and conversion payload is a record (specs/datasets.md, D30).
+"""Read WARC and WET files: each response, resource and conversion payload is a record (D30).
 
 warcio parses the headers and HTTP chunking. Its own iterator accepts truncated files, so lengths are checked here.
 """

@@ -18,7 +18,7 @@ from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN
 from glasslog_lab._detection.fingerprint.model_matching import ModelMatch, Outcome
 from glasslog_lab._detection.fingerprint.significance import MATCH
 
-_PAIRS, _RATE = "300", "0.01"  # unrelated pairs measured, and the false-positive bound (specs/fingerprint.md, F10)
+_PAIRS, _RATE = "300", "0.01"  # unrelated pairs measured, and the false-positive bound (F10)
 
 
 @dataclass(frozen=True, slots=True)

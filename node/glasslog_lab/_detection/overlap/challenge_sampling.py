@@ -1,4 +1,4 @@
-"""Sample the n-grams of an overlap challenge while reading the owner's dataset (specs/overlap.md, H7)."""
+"""Sample the n-grams of an overlap challenge while reading the owner's dataset (specs/protocol/overlap.md, H7)."""
 
 from __future__ import annotations
 

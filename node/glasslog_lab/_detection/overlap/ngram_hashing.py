@@ -1,4 +1,4 @@
-"""Hash the n-grams of many texts at once, with the native extension or NumPy (specs/overlap.md, H1 and H2).
+"""Hash the n-grams of many texts at once, with the native extension or NumPy (specs/protocol/overlap.md, H1 and H2).
 
 ``glasslog.detection.overlap.ngrams`` has the reference definition.
 """

@@ -1,4 +1,4 @@
-"""Extract texts and n-grams from dataset records, and disclose records in a challenge (specs/overlap.md, H3)."""
+"""Extract texts and n-grams from dataset records, and disclose records in a challenge (H3)."""
 
 from __future__ import annotations
 

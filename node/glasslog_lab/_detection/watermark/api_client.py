@@ -1,7 +1,7 @@
 """Request a suspect's outputs from an OpenAI-compatible API, and save them so that the measurement is repeatable.
 
 The routes are ``/v1/completions`` and ``/v1/chat/completions``. This module never sees a key or a score, so retries
-cannot depend on either (specs/watermark.md, B1).
+cannot depend on either (specs/protocol/watermark.md, B1).
 """
 
 from __future__ import annotations

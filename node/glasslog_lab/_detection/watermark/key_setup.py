@@ -1,4 +1,4 @@
-"""Create a watermark key: commit a plan and a secret in the log, then derive the key (specs/watermark.md, B2 to B5).
+"""Create a watermark key: commit a plan and a secret in the log, then derive the key (B2 to B5).
 
 ``VAULT/coins/NAME.json`` records the progress, so that repeating the command resumes without logging anything twice.
 The secret is stored only in its vault entry.
@@ -70,7 +70,7 @@ class KeySetup:
 
     @classmethod
     def begin(cls, vault: Vault, purpose: KeyPurpose, plan: Plan, *, start_again: bool = False) -> Self:
-        """Resume the setup for this purpose, or start one with a new secret (specs/watermark.md, B3).
+        """Resume the setup for this purpose, or start one with a new secret (specs/protocol/watermark.md, B3).
 
         ``start_again`` starts another setup if the last one has finished or used another plan.
 

@@ -1,4 +1,4 @@
-"""Measure a suspect for the keyless test, against the reconstructed sampling distribution (specs/watermark.md, B19).
+"""Measure a suspect for the keyless test, against the reconstructed sampling distribution (B19).
 
 The distribution is recomputed from the lab's model in serving order: temperature, top-k and top-p, then watermark.
 """

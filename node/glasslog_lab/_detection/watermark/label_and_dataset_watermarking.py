@@ -1,4 +1,4 @@
-"""Watermark labels or a dataset: the key picks one of two equally good candidates (specs/watermark.md, B8)."""
+"""Watermark labels or a dataset: the key picks one of two equally good candidates (specs/protocol/watermark.md, B8)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Measure a suspect's preference between two candidate labels or record versions (specs/watermark.md, B12)."""
+"""Measure a suspect's preference between two candidate labels or record versions (specs/protocol/watermark.md, B12)."""
 
 from __future__ import annotations
 

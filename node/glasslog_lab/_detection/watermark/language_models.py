@@ -110,7 +110,7 @@ class LanguageModel:
         return not torch.allclose(first[0, 0], second[0, 0], rtol=1e-5, atol=1e-6)
 
     def find_root(self, cache: Cache | None = None) -> bytes:
-        """Return the content root of the model's weights (specs/weights.md). Raises as ``measure``."""
+        """Return the content root of the model's weights (specs/protocol/weights.md). Raises as ``measure``."""
         main = next((name for name in _WEIGHTS if (self.folder / name).exists()), None)
         measured = measure(self.folder, digests=("tensors",), main=main, follow=True, cache=cache)
         if measured.content_root is None:

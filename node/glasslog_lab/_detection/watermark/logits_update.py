@@ -1,4 +1,4 @@
-"""Apply the watermark to a batch of logits, as NumPy arrays or torch tensors (specs/watermark.md, B6 and B7)."""
+"""Apply the watermark to a batch of logits, as NumPy arrays or torch tensors (B6 and B7)."""
 
 from __future__ import annotations
 

@@ -77,7 +77,7 @@ class Plan:
 
 
 def read_plan(folder: Path) -> Plan:
-    """Read and validate a plan folder (specs/watermark.md, B2).
+    """Read and validate a plan folder (specs/protocol/watermark.md, B2).
 
     Raises:
         OperatingError: COINS-10 if it is incomplete or invalid; FILE-01 if it is missing; FILE-09 if a file is too

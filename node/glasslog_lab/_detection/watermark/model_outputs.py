@@ -1,4 +1,4 @@
-"""Parse a file of a suspect model's outputs (specs/watermark.md, B12).
+"""Parse a file of a suspect model's outputs (specs/protocol/watermark.md, B12).
 
 Each row has a ``prompt`` and an ``answer``, which is plain text or a complete response of an OpenAI-compatible API. A
 response may include log-probabilities of the prompt or of the generated tokens.
@@ -210,7 +210,7 @@ def _read_completion(
 
 
 def _find_problem(output: Output, choice: Mapping[str, Any], usage: Mapping[str, Any], length: int) -> Problem | None:
-    """Return why an output cannot be scored. This must never depend on a key or a score (specs/watermark.md, B1)."""
+    """Return why an output cannot be scored. This must never depend on a key or a score (B1)."""
     message: Mapping[str, Any] = choice.get("message") or {}
     reason = choice.get("finish_reason")
     if message.get("refusal") or reason in _FILTERED:

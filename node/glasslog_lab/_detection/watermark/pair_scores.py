@@ -1,4 +1,4 @@
-"""Sum a suspect's deviations from a reference model by token pair, without the key (specs/watermark.md, B10 to B12).
+"""Sum a suspect's deviations from a reference model by token pair, without the key (B10 to B12).
 
 The reference supplies the plausible tokens at each position. The suspect's preference among them is added to the pair
 of previous token and candidate. The test later correlates these sums with a key's g-values.

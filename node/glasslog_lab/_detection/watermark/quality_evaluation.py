@@ -1,4 +1,4 @@
-"""Measure a watermark's effect on task accuracy, by generating with and without it (specs/watermark.md, B9)."""
+"""Measure a watermark's effect on task accuracy, by generating with and without it (B9)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Run a randomness beacon: one attestation an hour, each chained to its predecessor (specs/watermark.md, B4).
+"""Run a randomness beacon: one attestation an hour, each chained to its predecessor (specs/protocol/watermark.md, B4).
 
 The idempotency key of each submission is derived from the predecessor, and a node stores these keys permanently. So
 retries, restarts and duplicate processes cannot fork the chain.

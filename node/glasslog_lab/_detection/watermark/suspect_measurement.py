@@ -1,4 +1,4 @@
-"""Build a suspect's score table from its weights, its API or a file of its outputs (specs/watermark.md, B10).
+"""Build a suspect's score table from its weights, its API or a file of its outputs (specs/protocol/watermark.md, B10).
 
 No key is needed. The table records the settings actually used, so that the test can detect deviations from the plan.
 """
@@ -199,7 +199,7 @@ class SuspectMeasurement:
         return self._measure_model(examination)
 
     def _prepare(self) -> Examination:
-        """Load the reference model, which must use the plan's tokenizer (specs/watermark.md, B11)."""
+        """Load the reference model, which must use the plan's tokenizer (specs/protocol/watermark.md, B11)."""
         reference, root = self._open_reference()
         tokenizer = Tokenizer(self.plan.folder / TOKENIZER)
         if not reference.has_words_of(tokenizer):

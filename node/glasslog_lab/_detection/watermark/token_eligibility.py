@@ -1,4 +1,4 @@
-"""Decide which tokens and positions may be watermarked (specs/watermark.md, B7).
+"""Decide which tokens and positions may be watermarked (specs/protocol/watermark.md, B7).
 
 The watermark only shifts probability between interchangeable words. It stays out of code, numbers, names, quotations,
 tool calls, structured data and the end of an output.

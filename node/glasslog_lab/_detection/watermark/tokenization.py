@@ -86,7 +86,7 @@ class Tokenizer:
 
     @cached_property
     def eligible(self) -> NDArray[np.bool_]:
-        """A mask of the tokens that can be watermarked (specs/watermark.md, B7)."""
+        """A mask of the tokens that can be watermarked (specs/protocol/watermark.md, B7)."""
         added = set(range(self.size)) - set(self.words.values())
         return np.frombuffer(Vocabulary(self.texts, added).words, np.uint8) > 0
 

@@ -1,1 +1,1 @@
-"""Benchmarks of every speed goal against a baseline, measured in alternating pairs (specs/speed.md)."""
+"""Benchmarks of every speed goal against a baseline, measured in alternating pairs (specs/reference/benchmarks.md)."""

@@ -20,7 +20,7 @@ from glasslog_trials.bench.compare.process_cost import Cost, run
 from glasslog_trials.bench.compare.result_types import BenchSettings, Outcome, Pairs, Row, Trial
 from glasslog_trials.bench.compare.synthetic_data import LONG, SHORT, make_dataset, make_model
 
-_SETTLED_SECONDS = 2.1  # digests of more recently written files are not cached (specs/weights.md, K9)
+_SETTLED_SECONDS = 2.1  # digests of more recently written files are not cached (specs/protocol/weights.md, K9)
 _SAMPLES, _TEXTS, _MODEL_FILES, _WEIGHT_BYTES = 100_000, 50_000, 10_000, 4 << 30
 
 

@@ -159,7 +159,7 @@ def _agree(first: Mapping[str, bytes | str], second: Mapping[str, bytes | str]) 
     "seal-mismatch",
     Severity.CRITICAL,
     holds="a revealed threshold must match its commitment, and an announced commitment must have a sealed entry",
-    cites="specs/secrecy.md X11",
+    cites="specs/protocol/secrecy.md X11",
     shows="The revealed threshold is not the committed one.",
     does_not_show="The value of the committed threshold.",
 )
@@ -245,7 +245,7 @@ def _check_training(charged: Claim[Predicate], evaluation: Claim[Evaluation], ow
     "file-drawer",
     Severity.MAJOR,
     holds="a threshold must get a result by its due date, and a committed threshold must be revealed on time",
-    cites="specs/secrecy.md X11, predicate evaluation-bar",
+    cites="specs/protocol/secrecy.md X11, predicate evaluation-bar",
     shows="A committed threshold was revealed late. A missing result or reveal leaves the rule undetermined.",
     does_not_show="The reason for the delay.",
 )

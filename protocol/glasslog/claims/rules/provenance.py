@@ -37,7 +37,7 @@ from glasslog.predicates.training import TrainingSegment
     "dangling-reference",
     Severity.MAJOR,
     holds="everything that an attestation references by id, head or root must be in the log",
-    cites="specs/statements.md V5 and V6",
+    cites="specs/protocol/attestations.md V5 and V6",
     shows="This rule never fails. It is undetermined if a referenced attestation, run, model or dataset is not logged.",
     does_not_show="The non-existence of the referenced item, which may exist outside the log.",
 )
@@ -116,7 +116,7 @@ def orphan_weights(case: Case) -> Iterator[RuleInstance]:
     "undeclared-derivation",
     Severity.MAJOR,
     holds="two artifacts that a finding links must have a declared derivation or a common ancestor",
-    cites="predicate finding; specs/findings.md Z8",
+    cites="predicate finding; specs/protocol/findings.md Z8",
     shows="A finding of the grade evidence links two models or two datasets, and the suspect's author declares no"
     " relation.",
     does_not_show="The order in which the artifacts were made, the lack of a licence, or the correctness of the test.",
@@ -189,7 +189,7 @@ def _list_above(own: Claims, node: Node) -> set[bytes]:
     "overstated-finding",
     Severity.MINOR,
     holds="a graded finding must claim no more than follows from its own outcome, numbers and rules",
-    cites="specs/findings.md Z5",
+    cites="specs/protocol/findings.md Z5",
     shows="The finding's grade, p-value bound or share is stronger than its own numbers support.",
     does_not_show="Any fact about the examined artifact. The fault is the examiner's and counts against nobody else.",
 )
@@ -207,7 +207,7 @@ def overstated_finding(case: Case) -> Iterator[RuleInstance]:
     "same-tensors-elsewhere",
     Severity.NOTE,
     holds="two authors should not attest the same weights",
-    cites="specs/weights.md K1, predicate model",
+    cites="specs/protocol/weights.md K1, predicate model",
     shows="This rule never fails. It is undetermined if several authors attested identical weights.",
     does_not_show="The first holder of the weights outside the log, or any author's lack of a right to attest them.",
 )
@@ -236,7 +236,7 @@ def same_tensors_elsewhere(case: Case) -> Iterator[RuleInstance]:
     "unopened-seals",
     Severity.NOTE,
     holds="sealed entries should be revealed",
-    cites="specs/secrecy.md X1 and X11",
+    cites="specs/protocol/secrecy.md X1 and X11",
     shows="This rule never fails. It is undetermined if an author has sealed entries that were not revealed.",
     does_not_show="The content of the sealed entries. Sealing an entry is not a fault.",
 )
@@ -256,7 +256,7 @@ def unopened_seals(case: Case) -> Iterator[RuleInstance]:
     "unreadable-statement",
     Severity.MINOR,
     holds="attestations of glasslog's types must match their schema",
-    cites="specs/statements.md V2",
+    cites="specs/protocol/attestations.md V2",
     shows="The attestation is malformed, so no rule can check it.",
     does_not_show="The intended meaning of the malformed attestation.",
 )

@@ -43,7 +43,7 @@ _TOLERANCE = 20  # FLOP counts are estimates, so a declared sum may be off by 1/
     "output-mismatch",
     Severity.CRITICAL,
     holds="released weights must be the output of each run that the release names, or be derived from it",
-    cites="specs/custody.md C5, predicates release and training-segment",
+    cites="specs/protocol/custody.md C5, predicates release and training-segment",
     shows="The run did not produce these weights, and neither its author nor the release's attests a derivation.",
     does_not_show="The weights' origin. A dtype conversion changes the content root, so it must be attested.",
 )

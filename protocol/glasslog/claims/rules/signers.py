@@ -22,7 +22,7 @@ from glasslog.timestamps import format_timestamp
     Severity.CRITICAL,
     question=Question.LEDGER,
     holds="an author must not sign two blocks with the same number",
-    cites="specs/log.md L6, specs/consensus.md A14",
+    cites="specs/protocol/log.md L6, specs/protocol/consensus.md A14",
     shows="The author's key signed two conflicting histories of its attestations.",
     does_not_show="The history that the author intended, or the identity of the person who controlled the key.",
 )
@@ -46,7 +46,7 @@ def author_fork(case: Case) -> Iterator[RuleInstance]:
     Severity.CRITICAL,
     question=Question.SIGNER,
     holds="every block must be signed by a key of an admitted author",
-    cites="specs/log.md L6",
+    cites="specs/protocol/log.md L6",
     shows="These entries were not signed by an admitted author.",
     does_not_show="The identity of the entries' signer.",
 )
@@ -64,7 +64,7 @@ def author_unadmitted(case: Case) -> Iterator[RuleInstance]:
     Severity.CRITICAL,
     question=Question.LEDGER,
     holds="all copies of the log must show the same history",
-    cites="specs/auditing.md",
+    cites="specs/protocol/auditing.md",
     shows="Two conflicting histories of the log were finalized.",
     does_not_show="The validity of either history.",
 )
@@ -85,7 +85,7 @@ def split_view(case: Case) -> Iterator[RuleInstance]:
     Severity.MAJOR,
     question=Question.SIGNER,
     holds="an attestation must not be signed with a key after the key's reported compromise",
-    cites="specs/statements.md V8, predicate compromise-notice",
+    cites="specs/protocol/attestations.md V8, predicate compromise-notice",
     shows="The entry was signed after its author, or other members, reported the key as compromised.",
     does_not_show="Any falsehood in the entry, or the identity of its signer.",
 )

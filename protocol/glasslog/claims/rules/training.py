@@ -32,7 +32,7 @@ from glasslog.predicates.training import TrainingRun, TrainingSegment
     "parent-mismatch",
     Severity.CRITICAL,
     holds="a run that continues a model must start from that model's weights, or from a checked derivation of them",
-    cites="specs/custody.md C1, predicate training-run",
+    cites="specs/protocol/custody.md C1, predicate training-run",
     shows="The initial weights are not those of the named parent, and the run's author attests no derivation.",
     does_not_show="The origin of the initial weights.",
 )
@@ -60,7 +60,7 @@ def parent_mismatch(case: Case) -> Iterator[RuleInstance]:
     "step-gap",
     Severity.CRITICAL,
     holds="a run's segments must be consecutive from start to close, with no update missing",
-    cites="specs/custody.md C4 to C6",
+    cites="specs/protocol/custody.md C4 to C6",
     shows="The run's segments contradict each other. Missing segments and lost updates leave it undetermined.",
     does_not_show="The events between the segments.",
 )
@@ -114,7 +114,7 @@ def find_break(run: Claim[TrainingRun], segments: Sequence[Claim[TrainingSegment
     "undeclared-data",
     Severity.CRITICAL,
     holds="a run's committed data order must belong to a dataset that the run declares",
-    cites="specs/custody.md C1, specs/datasets.md D7",
+    cites="specs/protocol/custody.md C1, specs/protocol/datasets.md D7",
     shows="The run committed to training on a dataset that it does not declare.",
     does_not_show="The data of a run that committed only to a sampler's digest. Checking that needs the run's journal.",
 )
@@ -161,7 +161,7 @@ def undeclared_data(case: Case) -> Iterator[RuleInstance]:
     "replay-diverged",
     Severity.CRITICAL,
     holds="every replayed segment must reproduce its committed result",
-    cites="specs/custody.md C10, predicate replay",
+    cites="specs/protocol/custody.md C10, predicate replay",
     shows="An examiner claims that a segment was not computed as it was committed.",
     does_not_show="The cause of the divergence: a different environment also makes a replay diverge.",
 )
@@ -194,7 +194,7 @@ def _list_replayed(case: Case, replay: Claim[Replay]) -> list[Claim[TrainingRun]
     "beacon-early",
     Severity.MAJOR,
     holds="the beacon that chose a replay's sample must come after the run's last segment",
-    cites="specs/custody.md C10",
+    cites="specs/protocol/custody.md C10",
     shows="The trainer could have known which segments would be replayed.",
     does_not_show="The trainer's actual knowledge of the sample.",
 )
@@ -226,7 +226,7 @@ def beacon_early(case: Case) -> Iterator[RuleInstance]:
     "data-committed-late",
     Severity.MAJOR,
     holds="a dataset must be attested before a run trains on it",
-    cites="specs/statements.md V9, predicate dataset",
+    cites="specs/protocol/attestations.md V9, predicate dataset",
     shows="The dataset's records were committed only after the run was attested.",
     does_not_show="Any change to the records between the two attestations.",
 )
@@ -244,7 +244,7 @@ def data_committed_late(case: Case) -> Iterator[RuleInstance]:
     "withdrawn-used",
     Severity.MAJOR,
     holds="a run must not start from a withdrawn dataset or model",
-    cites="specs/statements.md V8, predicate withdrawal",
+    cites="specs/protocol/attestations.md V8, predicate withdrawal",
     shows="The cited author had withdrawn the run's dataset or base model before the run was attested.",
     does_not_show="Any knowledge of the withdrawal by the run's operator.",
 )

@@ -1,1 +1,1 @@
-"""Estimate how much of one dataset is in another, from proofs about sampled n-grams (specs/overlap.md)."""
+"""Estimate how much of one dataset is in another, from proofs about sampled n-grams (specs/protocol/overlap.md)."""

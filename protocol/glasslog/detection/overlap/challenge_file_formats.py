@@ -1,4 +1,4 @@
-"""File formats of an overlap challenge and its response (specs/overlap.md, H7 and H9).
+"""File formats of an overlap challenge and its response (specs/protocol/overlap.md, H7 and H9).
 
 A question points to eight words in a disclosed record, with an inclusion proof under the owner's root. So a challenge
 can only ask about n-grams that the owner's dataset contains.

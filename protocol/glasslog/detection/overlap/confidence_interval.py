@@ -1,4 +1,4 @@
-"""Exact binomial confidence intervals for dataset overlap, in integer arithmetic (specs/overlap.md, H10).
+"""Exact binomial confidence intervals for dataset overlap, in integer arithmetic (specs/protocol/overlap.md, H10).
 
 Proportions are in basis points and rounded outward, so that every machine computes the same interval.
 """

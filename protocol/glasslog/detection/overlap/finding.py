@@ -1,4 +1,4 @@
-"""Build the finding of an overlap test: the estimate, its interval and the rule results (specs/overlap.md, H12)."""
+"""Build the finding of an overlap test: the estimate, its interval and the rule results (H12)."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from glasslog.predicates.field_types import RECORDS, Commitment, Organisation, R
 from glasslog.records.unicode import PINNED_READING
 from glasslog.sentences import say
 
-METHOD = "word sequences v{} (specs/overlap.md)"
+METHOD = "word sequences v{} (specs/protocol/overlap.md)"
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Split text into words and hash 8-word n-grams (specs/overlap.md, H1 to H3).
+"""Split text into words and hash 8-word n-grams (specs/protocol/overlap.md, H1 to H3).
 
 This is the reference definition. ``glasslog_lab._detection.overlap.ngram_hashing`` is the batch implementation.
 """
@@ -37,7 +37,7 @@ _BYTE_ORDER_MARKS = (  # byte order marks; a longer one precedes its own prefix
     (b"\xef\xbb\xbf", "utf-8"), (b"\xff\xfe\0\0", "utf-32-le"), (b"\xff\xfe", "utf-16-le"),
     (b"\0\0\xfe\xff", "utf-32-be"), (b"\xfe\xff", "utf-16-be"),
 )  # fmt: skip
-_BYTES = "$bytes"  # the key of a bytes value in a `typed` record (specs/datasets.md, D3)
+_BYTES = "$bytes"  # the key of a bytes value in a `typed` record (specs/protocol/datasets.md, D3)
 # JSON, JSON Lines, or a line cut from either: only strings and other tokens. Each attempt is linear in the text.
 _STRING = r'"(?:[^"\\]++|\\["\\/bfnrt]|\\u[0-9a-fA-F]{4})*+"'
 _JSON_TOKENS = rf"(?:[\ufeff \t\r\n{{}}\[\],:0-9+.eE-]++|{_STRING}|true|false|null|NaN|Infinity)*+"

@@ -1,7 +1,7 @@
 """The inputs of an overlap test: the attestations of two datasets, their indexes and later beacon values.
 
 Dated bundles prove the log order of these entries. So neither side could know which n-grams would be sampled before
-committing to its data (specs/overlap.md, H6 and H7), and no timestamp has to be trusted.
+committing to its data (specs/protocol/overlap.md, H6 and H7), and no timestamp has to be trusted.
 """
 
 from __future__ import annotations

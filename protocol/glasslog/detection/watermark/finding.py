@@ -1,4 +1,4 @@
-"""Build the finding attestation of a watermark test, reproducibly (specs/watermark.md, B18)."""
+"""Build the finding attestation of a watermark test, reproducibly (specs/protocol/watermark.md, B18)."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def make_finding(
 ) -> Statement:
     """Build the finding attestation of a test result, with numbers rounded conservatively.
 
-    It includes the key's digest, which proves that the secret had been revealed (specs/watermark.md, B15).
+    It includes the key's digest, which proves that the secret had been revealed (specs/protocol/watermark.md, B15).
 
     Raises:
         DecodeError: COINS-09 if the table names no suspect or access type; PRED-nn, STMT-nn.

@@ -1,7 +1,7 @@
 """Watermark mathematics: key derivation, g-values, the sampling update, z-scores and p-value bounds.
 
 A secret key assigns pseudorandom g-values to tokens, and sampling favours tokens with high g-values. A model that never
-saw the outputs is independent of the g-values, so the bound holds for any measurement (specs/watermark.md, B1).
+saw the outputs is independent of the g-values, so the bound holds for any measurement (B1).
 """
 
 from __future__ import annotations

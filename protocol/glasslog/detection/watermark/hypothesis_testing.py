@@ -186,7 +186,7 @@ def _is_about(entry: CaseEntry, digests: Mapping[str, bytes]) -> bool:
 def _check_logged(
     digest: bytes, case: VerifiedCase, entries: Sequence[CaseEntry], counted: LogCounts | None
 ) -> tuple[CaseEntry | None, TestedRule]:
-    """Find the commitment to the table and check that it precedes the reveal (specs/watermark.md, B14).
+    """Find the commitment to the table and check that it precedes the reveal (specs/protocol/watermark.md, B14).
 
     A later table could be forged with the key. Each commitment covers one table for one secret, or an examiner could
     commit to many and pick the best once the key is known.
@@ -253,7 +253,7 @@ def _check_age(
 
 
 def _check_reveal(case: VerifiedCase, entries: Sequence[CaseEntry], counted: LogCounts | None) -> TestedRule:
-    """Check that the suspect was logged before the secret was first revealed (specs/watermark.md, B15)."""
+    """Check that the suspect was logged before the secret was first revealed (specs/protocol/watermark.md, B15)."""
     if counted is None:
         return _rule("COINS-04", "unknown", say("finding.watermark.rule.opening-unseen"))
     if not entries:

@@ -1,4 +1,4 @@
-"""Verify a case file: the offline proof of a watermark secret, its key and their dates (specs/watermark.md, B16).
+"""Verify a case file: the offline proof of a watermark secret, its key and their dates (B16).
 
 The key comes from the announced secret, the next log root and a later beacon value. If B4 and B5 hold, the owner
 could not choose it.

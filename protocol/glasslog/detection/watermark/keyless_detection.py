@@ -1,4 +1,4 @@
-"""Keyless distillation test: use a model's own sampling randomness in place of a watermark (specs/watermark.md, B19).
+"""Keyless distillation test: use a model's own sampling randomness in place of a watermark (B19).
 
 The lab knows the distribution from which each output token was sampled. A suspect that never saw the outputs cannot
 predict the samples better than that distribution, except by chance. The distribution is self-reported, so the best

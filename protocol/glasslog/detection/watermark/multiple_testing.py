@@ -1,4 +1,4 @@
-"""Compute N, the multiple-testing factor: how many attempts an accuser could have made (specs/watermark.md, B17).
+"""Compute N, the multiple-testing factor: how many attempts an accuser could have made (B17).
 
 The finding lists each factor with its source. Counting needs a full copy of the log, because a case file contains only
 the entries that its owner chose.

@@ -130,7 +130,7 @@ def _pack(measured: Iterable[tuple[int, int, float]]) -> bytes:
 
 
 def _check_entries(packed: bytes) -> None:
-    """Check that entries are sorted, distinct, nonzero and cheap enough to test (specs/watermark.md, B10)."""
+    """Check that entries are sorted, distinct, nonzero and cheap enough to test (specs/protocol/watermark.md, B10)."""
     if not all(starmap(lt, pairwise(_PAIR.iter_unpack(packed)))):
         raise DecodeError("COINS-09", "the score table has a repeated or unsorted token pair")
     previous_tokens, tokens, values = read_columns(packed)

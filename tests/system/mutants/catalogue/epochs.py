@@ -1,4 +1,4 @@
-"""Faults of how an epoch ends and the next one begins (specs/epochs.md)."""
+"""Faults of how an epoch ends and the next one begins (specs/protocol/epochs.md)."""
 
 from __future__ import annotations
 

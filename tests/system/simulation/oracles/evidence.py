@@ -1,7 +1,7 @@
-"""What evidence in the ledger comes to, read from its leaves alone by a reader of its own (specs/consensus.md, A14).
+"""What evidence in the ledger comes to, read from its leaves alone by a reader of its own (A14).
 
 Nothing here is production code: leaves are read by cbor2, and what a vote or a header signs is put together again as
-specs/consensus.md (A16) and specs/log.md (L2, L6) say. ``verify`` is Ed25519, or what stands for it.
+specs/protocol/consensus.md (A16) and specs/protocol/log.md (L2, L6) say. ``verify`` is Ed25519, or what stands for it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Cosignatures and published checkpoints (specs/log.md, L9, L10 and L15)."""
+"""Cosignatures and published checkpoints (specs/protocol/log.md, L9, L10 and L15)."""
 
 from __future__ import annotations
 

@@ -1,0 +1,184 @@
+"""Read the code blocks of the README and the manual, and run them as a reader would.
+
+HTML comments, which readers do not see, tell the test what to do (specs/project/contributing.md lists them).
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shlex
+import signal
+import subprocess
+import sys
+import zlib
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from textwrap import dedent
+
+from glasslog_trials.digits.perceptron import Perceptron
+from glasslog_trials.digits.weights_file import write_tensors
+from support.paths import ROOT, SPECS
+
+PATIENCE = 540.0
+RUNNABLE = {"sh", "python"}
+_PART = re.compile(
+    r"^ *<!-- (?P<marker>[a-z ]+?)(?::(?P<value>.*?))? ?-->$"
+    r"|^(?P<indent> *)```(?P<language>\w*)\n(?P<code>.*?)^(?P=indent)```$",
+    re.DOTALL | re.MULTILINE,
+)
+_PAGE_MARKERS = {"needs", "tested by"}
+_BLOCK_MARKERS = {"not run", "file", "exit", "background", "output"}
+_DISGUISED = {"bash", "shell", "zsh", "console", "py", "python3", "pycon", ""}
+_SHIM = '#!/bin/sh\nexec {python} {words} "$@"\n'
+
+
+@dataclass(frozen=True)
+class Block:
+    """A code block with the markers above it. A ``setup`` comment is a shell block that readers do not see."""
+
+    line: int
+    language: str
+    code: str
+    markers: dict[str, str]
+
+
+@dataclass(frozen=True)
+class Page:
+    path: Path
+    blocks: list[Block]
+    markers: dict[str, str]
+
+    @property
+    def name(self) -> str:
+        return str(self.path.relative_to(ROOT)).removeprefix("specs/").removesuffix(".md")
+
+    @property
+    def needs(self) -> set[str]:
+        return set(self.markers.get("needs", "").split())
+
+    @property
+    def is_runnable(self) -> bool:
+        return "tested by" not in self.markers and any(
+            block.language in RUNNABLE and "not run" not in block.markers for block in self.blocks
+        )
+
+
+def read_page(path: Path) -> Page:
+    """Parse a page. A misspelt marker or language fails, because it would hide a block from the test."""
+    text = path.read_text()
+    blocks, of_page, pending = list[Block](), dict[str, str](), dict[str, str]()
+    for part in _PART.finditer(text):
+        line = text.count("\n", 0, part.start()) + 1
+        marker, value = part["marker"], dedent(part["value"] or "").strip()
+        if marker is None:
+            assert part["language"] not in _DISGUISED, f"{path}:{line}: call the language sh, python or text"
+            blocks.append(Block(line, part["language"], dedent(part["code"]), pending))
+            pending = {}
+        elif marker == "setup":
+            blocks.append(Block(line, "sh", value + "\n", {}))
+        else:
+            assert marker in _PAGE_MARKERS | _BLOCK_MARKERS, f"{path}:{line}: unknown marker {marker!r}"
+            assert value or marker in {"background", "output"}, f"{path}:{line}: {marker!r} needs a value"
+            (of_page if marker in _PAGE_MARKERS else pending)[marker] = value
+    assert not pending, f"{path}: no block follows {pending}"
+    return Page(path, blocks, of_page)
+
+
+def list_pages() -> list[Page]:
+    """Return the README, the tutorials and the guides."""
+    paths = [ROOT / "README.md", *sorted(SPECS.glob("start/*.md")), *sorted(SPECS.glob("guides/**/*.md"))]
+    return [read_page(path) for path in paths]
+
+
+def write_examples(page: Page, folder: Path) -> None:
+    """Write the files that guides assume: a small model, which differs from page to page, and a dataset."""
+    (folder / "model").mkdir()
+    write_tensors(folder / "model/model.safetensors", Perceptron.initial(zlib.crc32(page.name.encode())).parameters)
+    texts = ["A transparency log only grows.", "Validators cosign each checkpoint.", f"This is {page.name}."]
+    (folder / "data.jsonl").write_text("".join(json.dumps({"text": text}) + "\n" for text in texts))
+
+
+def run_page(page: Page, folder: Path, network: Path | None = None) -> None:
+    """Run a page's blocks in one shell, in ``folder / "work"``, and compare the output that the page quotes."""
+    work = folder / "work"
+    work.mkdir()
+    script = ["set -eo pipefail"]
+    if "examples" in page.needs:
+        write_examples(page, work)
+    if network is not None:
+        (work / "net").symlink_to(network)
+        script.append("glasslog context add lab --node net/lab-1.example/config.toml --policy net/policy >/dev/null")
+    script += [_to_shell(block, folder) for block in page.blocks]
+    (folder / "script").write_text("\n".join(script) + "\n")
+    status = _run_script(folder, work)
+    printed, last = "", None
+    for block in page.blocks:
+        if (output := folder / f"line-{block.line}").exists():
+            printed, last = output.read_text(errors="replace"), block
+        elif "output" in block.markers and status == 0:
+            missing = [line for line in block.code.splitlines() if not is_quoted(line, printed)]
+            assert not missing, f"{page.path}:{block.line}: not printed: {missing}\n{printed}"
+    assert status == 0, f"{page.path}:{last and last.line}: exit code {status}\n{last and last.code}\n{printed}"
+
+
+def is_quoted(line: str, printed: str) -> bool:
+    """Return whether a quoted line was printed, apart from spacing, numbers, digests and what ``…`` leaves out."""
+
+    def normalise(text: str) -> str:
+        return re.sub(r"\s+", " ", re.sub(r"\b[0-9a-f]{8,}\b|\d+(?:[.,]\d+)*(?:e[-+]\d+)?", "0", text)).strip()
+
+    pieces = [re.escape(normalise(piece)) for piece in line.split("…")]
+    return re.search(".*?".join(pieces), normalise(printed)) is not None
+
+
+def _to_shell(block: Block, folder: Path) -> str:
+    code, output = block.code, shlex.quote(str(folder / f"line-{block.line}"))
+    source = folder / f"source-{block.line}"
+    if "not run" in block.markers or ("file" not in block.markers and block.language not in RUNNABLE):
+        return ""
+    source.write_text(code)
+    if name := block.markers.get("file"):
+        return f"cp {shlex.quote(str(source))} {shlex.quote(name)}"
+    if block.language == "python":
+        code = f"python - <{shlex.quote(str(source))}\n"
+    if "background" in block.markers:
+        return f"(\n{code}) >{output} 2>&1 &"
+    if expected := block.markers.get("exit"):
+        check = f'echo "exited with $ended" >>{output}; [ "$ended" = {expected} ]'
+        return f"set +e\n(\nset -e\n{code}) >{output} 2>&1\nended=$?\nset -e\n{check}"
+    return f"{{\n{code}}} >{output} 2>&1"
+
+
+def _run_script(folder: Path, work: Path) -> int:
+    """Run the script with this interpreter as ``python`` and ``glasslog``, then stop what it left running."""
+    tools = folder / "bin"
+    tools.mkdir()
+    for name, words in (("python", ""), ("glasslog", "-P -m glasslog_cli")):
+        (tools / name).write_text(_SHIM.format(python=shlex.quote(sys.executable), words=words))
+        (tools / name).chmod(0o755)
+    (work / "deploy").mkdir()
+    (work / "deploy/run").write_text(f'#!/bin/sh\nexec {shlex.quote(str(ROOT / "deploy/run"))} "$@"\n')
+    (work / "deploy/run").chmod(0o755)
+    environment = {
+        **os.environ,
+        "PATH": f"{tools}:{os.environ['PATH']}",
+        "XDG_CONFIG_HOME": str(folder / "config"),
+        "CHECKOUT": str(ROOT),
+        "COLUMNS": "100",
+    }
+    reader, writer = os.pipe()  # every descendant that the shell starts inherits the writing end
+    command = ["bash", str(folder / "script")]
+    with subprocess.Popen(
+        command, cwd=work, env=environment, stdin=subprocess.DEVNULL, start_new_session=True, pass_fds=[writer]
+    ) as shell:
+        os.close(writer)
+        try:
+            return shell.wait(PATIENCE)
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(shell.pid, signal.SIGTERM)
+            with os.fdopen(reader, "rb") as ended:
+                ended.read()
