@@ -6,7 +6,7 @@ wrappers of the Rust functions. All functions release the GIL and are thread-saf
 
 from glasslog_kernel.boundary import KernelError
 
-# Increase this, here and in glasslog_lab/_datasets/software_versions.py, whenever a function's inputs or outputs
-change.INTERFACE = 4
+# Increase this, here and in glasslog_lab/_datasets/software_versions.py, when a function's inputs or outputs change.
+INTERFACE = 4
 
 __all__ = ["INTERFACE", "KernelError"]
