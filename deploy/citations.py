@@ -1,6 +1,6 @@
 """Find the specification's rules and the comments that cite them, for tests and for ``specs/reference/rules.md``.
 
-A rule is defined by a paragraph of ``specs/*.md`` that starts with its bold id, ``**A8.**``. It is cited by that id.
+A rule is defined by a paragraph of ``specs/**/*.md`` that starts with its bold id, ``**A8.**``. It is cited by that id.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ SPECS = ROOT / "specs"
 
 STATED = re.compile(r"^\*\*([A-Z]\d+)\.\*\*", re.MULTILINE)
 _FIRST_LINE = re.compile(r"^\*\*([A-Z]\d+)\.\*\* +(.+)", re.MULTILINE)  # the first line is the rule's first sentence
+_LINK = re.compile(r"\[([^]]+)\]\([^)]+\)")
 CITED = re.compile(r"\b((?!F(?:16|32|64)\b)[A-HJ-Z][1-9]\d?)\b")  # F32 is a dtype
 _COMMENT_OR_STRING = re.compile(r"""#[^\n]*|("{3}|'{3}|"|')(?:[^"'\\]++|\\.|["'])*?\1""", re.DOTALL)
 
@@ -73,7 +74,7 @@ def read_stated() -> dict[str, list[str]]:
     stated = defaultdict[str, list[str]](list)
     for path in sorted(SPECS.rglob("*.md")):
         for rule in STATED.findall(path.read_text()):
-            stated[rule].append(path.name)
+            stated[rule].append(path.relative_to(SPECS).as_posix())
     return dict(stated)
 
 
@@ -90,15 +91,15 @@ def write_rules() -> str:
         "|---|---|---|---|",
     ]
     sentences = {
-        rule: sentence
+        rule: _LINK.sub(r"\1", sentence)  # its links are relative to another folder
         for page in SPECS.rglob("*.md")
         for rule, sentence in _FIRST_LINE.findall(page.read_text().replace("|", "\\|"))
     }
     for rule, (page, *_) in sorted(read_stated().items(), key=lambda item: (item[1], int(item[0][1:]))):
         files = list(dict.fromkeys(file for file, _ in cited.get(rule, [])))
         code, tests = (
-            ", ".join(f"[{Path(file).stem}](../{file})" for file in files if file.startswith("tests/") is is_test)
+            ", ".join(f"[{Path(file).stem}](../../{file})" for file in files if file.startswith("tests/") is is_test)
             for is_test in (False, True)
         )
-        lines.append(f"| [{rule}]({page}) | {sentences[rule]} | {code} | {tests} |")
+        lines.append(f"| [{rule}](../{page}#{rule.lower()}) | {sentences[rule]} | {code} | {tests} |")
     return "\n".join(lines) + "\n"

@@ -1,7 +1,7 @@
-"""The declarations of a predicate as CDDL, as JSON Schema and as a table: what ``specs/reference/schemas/`` holds.
+"""Render a predicate's declaration as CDDL, as JSON Schema and as a table, for ``specs/reference/``.
 
-A grammar cannot say all that a reader checks: a date's place in the calendar, check digits, members that go
-together. Whatever it refuses, a reader refuses too.
+A grammar cannot express every check of the validator: calendar dates, check digits, fields that depend on each other.
+The validator rejects everything that the grammar rejects.
 """
 
 from __future__ import annotations
@@ -83,11 +83,12 @@ def to_json_schema(predicate: type[Predicate]) -> JsonSchema:
 
 
 def to_table(predicate: type[Predicate]) -> str:
-    """Return what the predicate is, in words and as a table of its members, in Markdown."""
+    """Return the predicate's description and the table of its fields, in Markdown."""
+    files = f"schemas/{predicate.label()}"
     lines = [
         f"## {predicate.label()}",
         "",
-        f"`{predicate.type_uri()}` · [CDDL]({predicate.label()}.cddl) · [JSON Schema]({predicate.label()}.schema.json)",
+        f"`{predicate.type_uri()}` · [CDDL]({files}.cddl) · [JSON Schema]({files}.schema.json)",
         "",
         " ".join((predicate.__doc__ or "").split()),
         "",
@@ -104,8 +105,8 @@ def to_table(predicate: type[Predicate]) -> str:
 
 
 def to_record_table(record: type[Any]) -> str:
-    """Return a shared record as a table of its members, in Markdown."""
-    head = [f"## {rule_name(record)}", "", " ".join((record.__doc__ or "").split()), ""]
+    """Return a shared record as a table of its fields, in Markdown."""
+    head = [f"### {rule_name(record)}", "", " ".join((record.__doc__ or "").split()), ""]
     return "\n".join([*head, *_table(record)]) + "\n"
 
 
@@ -120,7 +121,7 @@ def _record_schema(record: type[Any]) -> JsonSchema:
 
 
 def _table(record: type[Any]) -> Iterator[str]:
-    yield "| member | what | says |"
+    yield "| field | type | meaning |"
     yield "| --- | --- | --- |"
     for member in list_members(record):
         yield f"| `{member.name}`{'' if member.required else ' ?'} | {_describe(member.kind).words} | {member.doc} |"

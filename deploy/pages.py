@@ -21,6 +21,7 @@ from glasslog.predicates.registry import PREDICATES
 from glasslog_cli.help_topics import list_all
 
 SPECS = Path(__file__).resolve().parents[1] / "specs"
+SCHEMAS = "reference/schemas"
 SHARED = (
     field_types.Resource,
     field_types.Commitment,
@@ -31,7 +32,7 @@ SHARED = (
 )
 PREDICATES_HEAD = """# Attestation types and their fields
 
-Generated from `protocol/glasslog/predicates/`. [statements.md](../statements.md) describes what all types share.
+Generated from `protocol/glasslog/predicates/`. [Attestations](../protocol/attestations.md) describes what all types share.
 A field marked `?` is optional. A field that is not listed here is preserved but ignored.
 """
 ERRORS_HEAD = """# Error codes
@@ -44,17 +45,19 @@ The message itself may give a better next step, because it can refer to your fil
 
 def render() -> dict[str, str]:
     """Return the text of every generated file, keyed by its path relative to ``specs/``."""
-    pages = {f"statements/{name}": text for name, text in _render_statements().items()}
+    pages = {f"{SCHEMAS}/{name}": text for name, text in _render_schemas().items()}
+    tables = [*map(to_table, PREDICATES), "## Shared records\n", *map(to_record_table, SHARED)]
+    pages["reference/attestation-types.md"] = "\n".join([PREDICATES_HEAD, *tables])
     pages["../node/glasslog_explorer/claims/declarations.ts"] = to_typescript()
-    pages["errors.md"] = _render_errors()
-    pages["rules.md"] = write_rules()
-    pages["auditing.md"] = _fill_table(
-        "auditing.md",
+    pages["reference/errors.md"] = _render_errors()
+    pages["reference/rules.md"] = write_rules()
+    pages["protocol/auditing.md"] = _fill_table(
+        "protocol/auditing.md",
         ("code", "what must hold", "sources"),
         [(code, rule.holds, rule.sources) for code, rule in RULES.items()],
     )
-    pages["claims.md"] = _fill_table(
-        "claims.md",
+    pages["protocol/claims.md"] = _fill_table(
+        "protocol/claims.md",
         ("rule", "severity", "verdict", "what must hold", "from", "a failure shows", "and does not show"),
         [
             (f"`{rule.name}`", level.value, rule.question.value, rule.holds, rule.cites, rule.shows, rule.does_not_show)
@@ -66,9 +69,8 @@ def render() -> dict[str, str]:
     return pages
 
 
-def _render_statements() -> dict[str, str]:
-    tables = [*map(to_table, PREDICATES), "# Shared\n", *map(to_record_table, SHARED)]
-    files = {"README.md": "\n".join([PREDICATES_HEAD, *tables])}
+def _render_schemas() -> dict[str, str]:
+    files = dict[str, str]()
     for predicate in PREDICATES:
         files[f"{predicate.label()}.cddl"] = to_cddl(predicate)
         schema = json.dumps(to_json_schema(predicate), indent=2, ensure_ascii=False)
@@ -108,11 +110,13 @@ def _fill_table(page: str, head: Sequence[str], rows: Iterable[Sequence[str]]) -
 def main() -> None:
     """Write the generated files, and delete obsolete ones from ``specs/reference/schemas/``."""
     pages = render()
-    for path in (SPECS / "statements").iterdir():
-        if f"statements/{path.name}" not in pages:
+    for path in (SPECS / SCHEMAS).iterdir():
+        if f"{SCHEMAS}/{path.name}" not in pages:
             path.unlink()
     for name, text in pages.items():
-        (SPECS / name).write_text(text)
+        path = SPECS / name
+        if not path.exists() or path.read_text() != text:
+            path.write_text(text)
 
 
 if __name__ == "__main__":

@@ -15,16 +15,16 @@ WRITTEN = pages.render()
 
 @pytest.mark.parametrize("name", sorted(WRITTEN))
 def test_page_is_what_the_code_makes(name: str) -> None:
-    assert (pages.SPECS / name).read_text() == WRITTEN[name], "write it anew: .venv/bin/python deploy/pages.py"
+    assert (pages.SPECS / name).read_text() == WRITTEN[name], "regenerate it: .venv/bin/python deploy/pages.py"
 
 
-def test_every_type_of_statement_has_its_files_and_no_other_has() -> None:
-    there = {f"statements/{path.name}" for path in (pages.SPECS / "statements").iterdir()}
-    assert there == {name for name in WRITTEN if name.startswith("statements/")}
+def test_every_attestation_type_has_its_files_and_no_other_has() -> None:
+    there = {f"{pages.SCHEMAS}/{path.name}" for path in (pages.SPECS / pages.SCHEMAS).iterdir()}
+    assert there == {name for name in WRITTEN if name.startswith(pages.SCHEMAS)}
 
 
 def test_every_code_has_its_row() -> None:
-    listed = re.findall(r"^\| ([A-Z0-9]+-\d+) \|", WRITTEN["errors.md"], re.MULTILINE)
+    listed = re.findall(r"^\| ([A-Z0-9]+-\d+) \|", WRITTEN["reference/errors.md"], re.MULTILINE)
     assert len(listed) == len(set(listed))
     known = {code for family in list_families().values() for code in (*family.codes, *family.former)}
     assert known <= set(listed)
@@ -37,7 +37,7 @@ def test_every_former_code_leads_to_one_of_today() -> None:
 
 def test_every_code_that_is_raised_is_explained() -> None:
     raised = {f"{family}-{number}" for family, numbers in list_codes().items() for number in numbers}
-    explained = set(re.findall(r"^\| ([A-Z0-9]+-\d+) \|", WRITTEN["errors.md"], re.MULTILINE))
+    explained = set(re.findall(r"^\| ([A-Z0-9]+-\d+) \|", WRITTEN["reference/errors.md"], re.MULTILINE))
     assert raised - explained == set()
 
 

@@ -13,7 +13,7 @@ HEAD = """# What an audit catches
 
 This page lists {count} ways to alter a log, or what is made of one, and how each is found.
 You need it to judge what a clean audit means.
-Read [auditing](auditing.md) first for the verdicts.
+Read [auditing](../protocol/auditing.md) first for the verdicts.
 
 The test suite does each of these things to something honest, which passes as long as nobody touches it.
 It asks that exactly this rule names exactly this place.
@@ -27,15 +27,15 @@ Status 2 means that something is missing or cannot be read, and 3 that the log i
 
 | rule or code | page about it |
 |---|---|
-| AUDIT, CLOCK | [auditing](auditing.md) |
-| rules with a name, such as `step-gap` | [claims](claims.md) |
-| BUNDLE, PROOF, NOTE, POLICY | [the log](log.md), *Checkpoints* and *Proofs* |
-| SEAL | [secrecy](secrecy.md) |
-| STEP, RECORD | [custody](custody.md) |
-| RECEIPT | [receipts](receipts.md) |
-| MIRROR | [mirror](mirror.md) |
-| REPORT | [report](report.md) |
-| LIGHT | [light client](light-client.md) |
+| AUDIT, CLOCK | [auditing](../protocol/auditing.md) |
+| rules with a name, such as `step-gap` | [claims](../protocol/claims.md) |
+| BUNDLE, PROOF, NOTE, POLICY | [the log](../protocol/log.md), *Checkpoints* and *Proofs* |
+| SEAL | [secrecy](../protocol/secrecy.md) |
+| STEP, RECORD | [custody](../protocol/custody.md) |
+| RECEIPT | [receipts](../protocol/receipts.md) |
+| MIRROR | [mirror](../protocol/mirror.md) |
+| REPORT | [report](../protocol/report.md) |
+| LIGHT | [light client](../protocol/light-client.md) |
 
 *At* is a leaf's index in the log of the test, or the words by which the message names the place.
 In a history it is what is stated there.
