@@ -16,7 +16,7 @@ import pytest
 
 from explorer.browser import Reader
 from support.command_line import run_process
-from support.paths import ROOT
+from support.paths import SPECS
 from support.readmes import blocks
 
 QUESTIONS = ["What was it trained on?", "Under which licences?", "How good is it?", "Who else checked it?"]
@@ -26,7 +26,7 @@ def glasslog(command: str, folder: Path) -> str:
     """Run a command as the page shows it."""
     program, *words = shlex.split(command)
     assert program == "glasslog"
-    done = run_process(*words, cwd=folder, env={"COLUMNS": "120"}, timeout=600)  # as wide as the README quotes it
+    done = run_process(*words, cwd=folder, env={"COLUMNS": "120"}, timeout=600)  # as wide as the manual quotes it
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
 
@@ -37,9 +37,9 @@ def played(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
     return folder, glasslog("glasslog demo --once --keep kept", folder)
 
 
-def test_the_readme_quotes_what_the_demonstration_prints(played: tuple[Path, str]) -> None:
+def test_the_quick_start_quotes_what_the_demo_prints(played: tuple[Path, str]) -> None:
     _, printed = played
-    quoted = next(block for block in blocks(ROOT / "README.md", "text") if re.search("data ?set", block))
+    quoted = next(block for block in blocks(SPECS / "start/quick-start.md", "text") if re.search("data ?set", block))
     assert not [line for line in quoted.splitlines() if bare(line) not in bare(printed)], printed
 
 
