@@ -75,8 +75,10 @@ Millis = Annotated[int, Field(ge=1, le=600_000)]
 class Network(Section):
     """Peer-to-peer settings."""
 
-    listen: Address = Field(description="where peers reach this node, host:port")
-    peers: dict[Name, Address] = Field(default_factory=dict, description="other members' addresses, by member name")
+    listen: Address = Field(description="the address on which this node accepts peers")
+    peers: dict[Name, Address] = Field(
+        default_factory=dict, description="other members' addresses; a member that is not listed is not dialled"
+    )
     keys: dict[Name, PublicKey] = Field(
         default_factory=dict,
         description="network keys of peers that are not members yet, by name",
@@ -86,28 +88,30 @@ class Network(Section):
 class Http(Section):
     """Settings of the private HTTP API and the public read-only one."""
 
-    bind: Bind = Field(description="host:port on loopback, or unix:/path/to/socket")
-    token_file: str = Field(default="token", description="bearer token for writes, mode 0600")
-    public_bind: Bind | None = Field(default=None, description="read-only interface, in a process of its own")
+    bind: Bind = Field(description="the private API, for your own clients, status and metrics")
+    token_file: str = Field(default="token", description="the file with the bearer token for writes, mode 0600")
+    public_bind: Bind | None = Field(
+        default=None, description="the public read-only API, served by `glasslog node serve-public`"
+    )
     allow_remote: bool = Field(default=False, description="allow `bind` to be other than loopback or a Unix socket")
     scitt_without_token: bool = Field(
-        default=False, description="anyone on this machine may register Signed Statements: POST /entries"
+        default=False, description="let anyone on this machine register SCITT Signed Statements at `/entries`"
     )
     scitt_issuers: str | None = Field(
-        default=None, description="file of trusted issuers; POST /entries accepts only statements that they signed"
+        default=None, description="file of trusted issuers; `/entries` accepts only statements that they signed"
     )
     body_bytes_max: Annotated[int, Field(ge=1 << 16, le=1 << 28)] = Field(
-        default=16 << 20, description="largest request body, bytes"
+        default=16 << 20, description="largest request body, in bytes"
     )
     body_timeout_ms: Millis = Field(default=20_000, description="time limit for receiving a request body")
-    wait_timeout_ms_max: Millis = Field(default=60_000, description="longest allowed `?wait=`")
+    wait_timeout_ms_max: Millis = Field(default=60_000, description="longest time that one request may wait (`?wait=`)")
     spool_entries_max: Annotated[int, Field(ge=1_000, le=100_000_000)] = Field(
-        default=1_000_000, description="respond 429 when more entries than this are pending"
+        default=1_000_000, description="refuse a submission with 429 if more entries than this would be pending"
     )
 
 
 class Explorer(Section):
-    """Settings of the web explorer that this node serves."""
+    """Settings of the web explorer that this node serves. ``node init`` and ``network testnet new`` set both."""
 
     copies: str | None = Field(
         default=None, description="file listing other copies of the log, which the explorer compares"
@@ -118,8 +122,10 @@ class Explorer(Section):
 class Log(Section):
     """Settings of the node's logging to standard error."""
 
-    level: Literal["debug", "info", "warning", "error"] = "info"
-    format: Literal["auto", "json", "console"] = Field(default="auto", description="auto: console on a terminal")
+    level: Literal["debug", "info", "warning", "error"] = Field(default="info", description="lowest level to log")
+    format: Literal["auto", "json", "console"] = Field(
+        default="auto", description="JSON lines or readable text; `auto` is `console` on a terminal, otherwise `json`"
+    )
 
 
 class Pacing(Section):
@@ -139,7 +145,8 @@ class Timers(Section):
     """Consensus timeouts (A6). Any value is safe, but short ones cause needless view changes."""
 
     delay_ms: Millis = Field(
-        default=300, description="expected message delay between members; a view waits three times this"
+        default=300,
+        description="longest usual message delay; a view waits three times this; a certificate is relayed after it",
     )
     fetch_ms: Millis = Field(default=1_000, description="time allowed for fetching blocks, added to each view timeout")
     view_ms_max: Millis = Field(
@@ -155,9 +162,11 @@ class NodeConfig(Section):
     """One node's settings, with every path made absolute."""
 
     name: Name = Field(description="this member's name in the genesis membership")
-    data: Path = Field(default=Path("data"), description="the store's folder")
+    data: Path = Field(
+        default=Path("data"), description="the store's folder; the rollback guard and indexes are stored beside it"
+    )
     genesis: Path = Field(default=Path("genesis"), description="the network's genesis file")
-    keys: Path = Field(default=Path("keys"), description="this member's keys, mode 0700")
+    keys: Path = Field(default=Path("keys"), description="the folder of this member's keys, mode 0700")
     newcomer: bool = Field(default=False, description="follow the log until a reconfiguration admits this member")
     network: Network
     http: Http

@@ -1,18 +1,25 @@
-"""The operators' page has every setting of a node's configuration, with its default and its bounds."""
+"""The reference has every setting of a node, with its default and bounds, and the guides' examples are valid."""
 
 from __future__ import annotations
 
 import re
+import shlex
 import tomllib
 from pathlib import Path
 from typing import Any
 
+import node_reference
+import pytest
+
 from glasslog_node.config import parse_config
 from glasslog_store.witness_config import WitnessSettings
+from support.manual import read_page
 from support.paths import SPECS
 from surface.settings import describe_settings
+from surface.test_next_steps import find_fault
 
-PAGE = (SPECS / "guides/operators/run-a-node.md").read_text()
+GUIDES = SPECS / "guides/operators"
+PAGE = (SPECS / "reference/settings.md").read_text()
 ROW = re.compile(r"^\| `([a-zA-Z_.]+)` \| ([^|]+) \| ([^|]+) \| [^|]+ \|$", re.MULTILINE)
 
 
@@ -30,7 +37,7 @@ def list_settings() -> dict[str, tuple[Any, str]]:
 
 
 def read_default(cell: str) -> Any:
-    if cell == "must be set":
+    if cell == "required":
         return ...
     return None if cell == "none" else tomllib.loads(f"x = {cell.strip('`')}")["x"]
 
@@ -43,6 +50,18 @@ def test_page_has_every_setting_with_its_default_and_bounds() -> None:
     assert [name for name, (_, bounds) in settings.items() if not rows[name][1].endswith(bounds)] == []
 
 
+def test_reference_pages_are_up_to_date() -> None:
+    assert {name: (SPECS / name).read_text() for name in node_reference.render()} == node_reference.render()
+
+
+@pytest.mark.parametrize("name", ["keys", "run-a-node", "serve-the-log", "service-and-container"])
+def test_commands_that_cannot_be_run_exist(name: str) -> None:
+    blocks = [block.code for block in read_page(GUIDES / f"{name}.md").blocks if "not run" in block.markers]
+    calls = re.findall(r"(?:^| node )glasslog (.+)", "".join(blocks), re.MULTILINE)
+    assert calls
+    assert [(call, fault) for call in calls if (fault := find_fault(shlex.split(call), whole=True))] == []
+
+
 def test_example_of_the_page_is_a_configuration() -> None:
-    (example,) = re.findall(r"```toml\n(.*?)```", PAGE, re.DOTALL)
+    (example,) = re.findall(r"```toml\n(.*?)```", (GUIDES / "run-a-node.md").read_text(), re.DOTALL)
     assert parse_config(tomllib.loads(example), Path("/srv/config.toml")).name == "institute-de.example"

@@ -1,7 +1,7 @@
 """The HTTP/1.1 server (RFC 9112): h11 parses and frames, an ASGI application answers, one task per connection.
 
 An error in a connection ends only that connection, and every wait for a client is bounded. The limits are listed in
-specs/guides/operators/run-a-node.md.
+specs/reference/http-api.md.
 """
 
 from __future__ import annotations

@@ -192,7 +192,7 @@ def release_memory() -> None:
         trim(0)
 
 
-# The names and meanings are a stable interface (specs/guides/operators/monitoring.md). An unknown value has no sample.
+# The names and meanings are a stable interface (specs/reference/metrics.md). An unknown value has no sample.
 _PLAIN: tuple[tuple[str, str, Callable[[NodeStatus], float | None]], ...] = (
     ("ready", "1 if this node is ready to serve clients", lambda node: node.unready is None),
     ("finalized_height", "Highest finalized height on this node", lambda node: node.height),

@@ -1,8 +1,9 @@
-"""A network changes by the commands of its manual: a fifth validator joins four that run (run-a-node.md)."""
+"""A network changes by the commands of its manual: a fifth validator joins four that run (reconfigure.md)."""
 
 from __future__ import annotations
 
 import os
+import re
 import signal
 import subprocess
 from collections.abc import Generator, Sequence
@@ -15,20 +16,30 @@ import pytest
 
 from glasslog_cli.__main__ import run
 from glasslog_host.http_client import NO_TLS
-from glasslog_host.key_files import Purpose, key_path, read_token
+from glasslog_host.key_files import read_token
 from glasslog_host.reconfiguration_file import load_change
 from glasslog_reader.light import LightClient
 from glasslog_trials import testnet as testnets
 from support.command_line import COMMAND
+from support.manual import is_quoted
+from support.paths import SPECS
+from support.readmes import blocks, commands
 from support.running_testnet import run_testnet, wait_until
 
 pytestmark = [pytest.mark.processes, pytest.mark.core]
 NEWCOMER = "institute-ke.example"
-CHANGE = ["network", "change"]
+PAGE = SPECS / "guides/operators/reconfigure.md"
+REQUEST, RUN, ASSEMBLE, SHOW, CHECK, CLOSE, COMPLETE, CHECK_AGAIN, APPROVE, APPLY, UPDATE = commands(PAGE)
 STATEMENT = (
     b'{"_type":"https://in-toto.io/Statement/v1","subject":[{"name":"m","digest":{"sha256":"%s"}}],'
     b'"predicateType":"urn:example:p","predicate":{}}'
 ) % (b"ab" * 32)
+
+
+def as_typed(command: str, institute: str = "a") -> list[str]:
+    """Return the arguments of a command of the page for one institute, with exchanged files in the parent folder."""
+    own = command.replace("-o a.", f"-o {institute}.")
+    return re.sub(r"\w+\.(?:candidate|change|closing|approval)", r"../\g<0>", own).split()[1:]
 
 
 def prepare_newcomer(made: testnets.Testnet) -> None:
@@ -44,7 +55,7 @@ def prepare_newcomer(made: testnets.Testnet) -> None:
         f'listen = "127.0.0.1:{peer_port}"\n\n[network.peers]\n{peers}\n\n[http]\nbind = "127.0.0.1:{http_port}"\n'
     )
     with working_in(folder):
-        assert run([*CHANGE, "propose", "--self", "--jurisdiction", "KE", "-o", "../e.candidate"]) == 0
+        assert run(as_typed(REQUEST)) == 0
     member = load_change(made.folder / "e.candidate").following.member(NEWCOMER)
     assert member is not None
     assert member.network_key is not None
@@ -67,8 +78,7 @@ def working_in(folder: Path) -> Generator[None]:
 @contextmanager
 def running(folder: Path) -> Generator[None]:
     with (folder / "node.log").open("wb") as log:
-        command = [*COMMAND, "node", "run", "--config", str(folder / "config.toml")]
-        process = subprocess.Popen(command, stdout=log, stderr=log)
+        process = subprocess.Popen([*COMMAND, *as_typed(RUN)], cwd=folder, stdout=log, stderr=log)
     try:
         yield
     finally:
@@ -76,7 +86,9 @@ def running(folder: Path) -> Generator[None]:
         process.wait(30)
 
 
-def test_fifth_validator_joins_and_nothing_submitted_is_lost(tmp_path: Path) -> None:
+def test_fifth_validator_joins_and_nothing_submitted_is_lost(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     with ExitStack() as stack:
 
         def add_newcomer(made: testnets.Testnet) -> None:
@@ -86,18 +98,23 @@ def test_fifth_validator_joins_and_nothing_submitted_is_lost(tmp_path: Path) -> 
         made = stack.enter_context(run_testnet(tmp_path / "net", add_newcomer))
         homes = [node.folder for node in made.validators]
         with working_in(homes[0]):
-            assert run([*CHANGE, "propose", "--put", "../e.candidate", "-o", "../spring.change"]) == 0
-            wait_until(lambda: run([*CHANGE, "check", "../spring.change"]) == 0)
+            assert run(as_typed(ASSEMBLE)) == 0
+            capsys.readouterr()
+            assert run(as_typed(SHOW)) == 0
+            shown = capsys.readouterr().out
+            assert [line for line in blocks(PAGE, "text")[0].splitlines() if not is_quoted(line, shown)] == []
+            wait_until(lambda: run(as_typed(CHECK)) == 0)
             close_all(homes)
             entry = submit(made.labs[0])
-            words = [word for home in homes for word in ("--closing", f"../{home.name}.closing")]
-            assert run([*CHANGE, "propose", "../spring.change", *words]) == 0
-            wait_until(lambda: run([*CHANGE, "check", "../spring.change"]) == 0)
-        change = load_change(made.folder / "spring.change")
-        approvals = [approve(made.folder, node.name, change.decided().digest.hex()) for node in made.validators[:3]]
+            assert run(as_typed(COMPLETE)) == 0
+            wait_until(lambda: run(as_typed(CHECK_AGAIN)) == 0)
+        fingerprint = load_change(made.folder / "spring.change").decided().digest.hex()
+        for letter, home in zip("abc", homes, strict=False):
+            with working_in(home.with_name(f"{home.name}.governance")):
+                assert run(as_typed(APPROVE.replace('"$FINGERPRINT"', fingerprint), letter)) == 0
         for folder in (*homes, made.folder / NEWCOMER):
             with working_in(folder):
-                assert run([*CHANGE, "apply", "../spring.change", *approvals]) == 0
+                assert run(as_typed(APPLY)) == 0
         wait_until(lambda: is_published(made.labs[0], entry))
         wait_until(lambda: ask(made.labs[0], "/v1/handovers/1").status_code == 200)
         (tmp_path / "handover").write_bytes(ask(made.labs[0], "/v1/handovers/1").content)
@@ -105,7 +122,8 @@ def test_fifth_validator_joins_and_nothing_submitted_is_lost(tmp_path: Path) -> 
         log = f"http://{made.labs[0].config.http.bind}"
         client.update(log, hand_overs=[tmp_path / "handover"])
         LightClient.open(tmp_path / "alone", policy=made.policy_path).update(log)
-        assert run(["trust", "update", str(made.policy_path), log]) == 0
+        with working_in(made.policy_path.parent):
+            assert run(as_typed(UPDATE.replace("http://127.0.0.1:8001", log))) == 0
         for copy in (log, str(made.labs[0].folder / "data")):
             assert run(["audit", copy, "--policy", str(made.policy_path)]) == 0
 
@@ -113,22 +131,11 @@ def test_fifth_validator_joins_and_nothing_submitted_is_lost(tmp_path: Path) -> 
 def close_all(homes: Sequence[Path]) -> None:
     """All institutes close at the announced hour."""
 
-    def close(home: Path) -> int:
-        output = home.with_name(f"{home.name}.closing")
-        return run([*CHANGE, "close", "--config", str(home / "config.toml"), "-o", str(output)])
+    def close(letter: str, home: Path) -> int:
+        return run([*as_typed(CLOSE, letter), "--node", str(home / "config.toml")])
 
     with ThreadPoolExecutor(len(homes)) as pool:
-        assert [*pool.map(close, homes)] == [0] * len(homes)
-
-
-def approve(net: Path, name: str, fingerprint: str) -> str:
-    """Approve as an institute does, with the key away from its node."""
-    keys = net / name / "keys"
-    home = keys if key_path(keys, Purpose.GOVERNANCE).exists() else net / f"{name}.governance"
-    words = ["approve", str(net / "spring.change"), "--fingerprint", fingerprint, "--governance", str(home)]
-    approval = str(net / f"{name}.approval")
-    assert run([*CHANGE, *words, "--validator", "closed", "--nothing-above", "-o", approval]) == 0
-    return approval
+        assert [*pool.map(close, "abcd", homes)] == [0] * len(homes)
 
 
 def submit(lab: testnets.TestnetNode) -> str:

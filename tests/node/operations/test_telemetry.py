@@ -109,12 +109,12 @@ def test_two_registries_are_apart() -> None:
 
 def test_every_metric_is_explained() -> None:
     metrics = Metrics()
-    metrics.show(lambda: NODE)
+    metrics.show(lambda: replace(NODE, disk_free_bytes=1, disk_full_ms=1))
     text = metrics.text().decode()
     names = {
         line.split()[2].removesuffix("_total") for line in text.splitlines() if line.startswith("# HELP glasslog_")
     }
-    page = (SPECS / "guides/operators/monitoring.md").read_text()
+    page = (SPECS / "reference/metrics.md").read_text()
     assert [name for name in sorted(names) if f"`{name}" not in page and not name.endswith("_created")] == []
 
 

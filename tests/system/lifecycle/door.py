@@ -1,4 +1,4 @@
-"""The steps of "Changing the network" in run-a-node.md, as institutes type them, and what must hold after each."""
+"""The steps of reconfigure.md, as institutes type them, and what must hold after each."""
 
 from __future__ import annotations
 

@@ -37,8 +37,8 @@ def test_commands_of_a_drill_are_whole(drill: Path) -> None:
 
 
 def test_manual_lists_every_drill() -> None:
-    page = (DRILLS.parents[1] / "specs" / "guides/operators/run-a-node.md").read_text()
-    listed = set(re.findall(r"\(\.\./deploy/drills/([a-z-]+\.md)\)", page))
+    page = (DRILLS.parent / "operators/runbooks.md").read_text()
+    listed = set(re.findall(r"\(\.\./runbooks/([a-z-]+\.md)\)", page))
     assert sorted(listed) == [drill.name for drill in list_drills()]
 
 
