@@ -22,12 +22,12 @@ PAGES = SPECS
 def texts(tmp_path: Path) -> Path:
     folder = tmp_path / "texts"
     folder.mkdir()
-    for number, page in enumerate(sorted(PAGES.glob("*.md"))):
+    for number, page in enumerate(sorted(PAGES.rglob("*.md"))):
         data = page.read_bytes()
         if number % 2:
-            (folder / f"{page.stem}.dict.dz").write_bytes(gzip.compress(data))
+            (folder / f"{number}-{page.stem}.dict.dz").write_bytes(gzip.compress(data))
         else:
-            (folder / f"{page.stem}.txt").write_bytes(data.decode().encode("utf-16"))
+            (folder / f"{number}-{page.stem}.txt").write_bytes(data.decode().encode("utf-16"))
     return folder
 
 

@@ -351,7 +351,7 @@ def folder(model: Any, tokenizer: Any, key_file: Path, tmp_path: Path, monkeypat
 
 
 def test_example_of_the_page_runs(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    page = (SPECS / "protocol/watermark.md").read_text(encoding="utf-8")
+    page = (SPECS / "guides/labs/serve-a-watermark.md").read_text(encoding="utf-8")
     examples = [block.partition("```")[0] for block in page.split("```python\n")[1:]]
     [example] = [one for one in examples if 'name = "HuggingFaceTB/SmolLM2-135M-Instruct"' in one]
     exec(example.replace("HuggingFaceTB/SmolLM2-135M-Instruct", str(folder / "model")), {})
