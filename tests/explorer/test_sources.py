@@ -14,6 +14,7 @@ from explorer.javascript import SOURCES, ask, prepare_node
 from explorer.mirrors import write_mirror
 from glasslog.bundle.builder import make_dated_bundle
 from support.audit_ledger import make_world
+from support.paths import SPECS
 from support.web_server import PAGE, Reply, serve
 
 HTML = {"content-type": "text/html"}
@@ -104,7 +105,7 @@ def test_programs_of_the_manual_run_as_they_stand(tmp_path: Path) -> None:
     (tmp_path / "policy").write_text(write_mirror(world, tmp_path)["policy"])
     (tmp_path / "entry.bundle").write_bytes(make_dated_bundle(world.reader(), 8))
     shutil.copy(SOURCES / "built/verifier.mjs", tmp_path)
-    programs = re.findall(r"```js\n(.*?)```", (SOURCES.parents[1] / "javascript.md").read_text(), re.DOTALL)
+    programs = re.findall(r"```js\n(.*?)```", (SPECS / "reference/javascript.md").read_text(), re.DOTALL)
     with serve(lambda path, _: Reply(body=(tmp_path / path[1:]).read_bytes())) as (url, _):
         for program, given in zip(programs, (["entry.bundle"], [url, "8"]), strict=True):
             (tmp_path / "verify.mjs").write_text(program)

@@ -58,8 +58,7 @@ def test_every_documented_module_is_part_of_the_surface() -> None:
     imported = set(re.findall(r"^from (glasslog_[\w.]+) import", text, re.MULTILINE))
     integrations = {f"glasslog_lab.recorder.{name}" for name in re.findall(r"`recorder\.(\w+)\.\w+", text)}
     assert "glasslog_lab.recorder.torch" in integrations
-    internal = {"glasslog_reader._lookup"}  # a specification shows it, and compatibility.md does not promise it
-    assert (imported | integrations) - internal <= {*MODULES, *NAMES}
+    assert imported | integrations <= {*MODULES, *NAMES}
 
 
 def test_python_api_is_what_the_next_release_records() -> None:
