@@ -30,6 +30,7 @@ THEME = Path(__file__).with_name("site")
 OVERVIEW = "overview.md"  # the repository's README
 # These repeat the words of every other page, and would crowd the answers out of the search results.
 UNSEARCHED = {"README.md", OVERVIEW, "reference/rules.md"}
+DEMOTED = ("reference/commands.html#", "reference/python-api.html#")
 SERVED_AS_IS = {".md", ".svg", ".png", ".json"}
 
 # Code is matched first, so that text in it that looks like a link stays as it is.
@@ -52,7 +53,7 @@ def read_navigation(index: str) -> tuple[Navigation, set[str]]:
             for title, page in _PAGE_LINK.findall(line):
                 if page not in listed:
                     listed.add(page)
-                    _open_section(top, headings).append({title[0].upper() + title[1:].replace("`", ""): page})
+                    _open_section(top, headings).append({title.replace("`", ""): page})
     return top, listed
 
 
@@ -71,7 +72,10 @@ def prepare_page(source: Path, root: Path, pages: Path) -> str:
     name = _name_on_site(source, root)
 
     def relink(found: re.Match[str]) -> str:
-        url = urlsplit(found["target"] or "")
+        if found["ticks"]:  # in a table, GitHub needs `\|` where Python-Markdown would show the backslash
+            is_in_table = found.string[found.string.rfind("\n", 0, found.start()) + 1] == "|"
+            return found[0].replace("\\|", "|") if is_in_table else found[0]
+        url = urlsplit(found["target"])
         if url.scheme or url.netloc or not url.path:
             return found[0]
         target = (source.parent / unquote(url.path)).resolve()
@@ -145,6 +149,15 @@ def find_broken_links(site: Path) -> Iterator[str]:
                 yield f"{name}: broken anchor {shown}"
 
 
+def _demote_generated_headings(file: Path) -> None:
+    """Rank commands and Python names below written headings. The search prefers a match that is early in a title."""
+    index = json.loads(file.read_bytes())
+    for item in index["items"]:
+        if item["location"].startswith(DEMOTED):
+            item["title"] = " → ".join([*item["path"], item["title"]])
+    file.write_text(json.dumps(index, separators=(",", ":")))
+
+
 def build(root: Path, site: Path) -> list[str]:
     """Build the site of the repository at ``root`` in the folder ``site``, and return its problems."""
     specs = root / "specs"
@@ -161,6 +174,7 @@ def build(root: Path, site: Path) -> list[str]:
         subprocess.run([sys.executable, "-m", "zensical", "build", "--config-file", config], check=True)  # noqa: S603 - our own arguments
         shutil.rmtree(site, ignore_errors=True)
         shutil.copytree(Path(scratch, "site"), site)
+    _demote_generated_headings(site / "search.json")
     unlisted = [f"specs/{name}: not listed in specs/README.md" for name in sources if name not in listed]
     return [*unlisted, *find_broken_links(site)]
 

@@ -25,7 +25,14 @@ from support.paths import ROOT
 DEPLOY = ROOT / "deploy"
 PINNED = re.compile(r"^([a-z0-9-]+)==(\S+)(?: ; [^\\]+)? \\$")
 HASH = re.compile(r"^    --hash=sha256:[0-9a-f]{64}( \\)?$")
-LISTS = ("requirements-build", "requirements", "requirements-libp2p", "requirements-test", "requirements-check")
+LISTS = (
+    "requirements-build",
+    "requirements",
+    "requirements-libp2p",
+    "requirements-test",
+    "requirements-check",
+    "requirements-docs",
+)
 
 
 def read_lock(name: str) -> dict[str, str]:
@@ -51,7 +58,7 @@ def test_every_declared_requirement_is_locked_to_a_version_it_allows() -> None:
     extras, groups = project["project"]["optional-dependencies"], project["dependency-groups"]
     included = extras.keys() - {"all", "s3"}
     runtime = [*project["project"]["dependencies"], *(line for extra in included for line in extras[extra])]
-    roots = (groups["build"], runtime, groups["libp2p"], [*groups["test"], "s3fs"], groups["check"])
+    roots = (groups["build"], runtime, groups["libp2p"], [*groups["test"], "s3fs"], groups["check"], groups["docs"])
     declared = dict(zip(LISTS, roots, strict=True))
     for name, lines in declared.items():
         pins = read_lock(name)
@@ -84,6 +91,14 @@ def list_missing(text: str) -> set[str]:
     needs = [Requirement(line) for name in pins for line in distribution(name).requires or ()]
     needed = {canonicalize_name(one.name) for one in needs if one.marker is None or one.marker.evaluate({"extra": ""})}
     return {str(name) for name in needed} - pins
+
+
+def test_site_builder_needs_neither_the_test_nor_the_check_tools() -> None:
+    """``deploy/run docs`` skips those lists, but its own list omits the packages that they have."""
+    own = read_lock("requirements-docs")
+    needs = [Requirement(line) for name in own for line in distribution(name).requires or ()]
+    needed = {canonicalize_name(one.name) for one in needs if one.marker is None or one.marker.evaluate({"extra": ""})}
+    assert needed <= {*own, *read_lock("requirements-build"), *read_lock("requirements")}
 
 
 NODE_IMPORTS = """

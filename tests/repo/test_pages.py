@@ -6,8 +6,11 @@ import re
 
 import pages
 import pytest
+import python_reference
 
 from glasslog.codes import list_families
+from glasslog_cli.command_table import build_tree
+from surface import modules
 from surface.codes import list_codes
 
 WRITTEN = pages.render()
@@ -21,6 +24,25 @@ def test_page_is_what_the_code_makes(name: str) -> None:
 def test_every_attestation_type_has_its_files_and_no_other_has() -> None:
     there = {f"{pages.SCHEMAS}/{path.name}" for path in (pages.SPECS / pages.SCHEMAS).iterdir()}
     assert there == {name for name in WRITTEN if name.startswith(pages.SCHEMAS)}
+
+
+def test_generated_page_says_so_near_its_top() -> None:
+    whole = [name for name in WRITTEN if re.fullmatch(r"reference/[a-z-]+\.md", name)]
+    assert [name for name in whole if "`deploy/pages.py`" not in WRITTEN[name][:800]] == []
+
+
+def test_every_command_has_its_section_with_an_example() -> None:
+    page = WRITTEN["reference/commands.md"]
+    sections = dict(re.findall(r"^###? glasslog ([a-z -]+)\n((?:(?!##).*\n)*)", page, re.MULTILINE))
+    entries = build_tree().list_descendants()
+    assert list(sections) == [entry.name for entry in entries]
+    assert [entry.name for entry in entries if entry.target and "```sh" not in sections[entry.name]] == []
+
+
+def test_every_promised_module_is_documented_under_its_current_name() -> None:
+    promised = dict.fromkeys(modules.MODULES, ()) | modules.NAMES | {"glasslog": ()}
+    current = {name: names for name, names in promised.items() if not re.match(r".*\.coins\.|glasslog_node", name)}
+    assert current == python_reference.MODULES
 
 
 def test_every_code_has_its_row() -> None:

@@ -9,37 +9,37 @@ from citations import CITED, ROOT, SPECS, STATED, find_citations, read_prose, re
 
 # Each file and the letter of the rules it states.
 NORMATIVE = {
-    "consensus.md": "A",
-    "log.md": "L",
-    "times.md": "O",
-    "storage.md": "S",
-    "wire.md": "W",
-    "threat-model.md": "T",
-    "secrecy.md": "X",
-    "custody.md": "C",
-    "statements.md": "V",
-    "weights.md": "K",
-    "datasets.md": "D",
-    "formats.md": "M",
-    "claims.md": "Q",
-    "receipts.md": "R",
-    "scrapi.md": "E",
-    "mirror.md": "P",
-    "report.md": "G",
-    "witnessing.md": "N",
-    "light-client.md": "U",
-    "watermark.md": "B",
-    "fingerprint.md": "F",
-    "overlap.md": "H",
-    "findings.md": "Z",
-    "epochs.md": "Y",
-    "search.md": "J",
+    "protocol/consensus.md": "A",
+    "protocol/log.md": "L",
+    "protocol/times.md": "O",
+    "protocol/storage.md": "S",
+    "protocol/wire.md": "W",
+    "concepts/threat-model.md": "T",
+    "protocol/secrecy.md": "X",
+    "protocol/custody.md": "C",
+    "protocol/attestations.md": "V",
+    "protocol/weights.md": "K",
+    "protocol/datasets.md": "D",
+    "protocol/formats.md": "M",
+    "protocol/claims.md": "Q",
+    "protocol/receipts.md": "R",
+    "protocol/scrapi.md": "E",
+    "protocol/mirror.md": "P",
+    "protocol/report.md": "G",
+    "protocol/witnessing.md": "N",
+    "protocol/light-client.md": "U",
+    "protocol/watermark.md": "B",
+    "protocol/fingerprint.md": "F",
+    "protocol/overlap.md": "H",
+    "protocol/findings.md": "Z",
+    "protocol/epochs.md": "Y",
+    "protocol/search.md": "J",
 }
 
-FILE_NAMED = re.compile(r"\bspecs/([a-z-]+\.(?:md|cddl))")
+FILE_NAMED = re.compile(r"\bspecs/([a-z/-]+\.(?:md|cddl|qnt))")
 
 
-@pytest.mark.parametrize("name", [*NORMATIVE, "wire.cddl"])
+@pytest.mark.parametrize("name", [*NORMATIVE, "protocol/wire.cddl"])
 def test_normative_file_exists(name: str) -> None:
     assert (SPECS / name).stat().st_size > 0
 
@@ -51,9 +51,10 @@ def test_rules_are_numbered_without_gap_in_their_own_file(name: str, letter: str
     assert stated
 
 
-def test_index_lists_every_page_with_its_letter() -> None:
-    row = re.compile(r"^\| \[[^\]]+\]\(([a-z-]+\.md)\) \| ([A-Z]?) ?\|", re.MULTILINE)
-    pages = [path.name for path in SPECS.glob("*.md") if path.name != "README.md"]
+def test_index_lists_every_protocol_page_with_its_letter() -> None:
+    """The site's build checks that the index lists every other page."""
+    row = re.compile(r"^\| \[[^\]]+\]\((protocol/[a-z-]+\.md)\) \| ([A-Z]?) ?\|", re.MULTILINE)
+    pages = [f"protocol/{path.name}" for path in SPECS.glob("protocol/*.md")]
     assert sorted(row.findall((SPECS / "README.md").read_text())) == sorted(
         (name, NORMATIVE.get(name, "")) for name in pages
     )
@@ -72,7 +73,7 @@ def test_every_stated_rule_is_cited() -> None:
 
 def test_every_spec_file_named_exists() -> None:
     named = find_citations(FILE_NAMED)
-    for path in sorted(ROOT.glob("*.md")) + sorted(SPECS.glob("*.md")):
+    for path in sorted(ROOT.glob("*.md")) + sorted(SPECS.rglob("*.md")):
         for name in FILE_NAMED.findall(path.read_text()):
             named.setdefault(name, []).append((path.name, 0))
     assert {name: places for name, places in named.items() if not (SPECS / name).exists()} == {}
@@ -82,4 +83,4 @@ def test_citation_is_found_in_comments_and_docstrings_only() -> None:
     source = '"""Obeys A8 (specs/protocol/log.md)."""\nx = "L3"  # as S12 says\nT1 = 4\n'
     prose = " ".join(text for _, text in read_prose(source))
     assert CITED.findall(prose) == ["S12", "A8"]
-    assert FILE_NAMED.findall(prose) == ["log.md"]
+    assert FILE_NAMED.findall(prose) == ["protocol/log.md"]

@@ -21,6 +21,13 @@ NAMES_BANNED = {"utils", "util", "helpers", "helper", "common", "manager", "misc
 # Spelt with escapes so that this file does not hold what it looks for.
 UNFINISHED = re.compile("\\b(?:T\x4fDO|FI\x58ME|X\x58X|H\x41CK|NotImpl\x65mentedError)\\b")
 RETIRED = re.compile(r'^"""(What|Who|Which|Whether)\b|\b(mend(s|ed)?|(lies|stands) in|by what right|data sets)\b')
+# The manual also must not use these, outside code and released names in backticks.
+RETIRED_IN_MANUAL = re.compile(
+    r"\b(mend(s|ed)?|(lies?|stands?) in|by what right|data sets?|anew|strangers?|coins?|imprints?|liars?|drills?"
+    r"|word sequences?|first weights)\b|^This page (says|lists|describes)",
+    re.IGNORECASE,
+)
+CODE_OR_LINK_TARGET = re.compile(r"(`+).+?\1|\]\([^)\s]+\)|<!--.*?-->", re.DOTALL)
 WORKSHOP = re.compile(
     "/wo\x72k/|\\.lib\x72ary|pyp\x69\\.org|pythonh\x6fsted|deb\\.d\x65bian|npm\x6as|proxy\\.g\x6flang", re.IGNORECASE
 )
@@ -109,6 +116,14 @@ def find_retired_words(source: str) -> Iterator[str]:
             yield f"{number}: {line.strip()[:100]}"
 
 
+def find_retired_words_in_page(source: str) -> Iterator[str]:
+    """A word of a page's prose for which the field has its own."""
+    prose = CODE_OR_LINK_TARGET.sub(lambda found: "_" + "\n" * found[0].count("\n"), source)
+    for number, line in enumerate(prose.splitlines(), 1):
+        if found := RETIRED_IN_MANUAL.search(line):
+            yield f"{number}: {found[0]}"
+
+
 def apply(check: Check, paths: list[Path]) -> list[str]:
     """All findings, each with its file."""
     return [f"{path.relative_to(ROOT)}:{found}" for path in paths for found in check(path.read_text(errors="replace"))]
@@ -127,6 +142,11 @@ def apply(check: Check, paths: list[Path]) -> list[str]:
 )
 def test_python_files_keep_the_style(check: Check, folders: tuple[str, ...]) -> None:
     assert [one for one in apply(check, list_python(*folders)) if not one.startswith(ONE_IDEA)] == []
+
+
+def test_manual_uses_the_standard_vocabulary() -> None:
+    pages = [ROOT / "README.md", *sorted((ROOT / "specs").rglob("*.md"))]
+    assert apply(find_retired_words_in_page, pages) == []
 
 
 def test_modules_are_named_for_what_they_do() -> None:
@@ -157,6 +177,8 @@ def test_no_file_names_the_place_it_was_made_in() -> None:
         (find_long, "x = 1\n" * 601),
         (find_retired_words, '"""Who may write."""\n'),
         (find_retired_words, "x = 1  # the key lies in the vault\n"),
+        (find_retired_words_in_page, "Run `glasslog`.\nThe key lies in the `vault`.\n"),
+        (find_retired_words_in_page, "## Data sets\n"),
         (find_unfinished, "x = 1  # T\x4fDO later\n"),
         (find_unfinished, "raise NotImpl\x65mentedError\n"),
         (find_unreasoned, "import os  # noqa: F401\n"),
@@ -178,6 +200,7 @@ def test_planted_fault_is_found(check: Check, planted: str) -> None:
         (find_unreasoned, "import os  # noqa: F401  re-exported for readers\n"),
         (find_unreasoned, "x: int = ''  # type: ignore[assignment]  # the stub is wrong here\n"),
         (find_unreasoned, "x = [1]  # fmt: skip\n"),
+        (find_retired_words_in_page, "The type `coins` has a [schema](coins.cddl).\n\n```text\nimprint\n```\n"),
         (find_asserting_judge, "def step(x):\n    assert x\n"),
     ],
 )

@@ -1,4 +1,4 @@
-"""``PYTHONPATH=tests python -m system.tamperings``: write ``specs/reference/tamperings.md`` anew from the table."""
+"""``PYTHONPATH=tests python -m system.tamperings``: write ``specs/reference/tamperings.md`` from the table."""
 
 from __future__ import annotations
 

@@ -94,18 +94,19 @@ def gone_back(timed: Timed) -> Timed:
 CLOCKS = (
     Original(
         "Clocks",
-        "The log stays intact. An audit notes whose clock was or may be wrong, and which dates a leader claims.",
+        "The log stays intact. An audit notes which clocks may be wrong, and which timestamps depend on the leader "
+        "alone.",
         honest,
         judge,
         (
             Tampering("a lab's clock is an hour ahead", "CLOCK-02", f"{LAB}: the clock of {LAB} was ahead", fast_lab,
                       shown="the lab, with the worst of its blocks"),
-            Tampering("a validator signs the checkpoint by a clock that is an hour ahead", "CLOCK-03",
+            Tampering("a validator signs the checkpoint while its clock is an hour ahead", "CLOCK-03",
                       "checkpoint: institute-3.example 60 min", fast_cosigner, shown="the validator"),
-            Tampering("validators go back to software that lets leaders date back, and one does", "CLOCK-02",
+            Tampering("validators downgrade to software that lets leaders backdate, and one does", "CLOCK-02",
                       f"{LAB}: or the leader gave the height too early a time", gone_back, also=("CLOCK-04",),
                       shown="the lab whose blocks show it"),
-            Tampering("validators go back to software that lets leaders date back", "CLOCK-04", "dates", gone_back,
+            Tampering("validators downgrade to software that lets leaders backdate", "CLOCK-04", "dates", gone_back,
                       also=("CLOCK-02",), shown="the leaves up to which dates have a lower bound"),
         ),
     ),

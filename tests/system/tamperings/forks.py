@@ -61,18 +61,18 @@ def judge(pair: Pair) -> list[Found]:
 Row = Tampering[Pair]
 FORKS = (
     Original(
-        "Two histories of one log",
-        "Two replicas, each intact, of one log of four validators: the first is audited against the second.",
+        "Forks and split views",
+        "Two intact replicas of a log with four validators. The first is audited against the second.",
         agreeing,
         judge,
         (
-            Row("validators publish two logs that part after the second height", "AUDIT-22",
+            Row("validators publish two logs that diverge after the second height", "AUDIT-22",
                 "the other replica, leaf 23",
                 forked(2, (2, 3)),
                 ("AUDIT-23", "split-view")),
-            Row("an auditor is shown other entries of the last height than everybody else", "split-view", "leaf 23",
+            Row("an auditor is shown a different last height than everybody else", "split-view", "leaf 23",
                 forked(2, (1, 1)), ("AUDIT-22", "AUDIT-23")),
-            Row("validators make two next heights final and publish neither", "AUDIT-23", "the other replica",
+            Row("validators finalize two conflicting next heights and publish neither", "AUDIT-23", "the other replica",
                 unpublished,
                 ("split-view",)),
         ),

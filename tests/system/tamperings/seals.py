@@ -76,7 +76,7 @@ def other_loss(opening: FieldOpening) -> FieldOpening:
 
 Row = Tampering[Disclosure]
 OPENINGS = (
-    Row("the value of an opened field is changed", "SEAL-04", "leaf 0", edit_opening(other_loss)),
+    Row("the value of a disclosed field is changed", "SEAL-04", "leaf 0", edit_opening(other_loss)),
     Row("the salt of the entry is changed in one opening", "SEAL-04", "the openings are not of one entry",
         edit_opening(lambda one: replace(one, salt=seed("other")))),
     Row("a field of another sealed entry is shown in its place", "BUNDLE-08", "the opening",
@@ -120,11 +120,11 @@ class Letter:
 
 LetterRow = Tampering[Letter]
 ENVELOPES = (
-    LetterRow("a byte of what is in it is changed", "SEAL-07", "the envelope was changed",
+    LetterRow("a byte of the ciphertext is changed", "SEAL-07", "the envelope was changed",
               lambda one: replace(one, data=flip(one.data, 2_000))),
     LetterRow("the name of its reader is changed", "SEAL-07", "auditer.example",
               lambda one: replace(one, data=one.data.replace(b"auditor.example", b"auditer.example"))),
-    LetterRow("somebody else opens it, under the same name", "SEAL-07", "not for this key",
+    LetterRow("another key under the same name tries to decrypt it", "SEAL-07", "not for this key",
               lambda one: replace(one, reader=ReaderKey(READER.name, b"\x41" * 32, b"\x42" * 64))),
 )  # fmt: skip
 
@@ -147,17 +147,17 @@ SharesRow = Tampering[list[Share]]
 ESCROWS = (
     SharesRow("a custodian's share is changed", "SEAL-10", "share 2",
               lambda shares: [shares[0], replace(shares[1], share=bytes(32))]),
-    SharesRow("a share of another escrow is brought", "SEAL-11", "share 2",
+    SharesRow("a share of another escrow is supplied", "SEAL-11", "share 2",
               lambda shares: [shares[0], split("other")[1]]),
-    SharesRow("one custodian brings its share twice", "SEAL-11", "a share was given twice",
+    SharesRow("one custodian supplies its share twice", "SEAL-11", "a share was given twice",
               lambda shares: [shares[0], shares[0]]),
 )  # fmt: skip
 
 SEALS = (
-    Original("Disclosures", "Two fields of a sealed entry, opened for one reader, with the entry's bundle.",
+    Original("Disclosures", "Two fields of a sealed entry, disclosed to one reader, with the entry's proof bundle.",
              disclose, lambda one: refusal(lambda: check_disclosure(one)), OPENINGS),
-    Original("Envelopes", "What a disclosure travels in.", lambda: Letter(envelope(), READER),
+    Original("Envelopes", "An envelope encrypts a disclosure for one reader.", lambda: Letter(envelope(), READER),
              lambda one: refusal(one.open), ENVELOPES),
-    Original("Escrow", "Two of three shares, which together give back a lab's key.", split,
+    Original("Escrow", "Two of three shares, which together recover a lab's key.", split,
              lambda shares: refusal(lambda: check_escrow(shares)), ESCROWS),
 )  # fmt: skip

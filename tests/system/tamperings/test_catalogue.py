@@ -36,4 +36,4 @@ def test_no_rule_is_without_a_row() -> None:
 
 
 def test_page_is_written_from_the_table() -> None:
-    assert PAGE.read_text() == render(), "write it anew: PYTHONPATH=tests python -m system.tamperings"
+    assert PAGE.read_text() == render(), "regenerate it: PYTHONPATH=tests python -m system.tamperings"

@@ -77,15 +77,15 @@ JournalRow = Tampering[list[bytes]]
 JOURNALS = (
     JournalRow("a number in a record is changed", "RECORD-03", "damaged at byte 124",
                edit_frames(lambda made: made.__setitem__(1, other_tokens(made[1], reframe=False)))),
-    JournalRow("a number in a record is changed and its checksum mended", "RECORD-04", "record 1",
+    JournalRow("a number in a record is changed and its checksum recomputed", "RECORD-04", "record 1",
                edit_frames(lambda made: made.__setitem__(1, other_tokens(made[1], reframe=True)))),
-    JournalRow("a record is taken out", "RECORD-04", "record 1 where record 0 was expected",
+    JournalRow("a record is removed", "RECORD-04", "record 1 where record 0 was expected",
                edit_frames(lambda made: made.pop(1))),
-    JournalRow("a record stands twice", "RECORD-04", "record 0 where record 1 was expected",
+    JournalRow("a record is duplicated", "RECORD-04", "record 0 where record 1 was expected",
                edit_frames(lambda made: made.insert(1, made[1]))),
-    JournalRow("the end of a segment is taken out", "RECORD-03", "after record 5",
+    JournalRow("the end of a segment is removed", "RECORD-03", "after record 5",
                edit_frames(lambda made: made.pop(4))),
-    JournalRow("the start of the run is taken out", "RECORD-03", "a run's start record",
+    JournalRow("the start of the run is removed", "RECORD-03", "a run's start record",
                edit_frames(lambda made: made.pop(0))),
 )  # fmt: skip
 
@@ -124,14 +124,14 @@ def other_run(segments: Segments) -> None:
 
 SegmentsRow = Tampering[Segments]
 SEGMENTS = (
-    SegmentsRow("a segment is taken out", "STEP-03", "record 6 where record 3 was expected",
+    SegmentsRow("a segment is removed", "STEP-03", "record 6 where record 3 was expected",
                 edit_segments(lambda one: one.pop(1)), ("STEP-11",)),
-    SegmentsRow("two segments change places", "STEP-03", "record 6 where record 3 was expected",
+    SegmentsRow("two segments are swapped", "STEP-03", "record 6 where record 3 was expected",
                 edit_segments(swap), ("STEP-11",)),
-    SegmentsRow("a segment stands twice", "STEP-03", "record 3 where record 6 was expected",
+    SegmentsRow("a segment is duplicated", "STEP-03", "record 3 where record 6 was expected",
                 edit_segments(lambda one: one.insert(1, one[1])), ("STEP-11",)),
-    SegmentsRow("a segment states more steps than its records have", "STEP-10", "segment 0", edit_segments(overstate)),
-    SegmentsRow("a segment is that of another run", "STEP-02", "record 0 and segment 0", edit_segments(other_run)),
+    SegmentsRow("a segment claims more steps than its records have", "STEP-10", "segment 0", edit_segments(overstate)),
+    SegmentsRow("a segment belongs to another run", "STEP-02", "record 0 and segment 0", edit_segments(other_run)),
 )  # fmt: skip
 
 
@@ -142,8 +142,8 @@ def judge_segments(segments: Segments) -> list[Found]:
 
 
 TRAININGS = (
-    Original("The journal of a training", "What the recorder wrote as the training ran, step by step.",
+    Original("The journal of a training run", "The recorder writes the journal during training, step by step.",
              lambda: list(frames()), judge_journal, JOURNALS),
-    Original("The segments of a training", "What is logged of a run, with the records that a lab hands to an examiner.",
+    Original("The segments of a training run", "The logged segments, with the records that a lab gives to an auditor.",
              lambda: make_run(EVENTS)[1], judge_segments, SEGMENTS),
 )  # fmt: skip
