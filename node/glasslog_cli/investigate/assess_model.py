@@ -126,7 +126,7 @@ def _describe_written(proofs: Mapping[int, Proof], policy: Path | None) -> list[
 
 
 def _describe_documented(assessment: Assessment) -> list[str]:
-    """Format the regulatory checklist: attested or missing items, exempt ones, and those outside the log's scope."""
+    """Format the regulatory checklist: attested or missing items, inapplicable ones, and those outside the log's scope."""
     lines: list[str] = []
     beyond: list[str] = []
     unasked: dict[str, list[str]] = {}
@@ -139,7 +139,7 @@ def _describe_documented(assessment: Assessment) -> list[str]:
             unasked.setdefault(note, []).append(requirement.name)
         else:
             lines.append(f"  {_COVERAGE_LABELS[answer.coverage]:<9} {asked}{note}")
-    lines += [f"  exempt    {', '.join(names)}{note}" for note, names in unasked.items()]
+    lines += [f"  n/a       {', '.join(names)}{note}" for note, names in unasked.items()]
     if lines:
         lines.insert(0, "documentation required by law, as far as it is attested in this log")
     if beyond:

@@ -69,9 +69,16 @@ def verify_signature(report: bytes, signature: bytes, expected: Sequence[str]) -
     """Verify a report's signatures and return the signing keys, which must include each ``expected`` fingerprint.
 
     Raises:
-        OperatingError: REPORT-04, the signature file is malformed.
+        OperatingError: REPORT-01, the report is PDF or HTML; REPORT-04, the signature file is malformed.
         SignatureError: REPORT-05, a signature is invalid, or an expected key did not sign.
     """
+    if report[:64].lstrip().startswith((b"%PDF", b"<")):
+        raise OperatingError(
+            "REPORT-01",
+            "this is a PDF or HTML file, but a signature covers only the report's JSON",
+            "write the JSON with `glasslog log report --replay BUNDLE -o report.json`, copy the signature to "
+            "report.json.sig, and verify report.json",
+        )
     try:
         lines = _read_lines(report, signature)
     except (ValueError, TypeError, KeyError, RecursionError) as e:

@@ -116,6 +116,8 @@ def test_signature_is_verified_with_a_key_from_elsewhere(folder: Path) -> None:
         (lambda report, sig: (flip(report, 100), sig), 1, "REPORT-05"),
         (lambda report, sig: (report, sig.replace(b'"signature": "', b'"signature": "00')), 1, "REPORT-05"),
         (lambda report, sig: (report, sig[: len(sig) // 2]), 2, "REPORT-04"),
+        (lambda report, sig: (b"%PDF-1.7\n" + report, sig), 2, "--replay"),
+        (lambda report, sig: (b"<!DOCTYPE html>" + report, sig), 2, "--replay"),
         (lambda report, sig: (report, b"[]"), 2, "REPORT-04"),
         (lambda report, sig: (report, b'{"format":"glasslog-report-signature/1"}'), 2, "REPORT-04"),
         (lambda report, sig: (report, sig.replace(b"ML-DSA-44", b"Ed25519")), 2, "REPORT-04"),
