@@ -1,4 +1,4 @@
-"""Execute the replica's effects in order, persisting before sending (specs/protocol/consensus.md, "The seam"; A8).
+"""Execute the replica's effects in order, persisting before sending (consensus.md, "The step function"; A8).
 
 Queued effects are handled as a batch: their records are committed with one sync before any effect after the first
 ``Persist`` is executed, so commits grow with the load. If a commit fails the queue stops permanently, so nothing that

@@ -1,36 +1,37 @@
-// How validators vote, as a model that a machine explores. The rules A1 to A16 are those of consensus.md.
+// An executable model of the voting rules A1 to A16 of consensus.md.
 //
-// Modelled: A1 to A6 on votes, certificates and views; A8, durable before visible, with a crash at any moment; A10, lost
-// state; A15, certificates of QUORUM = n - f. A message once sent may reach anybody at any later time, or never.
-// Faulty validators are as strong as they can be: every vote of theirs exists from the start, so no certificate waits for
-// one, and they propose on anything. How an epoch ends (epochs.md): Y5, closing; Y6 and Y7, the tip that a quorum approves.
+// Modelled: votes, certificates and views (A1 to A6); persisting before sending, with a crash at any moment (A8); state
+// loss (A10); certificates of QUORUM = n - f (A15); closing an epoch and approving its tip (epochs.md, Y5 to Y7). A sent
+// message may reach any validator at any later time, or never. Byzantine validators are maximally strong: all their
+// possible votes exist from the start, and they propose on any parent.
 //
-// Not modelled, so not shown here: time (a timer may end whenever its view is entered, so nothing is said of liveness), what
-// a height appends (A9, A17: a proposal is its view and its parent), the next epoch (A13), evidence (A14), cosignatures, who asks
-// whom for what (A7, A18: knowledge simply arrives). The simulator samples behaviours up to a bound; it proves nothing.
+// Not modelled: time and liveness (a timer may expire at any moment); the content of a height (A9, A17: a proposal is
+// only its view and parent); the next epoch (A13); evidence (A14); cosignatures; forwarding and catch-up (A7, A18).
+// The simulator samples bounded behaviours, so this is not a proof.
 module consensus {
   const N: int // validators, numbered from 0; the leader of view v is number v mod N (A15)
   const QUORUM: int
   const FAULTY: Set[int]
-  const LOSERS: Set[int] // may lose state; they and FAULTY together are f at most (A10)
+  const LOSERS: Set[int] // may lose state; at most f together with FAULTY (A10)
   const MAX_VIEW: int
-  const SIDES: int // proposals that a faulty leader makes of one view, and an honest one over its crashes
+  const SIDES: int // proposals per view by a Byzantine leader, or by an honest one across crashes
 
   type Kind = Notarize | Nullify | Finalize
   type Vote = { voter: int, view: int, kind: Kind, digest: int }
   type Certificate = { view: int, kind: Kind, digest: int }
   type Proposal = { view: int, parentView: int, parent: int }
-  // What a validator knows. `view` follows the highest certified one (A6), `chain` holds the final digests in order.
-  // `closed` is the last view in which it may have signed what it has forgotten (A10). `ended`: it closed the epoch (Y5).
+  // A validator's state. `view` follows the highest certified view (A6), `chain` lists the finalized digests, and `floor`
+  // is the finalized view. `closed` is the last view in which it may have cast a forgotten vote (A10). `ended` means
+  // that it closed the epoch (Y5).
   type Memory = {
     votes: Set[Vote], certificates: Set[Certificate], chain: List[int], floor: int, view: int, lost: bool, closed: int,
     ended: bool
   }
-  // What moves a memory; nothing else does. A validator's records become durable one after another (A8).
+  // Only records change a validator's state, and they become durable in order (A8).
   type Record = Signed(Vote) | Learned(Certificate) | Final({ digest: int, view: int }) | Recovered(int) | Closed
   type Reply = { to: int, boot: int, from: int, view: int }
 
-  pure val NOTHING = -1 // what a nullify vote is for
+  pure val NOTHING = -1 // the digest of a nullify vote
   pure val GENESIS = 0 // the parent of the first height, and its view
   pure val FRESH: Memory =
     { votes: Set(), certificates: Set(), chain: List(), floor: 0, view: 1, lost: false, closed: 0, ended: false }
@@ -38,16 +39,16 @@ module consensus {
   pure val VALIDATORS = 0.to(N - 1)
   pure val HONEST = VALIDATORS.exclude(FAULTY)
 
-  var proposals: int -> Proposal // by digest: all that were ever made
-  var sent: Set[Vote] // all votes that honest validators ever let out: nobody forgets these
+  var proposals: int -> Proposal // every proposal ever made, by digest
+  var sent: Set[Vote] // every vote that an honest validator ever sent
   var live: int -> Memory
   var disk: int -> Memory
-  var outbox: int -> List[Record] // what of `live` is not durable yet, oldest first
+  var outbox: int -> List[Record] // records of `live` that are not durable yet, oldest first
   var boot: int -> int
   var replies: Set[Reply] // to validators that lost their state (A10)
-  var answers: int -> (int -> int) // of this boot: who answered, and the highest certified view it named
-  var reached: int -> int // for floorNeverGoesBack: the highest floor ever durable
-  var decided: Set[int] // the epoch's last height, once institutes have approved a change
+  var answers: int -> (int -> int) // since this boot: each replier's highest certified view
+  var reached: int -> int // for floorNeverGoesBack: the highest finalized view ever persisted
+  var decided: Set[int] // the epoch's tip, once a reconfiguration is approved
 
   pure def leaderOf(view: int): int = view % N
 
@@ -62,7 +63,7 @@ module consensus {
       | Learned(c) => {
           ...m, certificates: m.certificates.union(Set(c)), view: if (c.view >= m.view) c.view + 1 else m.view
         }
-      // All moves at once, and what lies at or below the floor is forgotten (A5, A8).
+      // Finalization is atomic, and prunes everything up to the finalized view (A5, A8).
       | Final(f) => {
           ...m,
           votes: m.votes.filter(vote => vote.view > f.view),
@@ -75,7 +76,7 @@ module consensus {
       | Closed => { ...m, ended: true }
     }
 
-  // --- who may do what --------------------------------------------------------------------------------------------
+  // --- preconditions -----------------------------------------------------------------------------------------------
 
   pure def hasSigned(m: Memory, kind: Kind, view: int): bool =
     m.votes.exists(vote => vote.kind == kind and vote.view == view)
@@ -91,7 +92,7 @@ module consensus {
     view <= MAX_VIEW,
   }
 
-  // A2: on what is final here, or on what a certificate with that very digest stands for, every view skipped by proof.
+  // A2: the parent is finalized or certified with exactly this digest, and every skipped view is nullified.
   pure def isJustified(m: Memory, p: Proposal): bool = and {
     or {
       p.parentView == m.floor and p.parent == m.chain.last(),
@@ -119,14 +120,14 @@ module consensus {
     isJustified(m, p),
   }
 
-  // A4, A6: only the current view is given up.
+  // A4, A6: only the current view can be nullified.
   pure def mayNullify(m: Memory): bool = and {
     maySign(m, m.view),
     not(hasSigned(m, Nullify, m.view)),
     not(hasSigned(m, Finalize, m.view)),
   }
 
-  // A3: an own notarize vote is not required.
+  // A3: the validator need not have voted to notarize.
   pure def mayFinalize(m: Memory, view: int, digest: int): bool = and {
     maySign(m, view),
     m.certificates.contains({ view: view, kind: Notarize, digest: digest }),
@@ -134,7 +135,7 @@ module consensus {
     not(hasSigned(m, Nullify, view)),
   }
 
-  // One certificate of a kind in a view, and none that excludes another: a validator that sees the second one halts.
+  // A view has one certificate per kind and no conflicting pair; a validator that sees a conflict halts.
   pure def agrees(m: Memory, c: Certificate): bool =
     m.certificates.forall(known => known.view == c.view implies and {
       known.kind != c.kind,
@@ -155,7 +156,7 @@ module consensus {
     FAULTY.contains(voter) or
       sent.contains({ voter: voter, view: c.view, kind: c.kind, digest: c.digest })
 
-  // A15. A validator's own vote counts here before it is durable, and so before anybody else may see it (A8).
+  // A15. A validator counts its own vote before it is durable, and thus before others can see it (A8).
   def mayLearn(v: int, c: Certificate, signers: Set[int]): bool = {
     val m = live.get(v)
     and {
@@ -170,13 +171,13 @@ module consensus {
     }
   }
 
-  // What any collusion can show: votes that were sent, and all of FAULTY's.
+  // Whether an adversary could assemble the certificate from sent votes and all of FAULTY's.
   def isCertifiable(c: Certificate): bool = VALIDATORS.filter(v => hasVoted(v, c)).size() >= QUORUM
 
   val certifiable: Set[Certificate] =
     sent.map(vote => { view: vote.view, kind: vote.kind, digest: vote.digest }).filter(c => isCertifiable(c))
 
-  // The digests from the floor (excluded) up to *digest*, oldest first; empty when they do not reach the floor.
+  // The digests after the last finalized one up to *digest*, oldest first; empty if they do not connect.
   def pathTo(m: Memory, view: int, digest: int): List[int] = {
     val up = (m.floor + 1).to(view).fold({ at: digest, path: List() }, (walk, _) =>
       if (walk.at == m.chain.last() or not(proposals.keys().contains(walk.at))) walk
@@ -184,7 +185,7 @@ module consensus {
     if (up.at == m.chain.last()) up.path else List()
   }
 
-  // A3, A18: final is what a finalize certificate is for, and every ancestor; the lowest goes first.
+  // A3, A18: a finalize certificate finalizes its proposal and all ancestors, which execute oldest first.
   def mayExecute(v: int, digest: int): bool = {
     val m = live.get(v)
     m.certificates.exists(c => and {
@@ -195,7 +196,7 @@ module consensus {
     })
   }
 
-  // --- what happens -----------------------------------------------------------------------------------------------
+  // --- actions -----------------------------------------------------------------------------------------------------
 
   action init = all {
     proposals' = Map(),
@@ -234,7 +235,7 @@ module consensus {
     sign(v, p.view, Notarize, digest),
   }
 
-  // A faulty leader's proposal: on anything below.
+  // A Byzantine leader proposes on any earlier parent.
   action forge(digest: int, p: Proposal): bool = all {
     not(proposals.keys().contains(digest)),
     FAULTY.contains(leaderOf(p.view)),
@@ -280,7 +281,7 @@ module consensus {
     unchangedWorld,
   }
 
-  // A8: the oldest records become durable, and with that whatever they let out.
+  // A8: the oldest records become durable, and their votes are sent.
   action persist(v: int, count: int): bool = all {
     count >= 1,
     count <= outbox.get(v).length(),
@@ -314,13 +315,13 @@ module consensus {
     unchangedWorld,
   }
 
-  // A8: what was not durable is gone, and nobody saw it.
+  // A8: a crash loses the records that were not durable, which nobody has seen.
   action crash(v: int): bool = all {
     restart(v, disk.get(v)),
     reached' = reached,
   }
 
-  // A10: back with an older copy of its disk, or none. It knows that, unless all that it ever signed is there.
+  // A10: restart from an older or empty disk. The loss is detected unless the copy has every vote that was sent.
   action lose(v: int, copy: Memory): bool = all {
     LOSERS.contains(v),
     HONEST.exists(w => isPrefix(copy.chain, disk.get(w).chain)),
@@ -334,7 +335,7 @@ module consensus {
     reached' = reached.set(v, copy.floor),
   }
 
-  // A10: only who lost nothing answers, and who has not closed (Y5); the highest certified view is the one before its own.
+  // A10: only validators that are neither lost nor closed (Y5) reply, with the view before their current one.
   action reply(from: int, asker: int, asked: int): bool = all {
     from != asker,
     asked <= boot.get(asker),
@@ -350,7 +351,7 @@ module consensus {
     unchangedWorld,
   }
 
-  // A10: the first n - f answers count, and no later one moves what they name.
+  // A10: only the first n - f replies count.
   action hear(v: int, from: int, view: int): bool = all {
     live.get(v).lost,
     answers.get(v).keys().size() < N - FAULTS,
@@ -369,7 +370,7 @@ module consensus {
     unchangedWorld,
   }
 
-  // A10: n - f others answered, and a view two above all they named has passed: what may be forgotten lies below.
+  // A10: after n - f replies, a view two above their highest has passed, so every forgotten vote is covered.
   action recover(v: int): bool = {
     val known = answers.get(v)
     val left = live.get(v).view - 1
@@ -382,7 +383,7 @@ module consensus {
     }
   }
 
-  // Y5: for good, and durable before anybody hears of it.
+  // Y5: closing is irreversible, and durable before it is announced.
   action close(v: int): bool = all {
     not(live.get(v).ended),
     note(v, Closed),
@@ -391,7 +392,7 @@ module consensus {
 
   def viewOf(digest: int): int = if (digest == GENESIS) GENESIS else proposals.get(digest).view
 
-  // Y5, Y7: it kept its state, closed, and knows of no certified height above this one.
+  // Y5, Y7: the validator kept its state, closed, and knows no certified height above this tip.
   def mayApprove(m: Memory, tip: int): bool = and {
     m.ended,
     not(m.lost),
@@ -400,7 +401,7 @@ module consensus {
     m.certificates.forall(c => c.kind != Nullify implies c.view <= viewOf(tip)),
   }
 
-  // Y6, Y7: a certified height, and a quorum of institutes. Faulty ones approve whatever they are shown.
+  // Y6, Y7: a quorum of institutes approves a certified height. Byzantine ones approve anything.
   action decide(tip: int): bool = all {
     decided == Set(),
     VALIDATORS.filter(v => FAULTY.contains(v) or mayApprove(disk.get(v), tip)).size() >= QUORUM,
@@ -415,9 +416,9 @@ module consensus {
     unchangedWorld,
   }
 
-  // --- exploring --------------------------------------------------------------------------------------------------
+  // --- exploration -------------------------------------------------------------------------------------------------
 
-  // The certified views that one may stand on, with their digests.
+  // The possible parents of a proposal: certified views with their digests.
   pure def standable(m: Memory): Set[{ parentView: int, parent: int }] =
     m.certificates.filter(c => c.kind != Nullify).map(c => { parentView: c.view, parent: c.digest })
       .union(Set({ parentView: m.floor, parent: m.chain.last() }))
@@ -432,7 +433,7 @@ module consensus {
   }
 
   action someForgery: bool = {
-    // Early enough that somebody may still care, and on what may be certified by then.
+    // Only views that an honest validator is in, with any parent that could be certified.
     val views = 1.to(MAX_VIEW).filter(view => FAULTY.contains(leaderOf(view)) and sidesOf(view) < SIDES and
       HONEST.exists(v => live.get(v).view == view))
     val parents = proposals.keys().map(digest => { parentView: proposals.get(digest).view, parent: digest })
@@ -513,7 +514,7 @@ module consensus {
       live.get(v).lost,
       any {
         recover(v),
-        // A liar names nothing: that closes least.
+        // A Byzantine validator replies with view 0, the worst case.
         all { FAULTY.contains(from), not(answers.get(v).keys().contains(from)), hear(v, from, 0) },
         all {
           HONEST.contains(from),
@@ -533,7 +534,7 @@ module consensus {
 
   action idle = all { unchangedWorld, unchangedDisk, unchangedRecovery, live' = live, outbox' = outbox }
 
-  // One of what is possible now. What would spoil most behaviours early comes seldom.
+  // One enabled action. Actions that would end most behaviours early are rare.
   action step = {
     nondet v = HONEST.oneOf()
     nondet dice = 1.to(100).oneOf()
@@ -554,7 +555,7 @@ module consensus {
     }
   }
 
-  // The same, and the epoch ends: once something is final validators close, and a change is decided soon after it can be.
+  // Like `step`, but validators close the epoch after a height is finalized, and then approve a tip.
   action stepToEnd = {
     nondet v = HONEST.oneOf()
     nondet tip = proposals.keys().union(Set(GENESIS)).oneOf()
@@ -562,12 +563,12 @@ module consensus {
     if (dice < 6 and HONEST.exists(w => disk.get(w).floor > 0)) any { close(v), decide(tip), idle } else step
   }
 
-  // --- what must always hold --------------------------------------------------------------------------------------
+  // --- invariants --------------------------------------------------------------------------------------------------
 
-  // I1, and the reason for A15: at n = 5 two quorums of 2f + 1 = 3 can share no honest validator.
+  // I1, and the reason for A15: with n = 5, two quorums of 2f + 1 = 3 might share no honest validator.
   pure val quorumsShareAnHonestValidator = 2 * QUORUM - N >= FAULTY.union(LOSERS).size() + 1
 
-  // A1, over restarts and lost state: `sent` forgets nothing.
+  // A1, across restarts and state loss: `sent` is never pruned.
   val oneNotarizePerView = sent.map(vote => (vote.voter, vote.view, vote.kind)).size() == sent.size()
 
   // A3 and A4.
@@ -584,20 +585,20 @@ module consensus {
   val noFinalAndNullCertificate = certifiable.forall(a => a.kind == Finalize implies
     not(certifiable.contains({ view: a.view, kind: Nullify, digest: NOTHING })))
 
-  // I4: agreement.
+  // I4: safety.
   val finalizedChainsArePrefixes = HONEST.forall(v => HONEST.forall(w => {
     val a = live.get(v).chain
     val b = live.get(w).chain
     isPrefix(a, b) or isPrefix(b, a)
   }))
 
-  // A3: whoever signs finalize has seen the notarize certificate.
+  // A3: a finalize vote implies a notarize certificate.
   val finalizedIsNotarized = sent.forall(vote => vote.kind == Finalize implies
     isCertifiable({ ...voteless(vote), kind: Notarize }))
 
   pure def voteless(vote: Vote): Certificate = { view: vote.view, kind: vote.kind, digest: vote.digest }
 
-  // A2: nothing is final on a parent that is not notarized, and every view between them is nullified.
+  // A2: every finalized height is notarized, and every skipped view is nullified.
   val ancestorsNotarized = HONEST.forall(v => live.get(v).chain.foldl({ ok: true, at: 0 }, (below, digest) => {
     val p = proposals.get(digest)
     {
@@ -616,7 +617,7 @@ module consensus {
   val floorNeverGoesBack = HONEST.forall(v => disk.get(v).floor >= reached.get(v) and
     live.get(v).floor >= disk.get(v).floor)
 
-  // A8: what others can see of a validator survives its crash, until the floor has passed it.
+  // A8: a sent vote survives a crash until its view is finalized.
   val sentIsDurable = sent.forall(vote => or {
     LOSERS.contains(vote.voter),
     vote.view <= disk.get(vote.voter).floor,
@@ -627,13 +628,13 @@ module consensus {
   val memoryIsDiskAndOutbox = HONEST.forall(v =>
     live.get(v) == outbox.get(v).foldl(disk.get(v), (m, record) => m.apply(record)))
 
-  // A6, and what A10 rests on (I8): nobody signs in a view before the one below it is certified.
+  // A6, on which A10 depends (I8): nobody signs in a view before the previous one is certified.
   val viewsAreEnteredByCertificate = sent.forall(vote => or {
     vote.view == 1,
     certifiable.exists(c => c.view == vote.view - 1),
   })
 
-  // Y6: whatever is final, or becomes it however late, is on the way to the epoch's last height.
+  // Y6: every height that is ever finalized is the epoch's tip or an ancestor of it.
   val nothingFinalIsLost = decided.forall(tip => {
     val up = 1.to(MAX_VIEW).fold({ at: tip, path: List() }, (walk, _) =>
       if (walk.at == GENESIS) walk else { at: proposals.get(walk.at).parent, path: List(walk.at).concat(walk.path) })
@@ -655,7 +656,7 @@ module consensus {
     viewsAreEnteredByCertificate,
   }
 
-  // --- what must be reached, or the above says nothing ------------------------------------------------------------
+  // --- witnesses: states that must be reachable, or the invariants are vacuous -------------------------------------
 
   val heightIsFinal = HONEST.exists(v => live.get(v).chain.length() > 0)
   val twoHeightsAreFinal = HONEST.exists(v => live.get(v).chain.length() > 1)

@@ -1,6 +1,6 @@
-// Single behaviours of the model in consensus.qnt, step by step: what must be possible, and what must not.
+// Step-by-step scenarios that the model in consensus.qnt must allow or forbid.
 
-// Validator 3 is faulty and leads view 3; 0, 1 and 2 lead views 4, 1 and 2.
+// Validator 3 is Byzantine and leads view 3; 0, 1 and 2 lead views 4, 1 and 2.
 module scenarios {
   import consensus(N = 4, QUORUM = 3, FAULTY = Set(3), LOSERS = Set(), MAX_VIEW = 9, SIDES = 2).* from "./consensus"
 
@@ -11,7 +11,7 @@ module scenarios {
 
   run flush(v: int): bool = persist(v, outbox.get(v).length())
 
-  // Everybody gives up a view and sees it.
+  // All honest validators nullify a view and learn the certificate.
   run skipped(view: int): bool =
     nullify(0, view).then(flush(0)).then(nullify(1, view)).then(flush(1)).then(nullify(2, view)).then(flush(2))
       .then(learn(0, certificateOf(Nullify, view, NOTHING), ALL))
@@ -29,18 +29,18 @@ module scenarios {
       .then(learn(2, certificateOf(Finalize, 1, 1), ALL)).then(execute(2, 1))
       .expect(live.get(2).chain == List(1) and live.get(2).view == 2 and safe)
 
-  // A2: the next height stands on the genesis, for the view between them is nullified.
+  // A2: the next height builds on genesis, because the view between them is nullified.
   run skippedViewTest =
     init.then(skipped(1)).then(propose(2, 1, on(2, 0, GENESIS))).then(persist(2, 2))
       .then(notarize(0, 1)).expect(live.get(0).view == 2 and safe)
 
-  // A2: without the nullify certificate in hand there is no skipping.
+  // A2: a view cannot be skipped without its nullify certificate.
   run unprovenSkipTest =
     init.then(propose(1, 1, on(1, 0, GENESIS))).then(persist(1, 1)).then(notarize(0, 1)).then(persist(0, 1))
       .then(learn(2, certificateOf(Notarize, 1, 1), Set(0, 1, 3))).expect(live.get(2).view == 2)
       .then(propose(2, 2, on(2, 0, GENESIS)).fail())
 
-  // A1, I2: two sides are proposed and voted for, and one is certified.
+  // A1, I2: two conflicting proposals get votes, and only one is certified.
   run equivocatingLeaderTest =
     init.then(skipped(1)).then(skipped(2))
       .then(forge(1, on(3, 0, GENESIS))).then(forge(2, on(3, 0, GENESIS)))
@@ -55,7 +55,7 @@ module scenarios {
       .then(forge(1, on(3, 0, GENESIS))).then(forge(2, on(3, 0, GENESIS)))
       .then(notarize(0, 1)).then(notarize(0, 2).fail())
 
-  // A3, A4: one view is notarized and nullified. Who signed Z does not finalize it; who did not still may.
+  // A3, A4: a view is both notarized and nullified. Only validators that did not sign Z may finalize it.
   run bothCertificates =
     init.then(propose(1, 1, on(1, 0, GENESIS))).then(persist(1, 1))
       .then(notarize(0, 1)).then(nullify(0, 1)).then(persist(0, 2))
@@ -69,7 +69,7 @@ module scenarios {
     .then(nullify(2, 1)).then(notarize(2, 1).fail())
   run noNullifyAfterFinalizeTest = bothCertificates.then(finalize(1, 1, 1)).then(nullify(1, 1).fail())
 
-  // A8: a vote that was not durable was seen by nobody; one that was binds after the crash as well.
+  // A8: an unpersisted vote was never seen; a persisted one still binds after a crash.
   run forgottenVoteTest =
     init.then(propose(1, 1, on(1, 0, GENESIS))).then(crash(1)).then(propose(1, 2, on(1, 0, GENESIS)))
       .then(persist(1, 1)).then(notarize(0, 2)).expect(safe)
@@ -79,7 +79,7 @@ module scenarios {
   run unsentVoteTest =
     init.then(propose(1, 1, on(1, 0, GENESIS))).then(notarize(0, 1).fail())
 
-  // Y5 to Y7 (epochs.md): two saw that view 1 is certified, and all three close. A liar would have the epoch end below it.
+  // Y5 to Y7 (epochs.md): two validators know that view 1 is certified, and all three close. A lower tip must fail.
   run closed =
     init.then(propose(1, 1, on(1, 0, GENESIS))).then(persist(1, 1)).then(notarize(0, 1)).then(persist(0, 1))
       .then(learn(0, certificateOf(Notarize, 1, 1), Set(0, 1, 3))).then(learn(1, certificateOf(Notarize, 1, 1), Set(0, 1, 3)))
@@ -89,7 +89,7 @@ module scenarios {
   run oneTipTest = closed.then(decide(1)).then(decide(1).fail())
 }
 
-// Validator 1 loses everything after it voted in view 1 (A10). The three others go on.
+// Validator 1 loses its state after voting in view 1 (A10). The other three continue.
 module lossScenarios {
   import consensus(N = 4, QUORUM = 3, FAULTY = Set(), LOSERS = Set(1), MAX_VIEW = 9, SIDES = 2).* from "./consensus"
 
@@ -116,7 +116,7 @@ module lossScenarios {
   run final(v: int): bool =
     learn(v, certificateOf(Notarize, 2, 2), OTHERS).then(finalize(v, 2, 2)).then(flush(v))
 
-  // W is 0: once view 2 has passed it votes again, above it. Nothing has to be final for that: the log may be quiet.
+  // W is 0, so it votes again after view 2. No height has to be finalized, so the log may be idle.
   run recovered = asked.then(viewGivenUp(1)).then(viewGivenUp(2))
     .then(learn(1, certificateOf(Nullify, 2, NOTHING), OTHERS)).then(recover(1))
   run recoveredTest = recovered.then(nullify(1, 3)).then(flush(1)).expect(loserSignsAgain and safe)
@@ -128,7 +128,7 @@ module lossScenarios {
     .then(learn(1, certificateOf(Finalize, 2, 2), OTHERS)).then(execute(1, 2)).then(recover(1)).then(nullify(1, 3))
     .then(flush(1)).expect(loserSignsAgain and safe)
 
-  // It signs nothing in the views that were closed, not even what anybody else would.
+  // It signs nothing up to the view of its recovery, not even an otherwise valid vote.
   run closedViewTest = asked.then(viewGivenUp(1))
     .then(propose(2, 2, { view: 2, parentView: 0, parent: GENESIS })).then(flush(2))
     .then(notarize(0, 2)).then(flush(0)).then(notarize(3, 2)).then(flush(3))
@@ -141,7 +141,7 @@ module lossScenarios {
   run oldAnswerTest = lostAfterVoting.then(reply(0, 1, 2)).then(crash(1)).then(hear(1, 0, 0).fail())
 }
 
-// Five validators with q = 2f + 1: the shortest fork. One faulty leader, each half of the others makes another height final.
+// The shortest fork with five validators and q = 2f + 1: a Byzantine leader gets each half to finalize another height.
 module forkScenario {
   import consensus(N = 5, QUORUM = 3, FAULTY = Set(1), LOSERS = Set(), MAX_VIEW = 1, SIDES = 2).* from "./consensus"
 

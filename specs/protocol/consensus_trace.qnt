@@ -1,31 +1,31 @@
-// Recorded behaviour against the model in consensus.qnt: every event has to be possible where it stands, and the validator
-// it belongs to must then stand where the model says. The first number is the validator; kinds are those of A16.
+// Checks recorded traces against the model in consensus.qnt: each event must be enabled, and leave its validator in
+// the state that the model predicts. An event's first number is the validator; vote kinds are those of A16.
 
 module traceEvents {
   type Event =
     | Proposes((int, int, int, int, int)) // digest, view, parent's view, parent
-    | Forges((int, int, int, int)) // digest, view, parent's view, parent: by a faulty leader, where it is first named
+    | Forges((int, int, int, int)) // digest, view, parent's view, parent: by a Byzantine leader, at its first mention
     | Notarizes((int, int)) // digest
     | Nullifies((int, int)) // view
     | Finalizes((int, int, int)) // view, digest
     | Learns((int, int, int, int, Set[int])) // view, kind, digest, signers
     | Executes((int, int, int)) // digest, height
     | Persists((int, int)) // how many records
-    | Sends((int, int, int, int)) // view, kind, digest: a vote of its own leaves for the first time
+    | Sends((int, int, int, int)) // view, kind, digest: the validator sends this vote for the first time
     | Crashes(int)
-    // What it comes back with: the final digests, votes and certificates, whether it knows that this is not all, and the
-    // view that an earlier loss had closed.
+    // The restored state: finalized digests, votes, certificates, whether the loss is detected, and the view of an
+    // earlier recovery.
     | Loses((int, List[int], Set[(int, int, int)], Set[(int, int, int)], bool, int))
-    | Replies((int, int, int)) // asker, which boot of the asker's
-    | Hears((int, int, int)) // who answers, highest certified view
+    | Replies((int, int, int)) // requester, the requester's boot number
+    | Hears((int, int, int)) // replier, highest certified view
     | Recovers(int)
-    | Stands((int, int, int, int, int)) // view, floor, votes and certificates above the floor
+    | Stands((int, int, int, int, int)) // view, finalized view, number of votes and of certificates above it
 }
 
 module conformance {
   import traceEvents.*
 
-  // Traces are cut into lists of CHUNK events: the type checker's work grows with the square of a list.
+  // Traces are split into lists of CHUNK events, because type checking is quadratic in a list's length.
   pure val CHUNK = 16
   const RECORDED: { n: int, faulty: Set[int], losers: Set[int], traces: List[List[List[Event]]] }
 
@@ -38,7 +38,7 @@ module conformance {
     SIDES = 0
   ).* from "./consensus"
 
-  var traces: List[List[List[Event]]] // those of RECORDED, so that they are worked out once
+  var traces: List[List[List[Event]]] // the traces of RECORDED, evaluated once
   var at: (int, int) // which trace, and how many of its events conform
 
   pure def kindOf(number: int): Kind = if (number == 1) Notarize else if (number == 2) Nullify else Finalize

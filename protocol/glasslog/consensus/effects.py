@@ -1,4 +1,4 @@
-"""The events that ``Replica.step`` consumes and the effects that it returns (specs/protocol/consensus.md, "The seam").
+"""The events that ``Replica.step`` consumes and the effects that it returns (consensus.md, "The step function").
 
 Contract for the I/O layer: carry out the effects of all steps in the order in which they were returned, through ONE
 queue. Nothing that comes after a ``Persist`` may become visible outside the process, by message, HTTP response or

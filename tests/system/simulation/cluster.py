@@ -1,4 +1,4 @@
-"""A whole network in one thread: a seeded heap of events over real replicas (specs/protocol/consensus.md, "The seam").
+"""A whole network in one thread: a seeded heap of events over real replicas (consensus.md, "The step function").
 
 First the safety phase: everything that may go wrong does, and the oracle judges after every event. At ``heal_at``
 the faults end, except for f faulty validators, and the liveness phase asks for finality within bounded time.
