@@ -215,7 +215,7 @@ def test_statuses_of_find(place: Path) -> None:
 def test_assess_shows_lineage_requirements_and_verdicts(place: Path) -> None:
     result = glasslog(place, "assess", root("tuned").hex(), "--profile", "eu-gpai")
     assert result.returncode == 0, result.stderr
-    assert re.search(r"\n  exempt .*architecture, .*: exempt by Article 53\(2\)", result.stdout)
+    assert re.search(r"\n  n/a .*architecture, .*: exempt by Article 53\(2\)", result.stdout)
     for line in (
         "  model tuned ",
         "  attested  ",
