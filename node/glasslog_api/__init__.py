@@ -1,1 +1,1 @@
-"""The functions behind ``import glasslog``: publish, verify, attest, assess and audit (specs/reference/python.md)."""
+"""The functions behind ``import glasslog``: publish, verify, attest, assess and audit (specs/guides/labs/python.md)."""
