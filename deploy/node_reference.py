@@ -145,7 +145,7 @@ def _render_metrics() -> str:
     metrics.show(lambda: _STATUS)
     for metric in vars(metrics).values():
         # A labelled counter has no sample until it is used, and the library has no public list of its labels.
-        if isinstance(metric, MetricWrapperBase) and (names := metric._labelnames):  # noqa: SLF001
+        if isinstance(metric, MetricWrapperBase) and (names := metric._labelnames):  # noqa: SLF001 - as above
             metric.labels(*names)
     rows = list[Sequence[str]]()
     for family in metrics.registry.collect():
