@@ -125,7 +125,7 @@ class Receipt:
 
     def _line(self, position: int, name: str) -> str:
         index = self.index(position)
-        return f"statement {name}" + ("" if index is None else f" at log index {index}")
+        return f"attestation {name}" + ("" if index is None else f" at log index {index}")
 
 
 @dataclass(frozen=True, slots=True)

@@ -330,7 +330,7 @@ def _cut_json(path: Path, data: bytes, rules: Rules) -> list[bytes]:
         text = data.decode().strip(_SPACE)
         if not text.startswith("["):
             return [_convert(path, "", text, rules)]
-        return [_convert(path, f"statement {number}", text, rules) for number, text in enumerate(_cut_array(text))]
+        return [_convert(path, f"attestation {number}", text, rules) for number, text in enumerate(_cut_array(text))]
     except (ValueError, RecursionError) as error:
         raise _broken(path, f"not JSON: {error}") from None
 
@@ -369,7 +369,7 @@ def _cut(path: Path, body: bytes, rules: Rules = NEWEST) -> list[bytes]:
     try:
         items.extend(cut_items(body, MEDIA_TYPES[path.suffix.lower()], rules))
     except DecodeError as error:
-        where = "" if path.suffix == ".cose" else f"statement {len(items)}: "
+        where = "" if path.suffix == ".cose" else f"attestation {len(items)}: "
         raise _broken(path, f"{where}{error.code} {error.fact}") from error
     return items
 

@@ -88,9 +88,9 @@ def read_page(path: Path) -> Page:
 
 
 def list_pages() -> list[Page]:
-    """Return the README, the tutorials and the guides."""
+    """Return the README, the tutorials, the guides and the HTTP example."""
     paths = [ROOT / "README.md", *sorted(SPECS.glob("start/*.md")), *sorted(SPECS.glob("guides/**/*.md"))]
-    return [read_page(path) for path in paths]
+    return [read_page(path) for path in (*paths, SPECS / "reference/http-api.md")]
 
 
 def write_examples(page: Page, folder: Path) -> None:
@@ -168,6 +168,7 @@ def _run_script(folder: Path, work: Path) -> int:
         "XDG_CONFIG_HOME": str(folder / "config"),
         "CHECKOUT": str(ROOT),
         "COLUMNS": "100",
+        "OMP_NUM_THREADS": "1",  # PyTorch's threads spin while they wait for a core that a node is using
     }
     reader, writer = os.pipe()  # every descendant that the shell starts inherits the writing end
     command = ["bash", str(folder / "script")]

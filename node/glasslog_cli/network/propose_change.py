@@ -50,7 +50,10 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
     put: Annotated[list[Path] | None, typer.Option(help="Include a member's request, as written by --self.")] = None,
     drop: Annotated[list[str] | None, typer.Option(metavar="NAME", help="Remove this member.")] = None,
     rules: Annotated[
-        int, typer.Option(help="The version of the protocol rules for the next epoch.", show_default="unchanged")
+        int,
+        typer.Option(
+            help="The version of the protocol rules for the next epoch.", show_default="unchanged, but at least 2"
+        ),
     ] = 0,
     closing: Annotated[list[Path] | None, typer.Option(help="Include a validator's closing statement.")] = None,
     config: ConfigOption = Path("config.toml"),

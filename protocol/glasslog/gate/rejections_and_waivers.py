@@ -79,7 +79,7 @@ class GateError(ProtocolError):
             distinct.setdefault(fault.waiver or fault.fact, fault)
         listed = list(distinct.values())[:LISTED_MAX]
         shown = [
-            (f"statement {fault.statement}: " if count > 1 else "")
+            (f"attestation {fault.statement}: " if count > 1 else "")
             + fault.fact
             + (f" [--waive {fault.waiver}]" if fault.waiver else "")
             for fault in listed

@@ -279,7 +279,7 @@ def test_refusal_names_each_finding_once_and_counts_those_past_the_limit() -> No
     items = [encode_statement(one) for number in range(4) for one in (make_run(number), *make_faulty(number).values())]
     with pytest.raises(GateError) as refusal:
         Gate().check(items)
-    assert refusal.value.fact.startswith("statement 1: predicate.buildDefinition.")
+    assert refusal.value.fact.startswith("attestation 1: predicate.buildDefinition.")
     assert refusal.value.fact.count("[--waive ") == 4 + 2, "four tokens, and two typos that all statements share"
     assert [fault.statement for fault in refusal.value.faults] == [1, 2, 3, 5, 6, 7, 9, 10, 11, 13, 14, 15]
     with pytest.raises(GateError, match=r"; and 7 more$"):
