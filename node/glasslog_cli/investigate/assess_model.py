@@ -126,7 +126,7 @@ def _describe_written(proofs: Mapping[int, Proof], policy: Path | None) -> list[
 
 
 def _describe_documented(assessment: Assessment) -> list[str]:
-    """Format the regulatory checklist: attested or missing items, inapplicable ones, and those outside the log's scope."""
+    """Format the regulatory checklist: attested, missing and inapplicable items, and those that were not assessed."""
     lines: list[str] = []
     beyond: list[str] = []
     unasked: dict[str, list[str]] = {}
