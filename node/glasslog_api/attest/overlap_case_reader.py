@@ -1,4 +1,4 @@
-"""Read an overlap case: a folder with the proof bundles or attestations of two datasets (H6)."""
+"""Read the inputs of a dataset overlap test: a folder with both datasets' attestations or their proofs (H6)."""
 
 from __future__ import annotations
 

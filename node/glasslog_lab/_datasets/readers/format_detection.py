@@ -1,6 +1,6 @@
 """Decide which files of a dataset hold records, and in which format (specs/protocol/datasets.md, D3 and D18).
 
-Choose each file's record format as release 0.1.0 did, for ``--reading 1`` (D16).
+With ``--reading 1``, formats are chosen as release 0.1.0 chose them (D16).
 """
 
 from __future__ import annotations
