@@ -39,8 +39,8 @@ from glasslog_node.runtime import DetectedRollback, Runtime, ValidatorKeys
 from glasslog_node.scitt.receipt_keys import read_signers
 from glasslog_node.scitt.receipt_service import SigningService, TransparencyService
 from glasslog_node.scitt.trusted_issuers import Issuers
-from glasslog_node.submission.rules_declaration import declare_rules
 from glasslog_node.submission.service import Author, AuthorLimits, Signer, SubmissionService
+from glasslog_node.submission.voting_rules_declaration import declare_rules
 from glasslog_store.lmdb_environment import check_room
 from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.published_log_reader import PublishedLog

@@ -38,8 +38,8 @@ def test_a_trial_runs_through_and_a_second_run_adds_nothing(
     from glasslog_trials.calibration.watermark import experiment, model_training
     from glasslog_trials.calibration.watermark import experiment as examination
     from glasslog_trials.calibration.watermark import results as students
-    from glasslog_trials.calibration.watermark.corpus import read_texts
     from glasslog_trials.calibration.watermark.null_distribution import derive_all_g_values
+    from glasslog_trials.calibration.watermark.training_text_loader import read_texts
 
     for module, name, value in (
         (model_training, "LEARNT_FIRST", 400), (model_training, "LEARNT_LAST", 128),

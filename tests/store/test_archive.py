@@ -31,7 +31,7 @@ from glasslog_node.api.public_routes import read_routes
 from glasslog_node.network import sync_server
 from glasslog_node.network.sync_server import SyncServer
 from glasslog_node.operations.health import DAY_MS, measure_growth
-from glasslog_node.submission import rules_declaration
+from glasslog_node.submission import voting_rules_declaration
 from glasslog_store import (
     SearchIndex,
     Store,
@@ -402,7 +402,7 @@ def test_what_validators_say_of_their_votes_needs_no_archive(tmp_path: Path, mon
     with Store.open(data) as store, closing(SearchIndex(tmp_path / "index")) as index:
         store._validators = ("lab-a",)
         assert list(store.votes_said(store.size)) == [(14, world.leaves[14])]
-        assert rules_declaration._find_declarations("lab-a", [about], store, index) == (1, True)
+        assert voting_rules_declaration._find_declarations("lab-a", [about], store, index) == (1, True)
         assert index.covered(store) == store.size
 
 

@@ -67,7 +67,7 @@ def prepare_downgrade(config: ConfigOption, json: JsonFlag = False) -> None:
     The running node withdraws its declaration that it votes by the clock rule, which older releases do not follow.
     """
     from glasslog_host.genesis_file import load_genesis
-    from glasslog_node.submission.rules_declaration import withdrawal_of_rules
+    from glasslog_node.submission.voting_rules_declaration import withdrawal_of_rules
 
     settings = load_config(config)
     member = load_genesis(settings.genesis).member(settings.name)

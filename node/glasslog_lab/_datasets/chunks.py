@@ -20,7 +20,7 @@ from glasslog_lab._datasets.record_schema import ShapeCollector
 from glasslog_lab._datasets.software_versions import describe_software, has_native_extension
 
 if TYPE_CHECKING:
-    from glasslog_kernel.table_call_marshalling import KeyedRows, Wanted
+    from glasslog_kernel.table_options_and_results import KeyedRows, Wanted
     from glasslog_lab._detection.overlap.record_texts import SequenceKeying, SequenceKeys
 
 
@@ -171,7 +171,7 @@ def make_native_request(keying: DigestOptions, members: Members, meant: Members,
     """
     if not has_native_extension():
         return None
-    from glasslog_kernel.table_call_marshalling import Wanted
+    from glasslog_kernel.table_options_and_results import Wanted
 
     fields = keying.normal_fields if keying.normal else ()
     chosen = {name: source for name, source in meant.items() if not fields or name in fields}

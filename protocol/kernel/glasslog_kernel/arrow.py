@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from typing import Any, TypeAlias
 
 from glasslog_kernel.boundary import Bytes, call
-from glasslog_kernel.table_call_marshalling import KeyedRows, Wanted, read_answer
+from glasslog_kernel.table_options_and_results import KeyedRows, Wanted, read_answer
 
 ArrowObject: TypeAlias = Any  # pyarrow has no types
 

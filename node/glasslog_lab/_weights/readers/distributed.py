@@ -13,7 +13,6 @@ from typing import Any, NoReturn, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._weights.readers.checkpoints import AVERAGE, TRAINING, TensorPlace, arrange, find_model
 from glasslog_lab._weights.readers.dtypes import BITS, TORCH_DTYPES
 from glasslog_lab._weights.readers.pytorch import read_pytorch
 from glasslog_lab._weights.readers.random_access import Cursor, Opener, Window
@@ -28,6 +27,7 @@ from glasslog_lab._weights.readers.safe_pickle import (
     is_tuple,
     read_pickle,
 )
+from glasslog_lab._weights.readers.state_dict_extraction import AVERAGE, TRAINING, TensorPlace, arrange, find_model
 from glasslog_lab._weights.readers.tensor_bytes import CHUNK_BYTES, read_source
 from glasslog_lab._weights.readers.tensor_layout import (
     DISTRIBUTED,

@@ -15,7 +15,6 @@ from glasslog.detection.watermark.g_value_scoring import TEXT_LAYERS, correlate
 from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog_host.file_io import cannot_write, read_small, write_atomically
 from glasslog_lab._detection.watermark.pair_scores import Passage, Scores, Tokens, measure_passages
-from glasslog_trials.calibration.watermark.corpus import ROW, VOCABULARY, Rows, read_texts
 from glasslog_trials.calibration.watermark.model_training import LEARNT_FIRST, LEARNT_LAST, PROMPT, ModelFactory
 from glasslog_trials.calibration.watermark.null_distribution import list_wrong_keys, score_keys
 from glasslog_trials.calibration.watermark.results import (
@@ -28,6 +27,7 @@ from glasslog_trials.calibration.watermark.results import (
     list_students,
 )
 from glasslog_trials.calibration.watermark.small_model import AT_ONCE, SmallModel, Tensor, functional, torch
+from glasslog_trials.calibration.watermark.training_text_loader import ROW, VOCABULARY, Rows, read_texts
 
 READ = 500  # test texts when probabilities are available
 ANSWERED = 1_000  # prompts when only generated text is available

@@ -17,15 +17,6 @@ from glasslog_host.file_io import write_atomically
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._detection.watermark.logits_update import Watermarker
 from glasslog_lab._detection.watermark.token_eligibility import SequenceState, Vocabulary
-from glasslog_trials.calibration.watermark.corpus import (
-    END,
-    VOCABULARY,
-    Rows,
-    cut_rows,
-    learn_tokenizer,
-    list_paragraphs,
-    load_tokenizer,
-)
 from glasslog_trials.calibration.watermark.results import (
     COOLED,
     REWRITTEN,
@@ -37,6 +28,15 @@ from glasslog_trials.calibration.watermark.results import (
     Student,
 )
 from glasslog_trials.calibration.watermark.small_model import SmallModel, Tensor, torch
+from glasslog_trials.calibration.watermark.training_text_loader import (
+    END,
+    VOCABULARY,
+    Rows,
+    cut_rows,
+    learn_tokenizer,
+    list_paragraphs,
+    load_tokenizer,
+)
 
 PROMPT = 9  # prompt length in tokens
 LEARNT_FIRST = 12_800  # pre-training rows of each teacher and of the base model

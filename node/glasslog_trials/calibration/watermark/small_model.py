@@ -9,7 +9,7 @@ from typing import Any, Self, TypeAlias
 
 import numpy as np
 
-from glasslog_trials.calibration.watermark.corpus import ROW, VOCABULARY, Rows
+from glasslog_trials.calibration.watermark.training_text_loader import ROW, VOCABULARY, Rows
 
 torch: Any = import_module("torch")  # optional: only calibration needs it
 functional: Any = import_module("torch.nn.functional")

@@ -188,7 +188,7 @@ def test_a_fault_in_a_row_comes_before_one_of_the_file_behind_it() -> None:
 @pytest.mark.parametrize("values", [["a", "b", "c"], [[1], [2], [3]]])
 def test_an_offset_leads_out_of_no_buffer(offsets: tuple[int, ...], values: list[Any]) -> None:
     from glasslog_kernel.arrow import key_batches
-    from glasslog_kernel.table_call_marshalling import Wanted
+    from glasslog_kernel.table_options_and_results import Wanted
 
     batch = arrow.record_batch({"a": values})
     memoryview(batch.column(0).buffers()[1]).cast("B")[:16] = struct.pack("4i", *offsets)

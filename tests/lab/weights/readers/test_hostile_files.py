@@ -17,7 +17,7 @@ import pytest
 from glasslog_host.errors import OperatingError
 from glasslog_lab._weights import model_digests as measuring
 from glasslog_lab._weights.model_digests import measure
-from glasslog_lab._weights.readers import checkpoints, pytorch, safe_pickle, tensor_layout, zip_archive
+from glasslog_lab._weights.readers import pytorch, safe_pickle, state_dict_extraction, tensor_layout, zip_archive
 from support.weights_files import (
     field,
     gguf_pair,
@@ -176,7 +176,7 @@ def test_values_within_themselves_end(tmp_path: Path, monkeypatch: pytest.Monkey
     cycle = b"]q\x00h\x00a"
     (tmp_path / "m.pt").write_bytes(torch(cycle))
     assert measure(tmp_path / "m.pt").tensors == ()
-    monkeypatch.setattr(checkpoints, "VISITS_MAX", 10_000)
+    monkeypatch.setattr(state_dict_extraction, "VISITS_MAX", 10_000)
     doubled = b"(" + tensor() + b"t" + b"".join(b"q%c](h%ch%ce" % (n, n, n) for n in range(40))
     assert refuse(tmp_path, "n.pt", torch(doubled)).code == "WEIGHTS-31"
     deep = b"](" * 20_000 + b"e" * 20_000
