@@ -9,7 +9,7 @@ from itertools import combinations
 from pathlib import Path
 
 from glasslog.audit import Comparison
-from glasslog.audit.copy_comparison import collect_culprits, compare, find_earlier
+from glasslog.audit.log_fork_detection import collect_culprits, compare, find_earlier
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_write, write_atomically
 from glasslog_reader._sources import open_side

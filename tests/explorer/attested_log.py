@@ -6,7 +6,7 @@ from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from glasslog_explorer.mirror_site_attestation import attest_site
+from glasslog_explorer.mirror_site_builder import attest_site
 from glasslog_explorer.page import Copy
 from glasslog_explorer.search_index import IndexState, update_index
 from support.audit_ledger import LAB, World

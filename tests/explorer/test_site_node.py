@@ -18,7 +18,7 @@ from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.membership import read_genesis
 from glasslog.search_index.attested_index_lists import IndexHead
 from glasslog.statement import encode_statement
-from glasslog_explorer.mirror_site_attestation import attest_site
+from glasslog_explorer.mirror_site_builder import attest_site
 from glasslog_explorer.page import find_network
 from glasslog_explorer.search_index import IndexState
 from glasslog_node.api.app import public_app

@@ -22,8 +22,8 @@ from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.search_index.attested_index_lists import HEAD_PATH, IndexHead, list_path
-from glasslog.search_index.parser import shard_number
 from glasslog.search_index.search_keys import Role, make_key
+from glasslog.search_index.shard_and_list_parser import shard_number
 from glasslog.search_index.shards import SMALL, Range
 from glasslog.statement import Statement, encode_statement
 from glasslog.tiles import entries_path, join_entries

@@ -30,7 +30,7 @@ from glasslog.entry import SealedEntry, StatementEntry, decode_leaf
 from glasslog.errors import DecodeError
 from glasslog.statement import decode_statement, to_json
 from glasslog.tiles import TILE_WIDTH, TilePath, parse_tile_path
-from glasslog_explorer.mirror_site_attestation import PAGE, POLICY
+from glasslog_explorer.mirror_site_builder import PAGE, POLICY
 from glasslog_explorer.search_index import classify_index_path
 from glasslog_host.errors import RequestError
 from glasslog_host.static_log_files import LogFolder

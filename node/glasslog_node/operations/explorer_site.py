@@ -24,7 +24,7 @@ from glasslog.entry import Genesis
 from glasslog.reconfiguration.epoch_history import EpochMembership
 from glasslog.search_index.shards import SMALL
 from glasslog.statement import encode_statement
-from glasslog_explorer.mirror_site_attestation import SiteFiles, attest_site, choose_epoch, make_site_files
+from glasslog_explorer.mirror_site_builder import SiteFiles, attest_site, choose_epoch, make_site_files
 from glasslog_explorer.page import Copy, read_copies
 from glasslog_explorer.search_index import IndexState
 from glasslog_host.errors import OperatingError, RequestError

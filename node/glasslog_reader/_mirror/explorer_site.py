@@ -9,7 +9,7 @@ from pathlib import Path
 from glasslog.policy import POLICY_BYTES_MAX
 from glasslog.search_index.attested_index_lists import IndexAttestation, list_path
 from glasslog.search_index.shards import SMALL
-from glasslog_explorer.mirror_site_attestation import PAGE, POLICY, choose_epoch, format_policy, make_site_files
+from glasslog_explorer.mirror_site_builder import PAGE, POLICY, choose_epoch, format_policy, make_site_files
 from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, find_network
 from glasslog_explorer.search_index import Progress, update_index
 from glasslog_host.errors import StoreError

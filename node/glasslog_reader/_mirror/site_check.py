@@ -20,7 +20,7 @@ from glasslog.search_index.shards import SMALL
 from glasslog.signed_note import NOTE_BYTES_MAX
 from glasslog.tiles import TILE_WIDTH
 from glasslog.timestamps import DATE_LIST_BYTES_MAX, DATES, DateList, note_path, read_clock_declaration
-from glasslog_explorer.mirror_site_attestation import PAGE, POLICY, attests_page, choose_epoch, make_site_files
+from glasslog_explorer.mirror_site_builder import PAGE, POLICY, attests_page, choose_epoch, make_site_files
 from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, find_network
 from glasslog_explorer.search_index import IndexCheck, Progress, check_index
 from glasslog_host.errors import refuse

@@ -21,7 +21,8 @@ from glasslog.search_index.attested_index_lists import (
     list_path,
     read_index_attestation,
 )
-from glasslog.search_index.parser import (
+from glasslog.search_index.search_keys import TYPE_BYTES, Role, make_key
+from glasslog.search_index.shard_and_list_parser import (
     LIST_BYTES_MAX,
     SHARD_BYTES_MAX,
     Shard,
@@ -30,7 +31,6 @@ from glasslog.search_index.parser import (
     shard_number,
     verify_shard,
 )
-from glasslog.search_index.search_keys import TYPE_BYTES, Role, make_key
 from glasslog.search_index.shards import LARGE, SMALL, Range
 from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import refuse

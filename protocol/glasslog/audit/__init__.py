@@ -4,10 +4,10 @@ import sys
 from types import ModuleType
 
 import glasslog
-from glasslog.audit.copy_comparison import Comparison, Relation, Side
 from glasslog.audit.engine import audit, audit_against
 from glasslog.audit.fork_proof import Fork, check_fork, find_equivocators
 from glasslog.audit.listeners import Listener
+from glasslog.audit.log_fork_detection import Comparison, Relation, Side
 from glasslog.audit.log_source import Archive, LeafRun, Source
 from glasslog.audit.parallel_ranges import RangeProvider, RangeResult, RangeTask, audit_range
 from glasslog.audit.report import RULES, Finding, FindingKind, Report, Verdict

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from dataclasses import asdict, dataclass, field, replace
 from enum import Enum
 
-from glasslog.audit.copy_comparison import Comparison, collect_culprits
 from glasslog.audit.fork_proof import Culprit
+from glasslog.audit.log_fork_detection import Comparison, collect_culprits
 from glasslog.bundle.verifier import Finalizer
 from glasslog.timestamps import DATE_WITHIN_SECONDS, ClockRuleTracker, Date
 

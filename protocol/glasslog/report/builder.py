@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from hashlib import sha256
 
-from glasslog.audit.copy_comparison import Comparison
 from glasslog.audit.fork_proof import Culprit
+from glasslog.audit.log_fork_detection import Comparison
 from glasslog.audit.report import RULES, FindingKind, Report, Verdict
 from glasslog.claims import RULE_SET, Claims, Judgement, Outcome, Result, assess, check_claims
 from glasslog.claims.attestation_index import count_unrevealed

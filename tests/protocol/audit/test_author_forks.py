@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from glasslog.audit import Side, audit, audit_against
-from glasslog.audit.copy_comparison import Comparison, compare
+from glasslog.audit.log_fork_detection import Comparison, compare
 from glasslog.claims import Claims, Outcome, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.consensus.equivocation_evidence import decode_evidence, verify_evidence

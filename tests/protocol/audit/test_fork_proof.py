@@ -11,8 +11,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from glasslog.audit import Archive, Fork, LeafRun, Relation, Side, check_fork, find_equivocators
-from glasslog.audit.copy_comparison import Comparison, compare
 from glasslog.audit.fork_proof import first_difference, prove_prefix, read_signed, read_tiles
+from glasslog.audit.log_fork_detection import Comparison, compare
 from glasslog.checkpoint import Checkpoint, Cosigner, cosignature_lines
 from glasslog.errors import DecodeError, ProofError
 from glasslog.merkle import hash_leaf, root

@@ -9,7 +9,7 @@ from functools import cache
 import pytest
 
 from glasslog.audit import FindingKind, Relation, Report, Side, Verdict, audit, audit_against
-from glasslog.audit.copy_comparison import compare
+from glasslog.audit.log_fork_detection import compare
 from glasslog.audit.parallel_ranges import decode_range, encode_range
 from glasslog.claims import Claims, Outcome, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore

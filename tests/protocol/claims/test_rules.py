@@ -14,7 +14,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from glasslog.audit import Report, Verdict, audit, audit_against
-from glasslog.audit.copy_comparison import Side
+from glasslog.audit.log_fork_detection import Side
 from glasslog.block import build_block
 from glasslog.claims import (
     CUSTODY_RULES,

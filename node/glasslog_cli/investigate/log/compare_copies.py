@@ -13,8 +13,8 @@ import typer
 
 from glasslog.audit import Comparison, Relation
 from glasslog.audit.author_forks import AUTHOR_FORK
-from glasslog.audit.copy_comparison import collect_culprits
 from glasslog.audit.fork_proof import TWO_ROOTS, Culprit
+from glasslog.audit.log_fork_detection import collect_culprits
 from glasslog_api.fork_detection import EVIDENCE_LIMIT, run_comparison, write_evidence
 from glasslog_cli.options import EvidenceOut, JsonFlag
 from glasslog_cli.output import print_json

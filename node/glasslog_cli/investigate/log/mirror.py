@@ -16,7 +16,7 @@ from glasslog_cli.options import JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, EXIT_UNCONFIRMED, print_json, print_lines
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_cli.verify.audit import show_progress
-from glasslog_explorer.mirror_site_attestation import PAGE, POLICY
+from glasslog_explorer.mirror_site_builder import PAGE, POLICY
 from glasslog_explorer.page import Copy, read_copies
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import ForkedError, refuse

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from hashlib import sha256
 
 from glasslog.audit.author_forks import AUTHOR_FORK
-from glasslog.audit.copy_comparison import collect_culprits
+from glasslog.audit.log_fork_detection import collect_culprits
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.rule_engine import Case, Question, RuleInstance, Severity, failed, passed, rule, undetermined
 from glasslog.claims.typed_attestation import Claim, digest_of
