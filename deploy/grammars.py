@@ -86,7 +86,7 @@ def to_table(predicate: type[Predicate]) -> str:
     """Return the predicate's description and the table of its fields, in Markdown."""
     files = f"schemas/{predicate.label()}"
     lines = [
-        f"## {predicate.label()}",
+        f"## `{predicate.label()}`",
         "",
         f"`{predicate.type_uri()}` · [CDDL]({files}.cddl) · [JSON Schema]({files}.schema.json)",
         "",

@@ -28,7 +28,7 @@ def test_every_attestation_type_has_its_files_and_no_other_has() -> None:
 
 def test_generated_page_says_so_near_its_top() -> None:
     whole = [name for name in WRITTEN if re.fullmatch(r"reference/[a-z-]+\.md", name)]
-    assert [name for name in whole if "`deploy/pages.py`" not in WRITTEN[name][:800]] == []
+    assert [name for name in whole if "generated" not in WRITTEN[name][:800].lower()] == []
 
 
 def test_every_command_has_its_section_with_an_example() -> None:

@@ -21,11 +21,10 @@ NAMES_BANNED = {"utils", "util", "helpers", "helper", "common", "manager", "misc
 # Spelt with escapes so that this file does not hold what it looks for.
 UNFINISHED = re.compile("\\b(?:T\x4fDO|FI\x58ME|X\x58X|H\x41CK|NotImpl\x65mentedError)\\b")
 RETIRED = re.compile(r'^"""(What|Who|Which|Whether)\b|\b(mend(s|ed)?|(lies|stands) in|by what right|data sets)\b')
-# The manual also must not use these, outside code and released names in backticks.
+# The manual also must not use these, except in code and in released names such as COINS-01 and coins.key.
 RETIRED_IN_MANUAL = re.compile(
-    r"\b(mend(s|ed)?|(lies?|stands?) in|by what right|data sets?|anew|strangers?|coins?|imprints?|liars?|drills?"
-    r"|word sequences?|first weights)\b|^This page (says|lists|describes)",
-    re.IGNORECASE,
+    r"\b(mend(s|ed)?|(lies?|stands?) in(?! for)|by what right|[Dd]ata sets?|anew|[Ss]trangers?|[Cc]oins?|[Ii]mprints?"
+    r"|[Ll]iars?|[Dd]rills?|[Ww]ord sequences?|[Ff]irst weights)\b(?![.-]\w)|^This page (says|lists|describes)"
 )
 CODE_OR_LINK_TARGET = re.compile(r"(`+).+?\1|\]\([^)\s]+\)|<!--.*?-->", re.DOTALL)
 WORKSHOP = re.compile(
