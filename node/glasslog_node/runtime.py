@@ -319,7 +319,7 @@ class Runtime:
         known = len(self.replica.duplicate_reporters)
         self.step(RefusedAsDuplicate(peer))
         if len(self.replica.duplicate_reporters) > known:  # the peer repeats its report every few seconds
-            self._log.error("TWIN-01 refused: another process runs with this node's keys", peer=peer)
+            self._log.error("TWIN-01 a peer refused this node: another process runs with its keys", peer=peer)
 
     def _receive(self, peer: str, data: bytes, link: int = LINK_VERSION) -> list[PeerMessage]:
         """Rate-limit and decode a peer's message. All decoding errors are handled here."""

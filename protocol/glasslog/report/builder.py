@@ -77,10 +77,11 @@ KEY_VALIDITY = (
     "A signature proves that a key was used, not who controlled it.",
 )
 _CLOCKS = (
-    Clock("date of an attestation", "the time of its height, proposed by one validator, the leader."
-          f" Within {DATE_WITHIN_SECONDS} s: a quorum of validators had attested that they reject heights whose time is"
-          " far from their clocks, and any quorum that voted for this height shares an honest validator with them"
-          " (specs/protocol/times.md, O4 and O5). Claimed by the leader: the leader may have backdated the height"),
+    Clock("date of an attestation", "the time of the height that logged it, proposed by one validator, the leader."
+          f" A date is labelled “within {DATE_WITHIN_SECONDS} s” if a quorum of validators had attested that they"
+          " reject heights whose time is far from their clocks; any quorum that voted for this height shares an honest"
+          " validator with them (specs/protocol/times.md, O4 and O5). Otherwise it is labelled “claimed by the leader”,"
+          " who may have backdated it"),
     Clock("no later than", "the validators' own clocks: by then an honest validator had signed a checkpoint with the"
           f" attestation; or the date plus {DATE_WITHIN_SECONDS} s, if that bound applies and is earlier"),
     Clock("finalized", "each validator's own clock, under its own signature"),
