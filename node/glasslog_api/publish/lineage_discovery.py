@@ -95,9 +95,7 @@ class ProvenanceFinder:
             fact = f"the weights of {self.location} match no recorded step in {journals[0][0].parent}"
             refuse("PUBLISH-06", fact, "name its run with --run or its adapter with --adapter, or add --no-run")
         if run is None:
-            where = (
-                f"matches no run in {journals[0][0].parent}" if journals else f"has no {RECORDS_FOLDER} folder nearby"
-            )
+            where = f"matches no run in {journals[0][0].parent}" if journals else "has no recorded run nearby"
             self.on_note(f"No training run is published: {self.location} {where}. Give one with --run.")
         return self._without_run(base or self._read_adapter_base(), adapters)
 

@@ -22,7 +22,7 @@ DEFAULT_FOLDER = Path("glasslog-records")
 _RULE = "=" * 100
 _NEXT_FOR_NO_PYTHON = (
     "put `glasslog record --` directly before the Python command that trains (3.11 or later, without -I, -E or -S),"
-    " inside any container, remote shell or background job"
+    " inside any container, remote shell or background job; a wrapper script must extend PYTHONPATH, not replace it"
 )
 
 Note = Literal["command", "python", "torch", "framework", "exception", "fault", "recorded", "output"]
