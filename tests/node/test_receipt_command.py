@@ -151,7 +151,7 @@ def test_liar_costs_itself_its_receipt_and_nobody_else(
 def test_too_few_are_too_few_however_often_they_answer(town: Town) -> None:
     """R5: one validator at two addresses counts once, a stranger to the policy not at all."""
     log = town.office.store
-    with pytest.raises(RequestError, match="RECEIPT-06 2 validators agree"):
+    with pytest.raises(RequestError, match="RECEIPT-06 only 2 validators agree"):
         town.ask(sha256(LEAF).hexdigest(), (0, log), (0, log), (1, log), (4, log))
     with pytest.raises(RequestError, match="RECEIPT-09 no validator with a trusted key"):
         town.ask(sha256(LEAF).hexdigest(), (4, log))

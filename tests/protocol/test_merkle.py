@@ -113,7 +113,7 @@ def test_root_is_the_rfcs(size: int) -> None:
 
 
 def test_root_of_torn_hashes_is_our_bug() -> None:
-    with pytest.raises(ValueError, match="32-byte"):
+    with pytest.raises(ValueError, match="32 bytes"):
         merkle.root(bytes(33))
 
 

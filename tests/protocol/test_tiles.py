@@ -142,7 +142,7 @@ def test_edge_misbuilt_is_our_bug() -> None:
     for size, partials in ((1, ()), (1, (bytes(64),)), (256, (bytes(32),)), (1, (bytes(32), b""))):
         with pytest.raises(ValueError, match="match the tree size"):
             Edge(size, partials)
-    with pytest.raises(ValueError, match="32-byte"):
+    with pytest.raises(ValueError, match="32 bytes"):
         Edge.empty().extend(bytes(31))
 
 

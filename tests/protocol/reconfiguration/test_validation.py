@@ -94,7 +94,7 @@ def test_quorum_of_governance_keys_approves() -> None:
     check_approvals(change, approve(change, names[:3]), PRESENT)
     other = replace(change, by_copies=True)
     cases: list[tuple[list[Approval], str]] = [
-        (approve(change, names[:2]), "CHANGE-06 2 of 4 validators approve, and 3 must"),
+        (approve(change, names[:2]), "CHANGE-06 only 2 of 4 validators approve, and 3 must"),
         (approve(other, names[:3]), "CHANGE-06 the approval by v0 is not for this reconfiguration"),
         ([*approve(change, names[:3]), *approve(other, names[3:])], "CHANGE-06 the approval by v3"),
         (approve(change, [names[0], *names[:2]]), "CHANGE-01"),

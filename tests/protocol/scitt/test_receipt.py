@@ -190,7 +190,7 @@ def test_distinct_validators_are_counted() -> None:
     assert found.validators == ("institute-0", "institute-1", "institute-2")
     assert (found.checkpoint, found.index) == (LOG.checkpoint, INDEX)
     for origin, entry in (("other.example", ENTRY), (ORIGIN, b"entry 4")):
-        with pytest.raises(ProofError, match="RECEIPT-06 0 validators"):
+        with pytest.raises(ProofError, match="RECEIPT-06 only 0 validators"):
             count_signers(receipts, entry, origin, keys, needed=1)
 
 
@@ -203,7 +203,7 @@ def test_one_validator_is_counted_once() -> None:
     alike = [receipts[0], second_form(receipts[0]), make(second_key).encode(), claimed]
     for data, key in ((alike[1], keys["institute-0"][0]), (alike[2], second_key.public)):
         CoseReceipt.parse(data).verify_inclusion(ENTRY, key)  # each holds on its own
-    with pytest.raises(ProofError, match="RECEIPT-06 2 validators"):
+    with pytest.raises(ProofError, match="RECEIPT-06 only 2 validators"):
         count_signers([*alike * 2, receipts[1]], ENTRY, ORIGIN, keys, needed=3)
 
 
@@ -215,7 +215,7 @@ def test_validators_of_different_checkpoints_are_not_added_up() -> None:
     new = [make(signer) for signer in signers[2:]]
     data = [receipt.encode() for receipt in (*old, *new)]
     assert count_signers(data, ENTRY, ORIGIN, keys, needed=2).checkpoint == LOG.checkpoint
-    with pytest.raises(ProofError, match="RECEIPT-06 2 validators"):
+    with pytest.raises(ProofError, match="RECEIPT-06 only 2 validators"):
         count_signers(data, ENTRY, ORIGIN, keys, needed=3)
 
 
