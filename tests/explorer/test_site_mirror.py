@@ -196,10 +196,10 @@ def swap_policy(data: bytes) -> bytes:
             3,
             "SITE-06 index.html differs from this release's page",
         ),
-        ("index.html", swap_policy, 1, "SITE-03 the policy in index.html names validators"),
+        ("index.html", swap_policy, 1, "SITE-03 the policy in index.html does not match"),
         ("index.html", lambda data: data.replace(b'"genesis":"', b'"genesis":"00'), 1, "SITE-03 index.html is the"),
         ("index.html", lambda _: b"<h1>Hello</h1>", 2, "SITE-04 index.html is damaged, or not the explorer"),
-        ("policy", lambda _: World(7).policy.format(), 1, "SITE-03 policy names validators"),
+        ("policy", lambda _: World(7).policy.format(), 1, "SITE-03 policy does not match"),
         ("policy", None, 2, "SITE-04 policy is missing"),
     ],
 )
