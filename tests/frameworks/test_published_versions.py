@@ -1,4 +1,4 @@
-"""Two versions of a data set, by the commands from the plan to the findings (B8 and B12)."""
+"""Watermark two versions of a dataset, and run the commands from the test plan to the findings (B8 and B12)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Records of a data set: what is there is proved in, and nothing both in and out (specs/protocol/datasets.md)."""
+"""Every dataset record has an inclusion proof, and none also has an exclusion proof (specs/protocol/datasets.md)."""
 
 from __future__ import annotations
 

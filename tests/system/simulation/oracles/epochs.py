@@ -1,4 +1,4 @@
-"""What must hold over epochs, worked out anew (epochs.md): one next epoch, nothing final lost, no vote twice.
+"""Check the invariants across epochs independently (epochs.md): one next epoch, nothing final lost, no vote twice.
 
 Each epoch has an oracle of its own, for votes name their epoch. This one sees members go from one to the next.
 """
