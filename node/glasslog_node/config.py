@@ -93,6 +93,9 @@ class Http(Section):
     public_bind: Bind | None = Field(
         default=None, description="the public read-only API, served by `glasslog node serve-public`"
     )
+    probe_bind: Bind | None = Field(
+        default=None, description="serves only `/health`, `/ready` and `/metrics`, for probes; may be any address"
+    )
     allow_remote: bool = Field(default=False, description="allow `bind` to be other than loopback or a Unix socket")
     scitt_without_token: bool = Field(
         default=False, description="let anyone on this machine register SCITT Signed Statements at `/entries`"
@@ -253,7 +256,7 @@ def _root_paths(table: Mapping[str, Any], base: Path) -> dict[str, Any]:
             section["token_file"] = str(base / token)
         if isinstance(issuers := section.get("scitt_issuers"), str):
             section["scitt_issuers"] = str(base / issuers)
-        for key in ("bind", "public_bind"):
+        for key in ("bind", "public_bind", "probe_bind"):
             bind = section.get(key)
             if isinstance(bind, str):
                 section[key] = anchor_bind(bind, base)
@@ -278,6 +281,8 @@ def _contradictions(config: NodeConfig) -> Iterator[Problem]:
         yield Problem("CONFIG-06", "http.scitt_without_token", fact)
     if config.http.public_bind == config.http.bind:
         yield Problem("CONFIG-06", "http.public_bind", "the same as http.bind; the public API needs its own address")
+    if config.http.probe_bind in (config.http.bind, config.network.listen, config.http.public_bind or ""):
+        yield Problem("CONFIG-06", "http.probe_bind", "another setting has the same address; probes need their own")
     if config.name in config.network.peers:
         yield Problem("CONFIG-06", f"network.peers.{config.name}", "this is the node itself, not a peer")
     if config.network.listen == config.http.bind:

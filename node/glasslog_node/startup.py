@@ -23,7 +23,7 @@ from glasslog_host.genesis_file import NetworkGenesis, load_genesis
 from glasslog_host.key_files import Purpose, read_key, read_token
 from glasslog_host.membership_requests import find_key, list_folders
 from glasslog_host.node_address import split_address
-from glasslog_node.api.app import node_app, open_listener, remove_unix, serve
+from glasslog_node.api.app import node_app, open_listener, remove_unix, serve, serve_probes
 from glasslog_node.api.private_routes import NodeServices, change_routes
 from glasslog_node.api.public_routes import site_routes
 from glasslog_node.api.request_validation import BodyLimits
@@ -220,9 +220,13 @@ async def run_node(config: NodeConfig, *, task_status: trio.TaskStatus[None] = t
     with ExitStack() as stack:
         listener = stack.enter_context(open_listener(config.http.bind))
         stack.callback(remove_unix, listener.getsockname())
+        probes = None
+        if config.http.probe_bind is not None:
+            probes = stack.enter_context(open_listener(config.http.probe_bind))
+            stack.callback(remove_unix, probes.getsockname())
         forgotten = None
         while True:
-            forgotten = await _run_replica(config, network, listener, forgotten, task_status)
+            forgotten = await _run_replica(config, network, listener, probes, forgotten, task_status)
             task_status = trio.TASK_STATUS_IGNORED
 
 
@@ -245,6 +249,7 @@ async def _run_replica(
     config: NodeConfig,
     network: NetworkGenesis,
     listener: socket.socket,
+    probes: socket.socket | None,
     forgotten: DetectedRollback | None,
     task_status: trio.TaskStatus[None],
 ) -> DetectedRollback | None:
@@ -285,6 +290,8 @@ async def _run_replica(
         async with trio.open_nursery() as nursery:
             await nursery.start(runtime.run)
             nursery.start_soon(health.watch)
+            if probes is not None:
+                await nursery.start(serve_probes, writes, PublishedLog(store), probes)
             if runtime.author is not None and member.vote_key is not None:
                 nursery.start_soon(declare_rules, member.name, member.vote_key, runtime.author, store, runtime.index)
             if config.explorer.index:

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import structlog
 import trio
-from starlette.routing import BaseRoute, Router
+from starlette.routing import BaseRoute, Route, Router
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from glasslog_host.errors import OperatingError, RequestError
@@ -26,7 +26,7 @@ from glasslog_host.node_address import UNIX_PREFIX, split_address
 from glasslog_node.api.error_responses import ErrorMiddleware
 from glasslog_node.api.http_server import Server
 from glasslog_node.api.private_routes import NodeServices, node_routes
-from glasslog_node.api.public_routes import read_routes, site_routes
+from glasslog_node.api.public_routes import health, read_routes, site_routes
 from glasslog_node.api.scitt_routes import scitt_read_routes
 from glasslog_node.config import NodeConfig
 from glasslog_node.operations.explorer_site import open_site
@@ -35,6 +35,7 @@ from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.store import Store
 
 _BACKLOG = 256
+PROBE_CONNECTIONS_MAX = 64  # the port is open to a whole cluster, and must not use up the node's descriptors
 
 
 def public_app(reader: PublishedLog, more: Sequence[BaseRoute] = (), *, witnessed: Path | None = None) -> ASGIApp:
@@ -57,6 +58,15 @@ def node_app(
         counter.labels(code=code).inc()
 
     return _guarded([*read_routes(reader, witnessed), *public], [*node_routes(writes, reader), *more], refused)
+
+
+async def serve_probes(
+    writes: NodeServices, reader: PublishedLog, listener: socket.socket, *, task_status: trio.TaskStatus[None]
+) -> None:
+    """Serve only liveness, readiness and metrics until cancelled, and leave ``listener`` open for the next epoch."""
+    routes = [route for route in node_routes(writes, reader) if route.path in ("/ready", "/metrics")]
+    app = _guarded([Route("/health", health)], routes, str)
+    await serve(app, listener.dup(), is_last=False, connections_max=PROBE_CONNECTIONS_MAX, task_status=task_status)
 
 
 def _guarded(public: Sequence[BaseRoute], private: Sequence[BaseRoute], refused: Callable[[str], object]) -> ASGIApp:
@@ -124,6 +134,7 @@ async def serve(
     *,
     stop: Callable[[], Awaitable[None]] = trio.sleep_forever,
     is_last: bool = True,
+    connections_max: int | None = None,
     task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     """Serve until ``stop`` returns, then briefly let requests in progress finish.
@@ -135,7 +146,7 @@ async def serve(
     try:
         accepting = trio.SocketListener(trio.socket.from_stdlib_socket(listener))
         task_status.started()
-        await Server(app).run(accepting, stop)
+        await Server(app, connections_max).run(accepting, stop)
     finally:
         listener.close()
         if is_last:

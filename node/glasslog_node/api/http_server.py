@@ -47,14 +47,15 @@ _QUOTED_INPUT = re.compile(r": (?:bytearray\()?b['\"].*", re.DOTALL)
 class Server:
     """An HTTP server for an ASGI application. When it is full, it drops the connections that have waited longest."""
 
-    def __init__(self, app: ASGIApp) -> None:
+    def __init__(self, app: ASGIApp, connections_max: int | None = None) -> None:
         import resource  # Unix only, like nodes, but this module is imported on any system
 
         self.app = app
         self.is_stopping = False
         # Half of the descriptors stay free: a node that cannot open its own files has to stop.
         files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
-        self._connections_max = CONNECTIONS_MAX if files < 0 else min(CONNECTIONS_MAX, files // 2)
+        wanted = connections_max or CONNECTIONS_MAX
+        self._connections_max = wanted if files < 0 else min(wanted, files // 2)
         self._connections: set[_Connection] = set()
         self._waiting: dict[_Connection, tuple[trio.CancelScope, int]] = {}  # oldest first, with the bytes each holds
         self._unsent_bytes = 0

@@ -119,9 +119,6 @@ def read_routes(reader: PublishedLog, witnessed: Path | None = None) -> list[Rou
         index = read_number(request.path_params["index"], "the index")
         return await bundle_response(request, reader, index)
 
-    async def health(_request: Request) -> Response:
-        return Response(b'{"health":"ok"}', headers=_FRESH, media_type="application/json")
-
     return [
         Route("/checkpoint", checkpoint),
         Route("/tile/{path:path}", tile),
@@ -133,6 +130,11 @@ def read_routes(reader: PublishedLog, witnessed: Path | None = None) -> list[Rou
         Route("/v1/bundles/{index}", bundle),
         Route("/health", health),
     ]
+
+
+async def health(_request: Request) -> Response:
+    """Answer a liveness probe, without touching the disk."""
+    return Response(b'{"health":"ok"}', headers=_FRESH, media_type="application/json")
 
 
 def _date_routes(reader: PublishedLog) -> list[Route]:
