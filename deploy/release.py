@@ -1,9 +1,8 @@
 """Make a release of the commit that is checked out: ``deploy/run release [FOLDER]``, by default ``dist/``.
 
-A wheel, the list by which pip installs it with everything it needs, each file by its SHA-256, the explorer's page as it
-is before a network is filled in, and ``SHA256SUMS`` over all three, which ``sha256sum -c`` reads. One commit makes the
-same bytes on any machine, whatever else lies in the tree. The kernel's wheel depends on machine and compiler, so it is
-made where it can be, and its digest stands in a file of its own.
+A release is the wheel, two hash-locked requirement lists that install it (with all extras, and for a node alone), the
+explorer's page without a network, and ``SHA256SUMS`` over these. One commit gives the same bytes on any machine. The
+native extension's wheel depends on the machine and compiler, so it is optional and its digest is in a separate file.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from zipfile import ZipFile
 
 ROOT = Path(__file__).resolve().parents[1]
 # As deploy/run installs them: two are published as source, pure Python both.
-_HEAD = """# glasslog with every extra except s3, for Linux, Python 3.11 to 3.13.
+_HEAD = """# glasslog with {extras}, for Linux, Python 3.11 to 3.13.
 # In its folder: pip install --no-deps -r {name}
 --require-hashes
 --only-binary :all:
@@ -41,9 +40,9 @@ def main(folder: Path, *, with_kernel: bool = True) -> None:
             archive.extractall(scratch, filter="data")
         time = int(_ask_git("log", "-1", "--format=%ct"))
         wheel = build_wheel(Path(scratch), folder, time)
-        lock = write_list(wheel, Path(scratch) / "deploy")
+        locks = write_list(wheel, Path(scratch) / "deploy"), write_node_list(wheel, Path(scratch) / "deploy")
         kernel = write_kernel(Path(scratch), folder, time) if with_kernel else ""
-    sums = "".join(map(_write_sum, (wheel, lock, write_page(wheel))))
+    sums = "".join(map(_write_sum, (wheel, *locks, write_page(wheel))))
     (folder / "SHA256SUMS").write_text(sums)
     sys.stdout.write(f"{folder}, of commit {_ask_git('rev-parse', 'HEAD').decode().strip()}:\n{sums}{kernel}")
 
@@ -78,13 +77,26 @@ def build_wheel(source: Path, folder: Path, time: int) -> Path:
 
 def write_list(wheel: Path, lists: Path) -> Path:
     """Write beside a wheel the list that installs it, out of those that deploy/run goes by."""
-    name = f"{_name_release(wheel)}.lock"
-    head = _HEAD.format(name=name, wheel=wheel.name, digest=sha256(wheel.read_bytes()).hexdigest())
-    pins = "".join(_PIN.findall((lists / "requirements.lock").read_text()))
+    return _write_pins(wheel, ".lock", "every extra except s3", _read_pins(lists))
+
+
+def write_node_list(wheel: Path, lists: Path) -> Path:
+    """Write the list for a node alone. It does not end in ``.lock``, so that ``*.lock`` still names one file."""
+    needed = tuple(re.findall(r"^[\w-]+==", (lists / "requirements-node.txt").read_text(), re.MULTILINE))
+    pins = [pin for pin in _read_pins(lists) if pin.startswith(needed)]
+    return _write_pins(wheel, "-node.txt", "the extra node", pins)
+
+
+def _read_pins(lists: Path) -> list[str]:
     tools = _PIN.findall((lists / "requirements-build.lock").read_text())
-    shared = "".join(pin for pin in tools if pin.startswith(_SHARED))
-    wheel.with_name(name).write_text(head + pins + shared)
-    return wheel.with_name(name)
+    return _PIN.findall((lists / "requirements.lock").read_text()) + [pin for pin in tools if pin.startswith(_SHARED)]
+
+
+def _write_pins(wheel: Path, suffix: str, extras: str, pins: list[str]) -> Path:
+    path = wheel.with_name(_name_release(wheel) + suffix)
+    digest = sha256(wheel.read_bytes()).hexdigest()
+    path.write_text(_HEAD.format(extras=extras, name=path.name, wheel=wheel.name, digest=digest) + "".join(pins))
+    return path
 
 
 def write_page(wheel: Path) -> Path:

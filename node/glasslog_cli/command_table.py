@@ -267,6 +267,7 @@ COMMANDS: Words = {
             "check": ("Check keys, ports, clock, disk and peers.", ".node.run_and_check:check"),
             "run": ("Run a node in the foreground.", ".node.run_and_check:run"),
             "status": ("Show a node's state, and why it is not finalizing.", ".node.status:command"),
+            "ready": ("Exit with 0 only if a node is ready: a health check.", ".node.ready:command"),
             "serve-public": (
                 "Serve a node's log read-only, in a separate process.",
                 ".node.run_and_check:serve_public",

@@ -4,12 +4,13 @@ The name ``glasslog`` on a package index is not this project's, so no command he
 named by the wheel, git URL or directory that it was installed from, as recorded in ``direct_url.json`` (PEP 610).
 Where that source is unknown or gone, the command names the extra's own requirements.
 
-
+An installation that cannot be changed, such as a container image, supplies its own advice in ``GLASSLOG_INSTALL_HINT``.
 """
 
 from __future__ import annotations
 
 import json
+import os
 import re
 import shlex
 import sys
@@ -85,6 +86,8 @@ def advise_packages(*packages: str) -> str:
 
 def format_install_command(*arguments: str) -> str:
     """Return ``pip install ARGUMENTS`` for glasslog's environment, in the spelling of its installer."""
+    if hint := os.environ.get("GLASSLOG_INSTALL_HINT"):
+        return hint.replace("{}", shlex.quote(" ".join(arguments)))
     installed = _find_installed()
     if _read_pipx() is not None:
         installer = ["pipx", "runpip", Path(sys.prefix).name, "install"]
