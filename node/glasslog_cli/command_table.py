@@ -347,6 +347,7 @@ COMMANDS: Words = {
         "Measure speed and detection accuracy.",
         {
             "load": ("Measure throughput and latency of a local network.", ".trials.bench_throughput:load"),
+            "wan": ("Measure catch-up, audits and latency over long distances.", ".trials.bench_wan:command"),
             "compare": ("Measure each performance goal against its baseline.", ".trials.bench_compare:command"),
             "audit": ("Measure the audit of a log with a million attestations.", ".trials.bench_throughput:audit"),
             "overlap": ("Measure the accuracy of dataset overlap estimates.", ".trials.bench_detection:bench_overlap"),

@@ -49,9 +49,12 @@ class Fleet:
         self.processes: dict[str, trio.Process] = {}
         self._clients: dict[str, httpx.AsyncClient] = {}
 
-    async def start(self, node: TestnetNode) -> trio.Process:
-        """Start one node; its output goes to ``node.log`` in its folder."""
-        command = [*self.installation.command, "node", "run", "--with-parent"]
+    async def start(
+        self, node: TestnetNode, installation: Installation | None = None, mode: str = "run"
+    ) -> trio.Process:
+        """Start one node, by default with the fleet's installation; its output goes to ``node.log`` in its folder."""
+        installation = installation or self.installation
+        command = [*installation.command, "node", mode, "--with-parent"]
         with (node.folder / LOG_FILE).open("ab") as log:
             process = await trio.lowlevel.open_process(
                 [*command, "--config", str(node.config_path)],
@@ -60,7 +63,7 @@ class Fleet:
                 stderr=subprocess.STDOUT,
                 # A new session keeps Ctrl-C away from the nodes, so that they can be stopped in order.
                 start_new_session=True,
-                env={**(self.installation.environment or os.environ), "PYTHONUNBUFFERED": "1"},
+                env={**(installation.environment or os.environ), "PYTHONUNBUFFERED": "1"},
             )
         self.processes[node.name] = process
         return process
@@ -123,7 +126,7 @@ class Fleet:
         with trio.move_on_after(seconds) as timeout:
             for node in self.testnet.nodes:
                 while ((await self.status(node)) or {}).get("published", -1) < size:
-                    self._check_alive()
+                    self.check_alive()
                     await trio.sleep(0.05)
         if timeout.cancelled_caught:
             fact = f"some nodes did not publish size {size} within {seconds:g} s"
@@ -143,13 +146,14 @@ class Fleet:
                     connected = {peer["name"] for peer in (status or {}).get("peers", ()) if peer["connected"]}
                     if status is not None and running - {node.name} <= connected:
                         break
-                    self._check_alive()
+                    self.check_alive()
                     await trio.sleep(0.05)
         if timeout.cancelled_caught:
             fact = f"some nodes did not connect to their peers within {seconds:g} s"
             raise OperatingError("FLEET-03", fact, f"read {LOG_FILE} in the nodes' folders of {self.testnet.folder}")
 
-    def _check_alive(self) -> None:
+    def check_alive(self) -> None:
+        """Raise ``OperatingError`` FLEET-01 if a node has exited."""
         for name, status in self.ended().items():
             node = next(node for node in self.testnet.nodes if node.name == name)
             words = " / ".join(self.tail_log(node, 1))

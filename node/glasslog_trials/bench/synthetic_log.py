@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from glasslog.block import Block, build_block
@@ -29,6 +30,7 @@ from glasslog_store import Store, create_guard, default_guard_path
 
 NETWORK = "bench.example"
 AUTHOR = "lab-1.example"
+HEIGHT_INTERVAL_MS = 100
 _HEIGHT_ENTRIES = 1 << 13  # a loaded network finalizes a few thousand entries per height
 ENTRY_BYTES = 230  # the largest size at which a block still fits its maximum number of entries
 _JURISDICTIONS = ("DE", "FR", "JP", "BR")
@@ -99,25 +101,42 @@ class StatementMaker:
         return [head + noise[at : at + _DIGEST_BYTES] + tail for at in range(0, len(noise), _DIGEST_BYTES)]
 
 
-class ReplicaMaker:
-    """A builder of a signed log, one height at a time."""
+@dataclass(frozen=True, slots=True)
+class LogKeys:
+    """A genesis and the keys that sign its log. Validators' keys are in the order of the membership."""
 
-    def __init__(self) -> None:
-        self._validators = sorted(map(_Validator, _JURISDICTIONS), key=lambda validator: validator.name)
-        self._author = Ed25519Key(_seed("author"))
-        lab = Member(
-            AUTHOR, Role.AUTHOR, "US", Ed25519Key(_seed("lab", "network")).public, None, None, None, None,
-            self._author.public, None, HEIGHT_ENTRIES_MAX, HEIGHT_BYTES_MAX,
-        )  # fmt: skip
-        members = [validator.member for validator in self._validators]
-        self.genesis: NetworkGenesis = found_network(NETWORK, f"{NETWORK}/ai-provenance", _START, [*members, lab])
-        self.state: LedgerState = genesis_state(self.genesis.leaves, _START)[0]
+    genesis: NetworkGenesis
+    sign_votes: Sequence[Callable[[bytes], bytes]]
+    cosigners: Sequence[CosignerKeys]
+    sign_block: Callable[[bytes], bytes]  # with the key of AUTHOR
+
+
+def _fixed_keys() -> LogKeys:
+    validators = sorted(map(_Validator, _JURISDICTIONS), key=lambda validator: validator.name)
+    author = Ed25519Key(_seed("author"))
+    lab = Member(
+        AUTHOR, Role.AUTHOR, "US", Ed25519Key(_seed("lab", "network")).public, None, None, None, None,
+        author.public, None, HEIGHT_ENTRIES_MAX, HEIGHT_BYTES_MAX,
+    )  # fmt: skip
+    members = [validator.member for validator in validators]
+    genesis = found_network(NETWORK, f"{NETWORK}/ai-provenance", _START, [*members, lab])
+    votes = [validator.vote.sign for validator in validators]
+    return LogKeys(genesis, votes, [validator.cosigner for validator in validators], author.sign)
+
+
+class ReplicaMaker:
+    """A builder of a signed log, one height at a time. By default it signs with fixed keys."""
+
+    def __init__(self, keys: LogKeys | None = None) -> None:
+        self._keys = keys or _fixed_keys()
+        self.genesis = self._keys.genesis
+        self.state: LedgerState = genesis_state(self.genesis.leaves, self.genesis.genesis.time)[0]
         self._parent = (0, self.genesis.hash)
 
     def add_height(self, statements: Sequence[bytes]) -> tuple[Record, ...]:
         """Return the records that a node would persist for the next height. ``statements`` are canonical CBOR."""
         blocks = list(self._make_blocks(statements))
-        view, time = self._parent[0] + 1, self.state.time + 100
+        view, time = self._parent[0] + 1, self.state.time + HEIGHT_INTERVAL_MS
         chain = [BlockSummary.of(block) for block in blocks]
         place = HeightPosition(self.state.height + 1, view, 1, time)
         plan = extend(self.state, self.genesis.membership, place, [chain[-1].ref], lambda _tip, _ref: chain)
@@ -140,10 +159,10 @@ class ReplicaMaker:
         checkpoint = Checkpoint(self.genesis.genesis.origin, self.state.size, self.state.root)
         time = self.state.time // 1_000
         lines = [
-            Cosignature(checkpoint.size, checkpoint.root, time, *validator.cosigner.sign(checkpoint, time), index)
-            for index, validator in enumerate(self._validators)
+            Cosignature(checkpoint.size, checkpoint.root, time, *cosigner.sign(checkpoint, time), index)
+            for index, cosigner in enumerate(self._keys.cosigners)
         ]
-        cosigners = Cosigners(checkpoint.origin, NETWORK, self.genesis.membership.validators)
+        cosigners = Cosigners(checkpoint.origin, self.genesis.genesis.network, self.genesis.membership.validators)
         return PublishedNote(checkpoint.size, cosigners.make_note(checkpoint.size, checkpoint.root, lines))
 
     def _make_blocks(self, statements: Sequence[bytes]) -> Iterator[Block]:
@@ -156,7 +175,7 @@ class ReplicaMaker:
             block = build_block(
                 [number_entry(AUTHOR, number, statement) for number, statement in numbered],
                 genesis_hash=self.genesis.hash, author=AUTHOR, seq=seq + 1, prev=prev, first=first,
-                time=self.state.time, sign=self._author.sign,
+                time=self.state.time, sign=self._keys.sign_block,
             )  # fmt: skip
             seq, prev, first = block.header.seq, block.hash, block.next_entry
             yield block
@@ -165,7 +184,7 @@ class ReplicaMaker:
         signers = tuple(range(self.genesis.membership.quorum))
         message = vote_bytes(self.genesis.hash, 1, view, kind, digest)
         return Certificate(
-            1, view, kind, digest, signers, tuple(self._validators[signer].vote.sign(message) for signer in signers)
+            1, view, kind, digest, signers, tuple(self._keys.sign_votes[signer](message) for signer in signers)
         )
 
 
