@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from datetime import UTC, datetime
+from math import inf
 from typing import Annotated, Any
 
 import typer
@@ -14,7 +15,11 @@ from glasslog_cli.output import print_json, print_line, print_lines
 from glasslog_host.errors import OperatingError, RequestError
 
 _FAR_MS = 10 * 365 * 86_400_000
-_STANDINGS = {"lost": "recovering lost state", "closed": "halted, or closed the epoch"}
+_STANDINGS = {
+    "drains": "draining to close the epoch",
+    "lost": "recovering lost state",
+    "closed": "halted, or closed the epoch",
+}
 
 
 def recover(
@@ -108,15 +113,14 @@ def command(
         bool, typer.Option("--why", help="Explain why nothing is being finalized, or confirm that nothing is wrong.")
     ] = False,
     json: JsonFlag = False,
-    wait: Annotated[bool, typer.Option("--wait", help="Wait until the node has started and is ready.")] = False,
+    wait: Annotated[
+        bool, typer.Option("--wait", help="Wait until the node has started, is ready and has caught up.")
+    ] = False,
 ) -> None:
     """Show a node's height, log size, disk space and peers, and any problem."""
     try:
         with connect(config, url, None) as node:
-            status = ask_status(node, is_starting=wait)
-            while wait and not status["ready"]:
-                time.sleep(1)
-                status = ask_status(node)
+            status = wait_until_ready(node) if wait else ask_status(node)
     except RequestError as error:
         if config is not None and error.code == "CLIENT-01":
             from glasslog_node.config import load_config
@@ -132,6 +136,26 @@ def command(
         print_line("nothing keeps this node from finalizing")
 
 
+def wait_until_ready(node: NodeClient) -> dict[str, Any]:
+    """Poll until the node is ready and has fetched and published the heights that it lacked.
+
+    Readiness alone tolerates a small lag, which can be a large part of a log with few but large heights.
+    """
+    status, height, size = ask_status(node, is_starting=True), None, None
+    while True:
+        if status["ready"]:
+            lag = status.get("lag") or 0
+            if height is None and not lag:
+                return status
+            height = min(height or inf, status["height"] + lag)  # a goal does not grow with the log
+            if size is None and status["height"] >= height:
+                size = status["size"]
+            if size is not None and status["published"] >= size:
+                return status
+        time.sleep(1)
+        status = ask_status(node)
+
+
 def describe_status(status: dict[str, Any]) -> list[str]:
     """Return a node's status as lines of text: problems first, then figures, then peers."""
     peers: list[dict[str, Any]] = status["peers"]
@@ -144,6 +168,7 @@ def describe_status(status: dict[str, Any]) -> list[str]:
             f"epoch {status['epoch']}, rules version {status.get('rules', 1)}, view {status['view']}, "
             f"entries waiting: {status['spooled']}"
         ),
+        *_describe_lag(status),
         f"root {status['root']}",
         *_describe_disk(status),
         *(
@@ -153,6 +178,15 @@ def describe_status(status: dict[str, Any]) -> list[str]:
         f"{connected} of {len(peers)} peers connected",
         *map(describe_peer, peers),
     ]
+
+
+def _describe_lag(status: dict[str, Any]) -> list[str]:
+    """Return a line on a lag that is too small to be reported as a problem."""
+    progress = status.get("catch_up")
+    if progress is None or status["state"] == "catching-up":
+        return []
+    left = "" if progress["seconds_left"] is None else f", about {progress['seconds_left']} s left"
+    return [f"catching up to height {progress['goal_height']}{left}"]
 
 
 def _describe_disk(status: dict[str, Any]) -> list[str]:

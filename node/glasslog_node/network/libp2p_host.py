@@ -382,4 +382,6 @@ def _why_unreachable(error: Exception) -> str:
 
 
 def _text(error: BaseException) -> str:
-    return str(error) or type(error).__name__
+    if isinstance(error, trio.TooSlowError):
+        return "timed out"
+    return str(error) or ("the connection broke" if isinstance(error, trio.BrokenResourceError) else repr(error))

@@ -19,6 +19,7 @@ from libp2p.io.exceptions import IncompleteReadError
 from libp2p.peer.id import ID  # pyright: ignore[reportMissingTypeStubs]  # untyped subpackage
 from libp2p.protocol_muxer.exceptions import MultiselectClientError, MultiselectError
 from libp2p.security.exceptions import HandshakeFailure
+from libp2p.security.noise.exceptions import PeerIDMismatchesPubkey
 from libp2p.security.noise.transport import PROTOCOL_ID as NOISE_PROTOCOL
 from libp2p.security.noise.transport import Transport as NoiseTransport
 from libp2p.security.security_multistream import SecurityMultistream
@@ -27,11 +28,14 @@ from libp2p.stream_muxer.yamux.yamux import PROTOCOL_ID as YAMUX_PROTOCOL
 from libp2p.stream_muxer.yamux.yamux import Yamux
 
 from glasslog_node.network.socket_io import read_into, write_all, write_some
+from glasslog_node.network.transport import UNKNOWN_KEY
 
 if TYPE_CHECKING:
     from libp2p.abc import IRawConnection, ISecureConn
     from libp2p.crypto.keys import KeyPair
 
+_OTHER_KEY = f"{UNKNOWN_KEY}: it may have rotated its keys, or the address is another node's"
+_NOT_ADMITTED = "ended the handshake after authentication: it may not know this node's network key"
 MESSAGE_BYTES_MAX = 65_535
 PLAINTEXT_BYTES_MAX = MESSAGE_BYTES_MAX - 16
 BUFFER_BYTES = 192 << 10  # per connection; at least one message of the largest size
@@ -93,6 +97,7 @@ class Handshaker:
             RefusedError: the peer is not a member, not the expected one, or does not support our protocols.
         """
         raw = _RawConnection(stream, initiator=expected is not None)
+        session = None
         try:
             if expected is not None:
                 session = await self._security.secure_outbound(cast("IRawConnection", raw), expected)
@@ -100,18 +105,29 @@ class Handshaker:
                 session = await self._security.secure_inbound(cast("IRawConnection", raw))
             peer = session.get_remote_peer()
             if expected not in {None, peer}:
-                raise RefusedError(f"expected peer {expected}, but reached {peer}")  # noqa: TRY301 - one way out
+                raise RefusedError(_OTHER_KEY)  # noqa: TRY301 - one way out
             wire = NoiseWire(stream, session, initiator=expected is not None)
             await self._muxers.select_transport(cast("IRawConnection", wire))
         except RefusedError:
             raise
-        except (MultiselectError, MultiselectClientError) as error:
-            raise RefusedError(f"does not support Noise or Yamux: {error}") from error
-        except HandshakeFailure as error:
-            raise RefusedError(f"handshake refused: {str(error) or type(error).__name__}") from error
         except Exception as error:
-            raise RefusedError(f"handshake failed: {type(error).__name__} {error}".rstrip()) from error
+            is_rejected = session is not None and expected is not None  # a responder just closes on an unknown key
+            raise RefusedError(_NOT_ADMITTED if is_rejected else _describe_failure(error)) from error
         return peer, wire
+
+
+def _describe_failure(error: Exception) -> str:
+    match error:
+        case PeerIDMismatchesPubkey():
+            return _OTHER_KEY
+        case MultiselectError() | MultiselectClientError():
+            return f"does not support Noise or Yamux: {error}"
+        case HandshakeFailure():
+            return f"handshake refused: {str(error) or type(error).__name__}"
+        case trio.BrokenResourceError() | IncompleteReadError():
+            return "handshake failed: the other side closed the connection"
+        case _:
+            return f"handshake failed: {type(error).__name__} {error}".rstrip()
 
 
 class _RawConnection:

@@ -20,6 +20,7 @@ import trio
 from glasslog.consensus.messages import LINK_VERSION
 
 PUBLIC_KEY_BYTES = 32
+UNKNOWN_KEY = "handshake refused: its network key is not the expected one"  # the start of a peer's last error
 
 
 @dataclass(frozen=True, slots=True)

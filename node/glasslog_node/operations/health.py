@@ -2,16 +2,15 @@
 
 Ready means that submissions can be finalized and reads are up to date. A node that has not heard from a quorum of
 validators is not ready; an idle node is.
-
-
 """
 
 from __future__ import annotations
 
 import time
+from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from math import inf
+from math import ceil, inf
 from pathlib import Path
 
 import trio
@@ -22,8 +21,16 @@ from glasslog.consensus.replica import Replica
 from glasslog.entry import Member
 from glasslog_host.install_command_hints import read_version
 from glasslog_host.shell_commands import format_command
-from glasslog_node.network.transport import PeerState
-from glasslog_node.operations.status import Accusation, Cause, NodeStatus, PeerStatus, RecoveryStatus, State
+from glasslog_node.network.transport import UNKNOWN_KEY, PeerState
+from glasslog_node.operations.status import (
+    Accusation,
+    CatchUpStatus,
+    Cause,
+    NodeStatus,
+    PeerStatus,
+    RecoveryStatus,
+    State,
+)
 from glasslog_node.runtime import Runtime, now
 from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.lmdb_environment import FULL_BYTES, LOW_BYTES, free_bytes, used_bytes
@@ -35,6 +42,7 @@ DISK_STALL_SECONDS = 5.0  # a write or read that is blocked for this long makes 
 _DISK_WAIT_SECONDS = 0.5  # a request waits this long for fresh disk readings, then uses the previous ones
 LAGGING_HEIGHTS = 64
 STUCK_SECONDS = 10.0  # a small lag is reported after this long without progress
+_RATE_SAMPLES = 30  # one a second, from which the rate of a catch-up is estimated
 TWIN_SECONDS = 600.0  # how long a rejected duplicate node stays in the status
 FORGOTTEN_SECONDS = 86_400.0
 NO_MEMBER = "none"  # the role of a future or former member
@@ -93,6 +101,7 @@ class HealthMonitor:
         self._version = read_version()
         self._began_at = trio.current_time()
         self._moved_at = inf  # while there is nothing to do
+        self._samples = deque[tuple[float, int, int]](maxlen=_RATE_SAMPLES)  # time, height and lag, while behind
         self._disk_thread = trio.CapacityLimiter(1)
         self._read_started_at = inf
         self._readings = self._read_disk()
@@ -132,8 +141,13 @@ class HealthMonitor:
             while self._replica.has_work() or self._lag():
                 if height != self._replica.branches.state.height:
                     height, self._moved_at = self._replica.branches.state.height, trio.current_time()
+                if lag := self._lag():
+                    self._samples.append((trio.current_time(), height, lag))
+                else:
+                    self._samples.clear()
                 await trio.sleep(1)
             self._moved_at = inf
+            self._samples.clear()
             await self._runtime.acted.wait()
 
     @property
@@ -189,7 +203,20 @@ class HealthMonitor:
             store_growth_bytes=disk.growth_bytes,
             disk_full_ms=forecast_full(disk.free_bytes, disk.growth_bytes, moment.wall),
             validators_spare=self._count_voting() - replica.membership.quorum,
+            catch_up=self._catching_up(),
         )
+
+    def _catching_up(self) -> CatchUpStatus | None:
+        """Estimate the time left from how fast the lag has shrunk, which allows for a log that keeps growing."""
+        if not (lag := self._lag()):
+            return None
+        goal = self._replica.branches.state.height + lag
+        if len(self._samples) < 2:
+            return CatchUpStatus(goal, None, None)
+        seconds, fetched, grown = (
+            last - first for first, last in zip(self._samples[0], self._samples[-1], strict=True)
+        )
+        return CatchUpStatus(goal, round(fetched / seconds, 1), ceil(lag * seconds / -grown) if grown < 0 else None)
 
     def _recovering(self) -> RecoveryStatus | None:
         recovery = self._replica.recovery
@@ -284,7 +311,10 @@ class HealthMonitor:
         if recovery.goal is None:
             missing = recovery.needed - len(recovery.replies)
             fact = f"state was lost: recovery needs replies from {missing} more validators"
-            yield Cause("VOTE-11", fact, "wait, or start them", State.RECOVERING)
+            missing_step = self._suggest_for_missing(absent) if (absent := self._validators_with(None)) else None
+            yield Cause(
+                "VOTE-11", fact, "wait" if missing_step is None else f"wait, or {missing_step}", State.RECOVERING
+            )
             return
         until = f"not voting before view {recovery.goal} has passed"
         if replica.index is None:
@@ -334,6 +364,7 @@ class HealthMonitor:
             return
         live, need = self._count_voting(), replica.membership.quorum
         if live >= need:
+            yield from self._drains()
             return
         state = State.WAITING if replica.branches.state.height else State.FOUNDING
         if len(lost) > replica.membership.faults:
@@ -345,7 +376,7 @@ class HealthMonitor:
         facts += [f"missing: {_names(missing)}"] if missing else []
         facts += [f"recovering lost state: {_names(lost)}"] if lost else []
         facts += [f"halted, or closed the epoch: {_names(halted)}"] if halted else []
-        step = "start them" if missing else "wait"
+        step = self._suggest_for_missing(missing) if missing else "wait"
         if halted:
             step = "contact these institutes: their nodes have halted, or a reconfiguration is in progress"
         if incompatible:
@@ -354,11 +385,52 @@ class HealthMonitor:
             step = "wait, this node has just started"
         yield Cause("QUORUM-01", "; ".join(facts + incompatible), step, state)
 
+    def _suggest_for_missing(self, missing: Sequence[Member]) -> str:
+        """Return the next step for absent validators. A timeout does not show which side is at fault."""
+        links = self._runtime.transport.peers()
+        errors = [error for member in missing if member.name in links and (error := links[member.name].last_error)]
+        if any(error.startswith(UNKNOWN_KEY) for error in errors):
+            return "check their addresses; if they rotated their keys, add the new ones to network.keys and restart"
+        if all(error.endswith("connection refused") for error in errors):
+            return "start them"
+        if any(link.connected for link in links.values()):
+            return "check that they are running and reachable from this machine: `glasslog node status` has the errors"
+        return "check this machine's network and firewall, since it reaches no peer; then check that they are running"
+
+    def _list_draining(self) -> list[Member]:
+        """Return the validators, this one included, that were asked to close this epoch and still vote in it."""
+        replica = self._replica
+        draining = {
+            name
+            for name, status in replica.peers.statuses.items()
+            if status.participation is Participation.DRAINS and status.epoch == replica.membership.epoch
+        } | ({self._runtime.name} if replica.transition.is_draining else set[str]())
+        return [member for member in self._validators if member.name in draining]
+
+    def _is_stopped_by_drains(self) -> bool:
+        """Return whether a quorum votes, but not for new entries, because some of it is draining."""
+        voting = self._count_voting()
+        return voting >= self._replica.membership.quorum > voting - len(self._list_draining())
+
+    def _drains(self) -> Iterator[Cause]:
+        if not (draining := self._list_draining()):
+            return
+        fact = f"draining, because an operator asked to close the epoch: {_names(draining)}"
+        undo = find_next_step("QUORUM-05")
+        if not self._is_stopped_by_drains():
+            yield Cause("QUORUM-05", f"{fact}; the others still finalize", undo, blocks=False)
+            return
+        left, need = self._count_voting() - len(draining), self._replica.membership.quorum
+        fact = f"{fact}; only {left} of {need} validators needed still accept entries, so submissions are queued"
+        yield Cause("QUORUM-04", fact, f"{find_next_step('QUORUM-04')}; {undo}", State.WAITING)
+
     def _ending(self, closed: int) -> Cause:
         fact = (
             f"the epoch is ending: {closed} of {len(self._validators)} validators have closed it, and submissions "
             "are queued"
         )
+        if draining := self._list_draining():
+            fact += f"; draining at their operators' request: {_names(draining)}"
         return Cause("QUORUM-04", fact, "continue the reconfiguration: glasslog network change status", State.WAITING)
 
     def _list_incompatibilities(self, missing: Sequence[Member]) -> list[str]:
@@ -393,7 +465,10 @@ class HealthMonitor:
     def _lagging(self) -> Iterator[Cause]:
         lag = self._lag() or 0
         if lag > LAGGING_HEIGHTS:
-            yield Cause("LAG-01", f"this node is {lag} heights behind", "wait", State.CATCHING_UP)
+            fact = f"this node is {lag} heights behind"
+            if (progress := self._catching_up()) is not None:
+                fact += f": at height {progress.goal_height - lag} of {progress.goal_height}{_format_rate(progress)}"
+            yield Cause("LAG-01", fact, "wait", State.CATCHING_UP)
         elif (unread := self._count_unreadable()) > LAGGING_HEIGHTS:
             fact = f"{unread} heights are stored, but no checkpoint covers them yet"
             yield Cause("LAG-01", fact, "wait", State.CATCHING_UP)
@@ -412,6 +487,8 @@ class HealthMonitor:
         replica, seconds = self._replica, self._standstill()
         if not replica.transition.appends or not replica.has_work() or seconds <= STALLED_SECONDS:
             return
+        if self._is_stopped_by_drains():  # that is the cause, and it is reported
+            return
         voted = {
             voter
             for round_ in replica.tally.rounds.values()
@@ -426,6 +503,13 @@ class HealthMonitor:
         )
         step = "ask these institutes to run `glasslog node status` on their nodes"
         yield Cause("QUORUM-02", fact, step, State.WAITING, blocks=seconds > STANDSTILL_SECONDS)
+
+
+def _format_rate(progress: CatchUpStatus) -> str:
+    rate = "" if progress.heights_per_second is None else f", fetching {progress.heights_per_second:g} a second"
+    if (left := progress.seconds_left) is None:
+        return rate
+    return f"{rate}, about {f'{left} s' if left < 120 else f'{round(left / 60)} min'} left"
 
 
 def _format_offset(milliseconds: int) -> str:

@@ -78,6 +78,15 @@ class RecoveryStatus:
 
 
 @dataclass(frozen=True, slots=True)
+class CatchUpStatus:
+    """The progress of a node that is behind. The rate and the estimate are None until they are known."""
+
+    goal_height: int  # according to f + 1 validators
+    heights_per_second: float | None
+    seconds_left: int | None  # also None while the log grows as fast as this node fetches it
+
+
+@dataclass(frozen=True, slots=True)
 class NodeStatus:
     """A snapshot of a node's status. None means unknown or not applicable."""
 
@@ -110,6 +119,7 @@ class NodeStatus:
     store_growth_bytes: int | None = None  # in the last 24 hours
     disk_full_ms: int | None = None  # when the disk will be full at the current growth rate
     validators_spare: int | None = None  # how many more may fail before finalization stops
+    catch_up: CatchUpStatus | None = None  # None unless the node is behind
 
     @property
     def unready(self) -> Cause | None:

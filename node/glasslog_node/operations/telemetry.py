@@ -206,6 +206,11 @@ _PLAIN: tuple[tuple[str, str, Callable[[NodeStatus], float | None]], ...] = (
     ("recovering", "1 while this node is recovering lost state", lambda node: node.state is State.RECOVERING),
     ("lag_heights", "Number of finalized heights by which this node is behind", lambda node: node.lag),
     (
+        "catch_up_remaining_seconds",
+        "Estimated time until this node has caught up; absent unless it is behind and gaining",
+        lambda node: None if node.catch_up is None else node.catch_up.seconds_left,
+    ),
+    (
         "finalized_timestamp_seconds",
         "Unix time of the highest finalized height; does not advance while the log is idle",
         lambda node: None if node.final_time_ms is None else node.final_time_ms / 1000,

@@ -12,13 +12,13 @@ import structlog.testing
 import trio
 import trio.testing
 
-from glasslog.consensus.effects import EvidenceFound, PeerUp
+from glasslog.consensus.effects import Drain, EvidenceFound, PeerUp
 from glasslog.consensus.equivocation_evidence import Evidence, Fault
 from glasslog.consensus.messages import Participation, Status
-from glasslog_node.network.transport import PeerState
+from glasslog_node.network.transport import UNKNOWN_KEY, PeerState
 from glasslog_node.operations import health as views
 from glasslog_node.operations.health import HealthMonitor
-from glasslog_node.operations.status import NodeStatus, State
+from glasslog_node.operations.status import CatchUpStatus, NodeStatus, State
 from glasslog_node.runtime import Runtime, now
 from glasslog_store.store import Store
 from glasslog_trials import testnet as testnets
@@ -260,3 +260,68 @@ async def test_who_has_caught_up_is_not_ready_before_it_has_a_checkpoint_to_read
         assert view.status().unready is None
         runtime.replica.publication.published = None
         assert codes(view.status()) == ["LAG-01"]
+
+
+async def test_a_node_that_is_cut_off_does_not_ask_to_start_its_peers(
+    testnet: testnets.Testnet, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    name, *others = [node.name for node in testnet.validators]
+    async with running(testnet, [name], MemoryHub()) as nodes:
+        view = HealthMonitor(nodes[name])
+        view._began_at -= 60
+
+        def next_step(error: str, *connected: str) -> str:
+            links = dict.fromkeys(others, PeerState(False, 0, 0, 0, None, error))
+            links |= dict.fromkeys(connected, PeerState(True, 0, 0, 0, None, None))
+            monkeypatch.setattr(nodes[name].transport, "peers", lambda: links)
+            return view.status().causes[0].next_step
+
+        assert next_step("cannot reach 192.0.2.1:7001: connection refused") == "start them"
+        timeout = "cannot reach 192.0.2.1:7001: timed out"
+        assert next_step(timeout).startswith("check this machine's network and firewall")
+        assert next_step(timeout, testnet.labs[0].name).startswith("check that they are running and reachable")
+        assert "network.keys" in next_step(f"{UNKNOWN_KEY}: it may have rotated its keys")
+
+
+async def test_draining_validators_are_named_and_no_other_is_blamed(
+    testnet: testnets.Testnet, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    names = [node.name for node in testnet.validators]
+    async with running(testnet, names, MemoryHub()) as nodes:
+        bystander, drainer = HealthMonitor(nodes[names[0]]), HealthMonitor(nodes[names[2]])
+
+        async def drain(name: str) -> NodeStatus:
+            nodes[name].step(Drain(bytes(32)))
+            with trio.fail_after(PATIENCE):
+                while True:
+                    standings = {peer.name: peer.standing for peer in bystander.status().peers}
+                    if standings[name] == "drains" and all(standings[other] for other in names[1:]):
+                        return bystander.status()
+                    await trio.sleep(0.01)
+
+        status = await drain(names[2])
+        assert (codes(status), status.unready) == (["QUORUM-05"], None)
+        assert [name for name in names if name in status.causes[0].fact] == names[2:3]
+        await drain(names[3])
+        monkeypatch.setattr(nodes[names[0]].replica, "has_work", lambda: True)
+        bystander._moved_at = trio.current_time() - 10
+        status = bystander.status()
+        assert (codes(status), status.state, status.unready is None) == (["QUORUM-04"], State.WAITING, False)
+        assert [name for name in names if name in status.causes[0].fact] == names[2:]
+        assert names[2] in drainer.status().causes[0].fact.partition("draining")[2]
+
+
+async def test_catch_up_has_an_estimate_only_once_a_rate_is_known(testnet: testnets.Testnet) -> None:
+    name = testnet.validators[0].name
+    async with running(testnet, [name], MemoryHub()) as nodes:
+        view = HealthMonitor(nodes[name])
+        hear(nodes[name], testnet, 3, 0)
+        assert view.status().catch_up is None
+        hear(nodes[name], testnet, 3, 1_000)
+        assert view.status().catch_up == CatchUpStatus(1_000, None, None)
+        view._samples += [(0.0, 0, 1_100), (10.0, 200, 1_000)]  # 20 heights a second, but the log grows by 10
+        status = view.status()
+        assert status.catch_up == CatchUpStatus(1_000, 20.0, 100)
+        assert status.causes[0].fact.endswith("at height 0 of 1000, fetching 20 a second, about 100 s left")
+        view._samples.append((20.0, 400, 1_100))
+        assert view.status().catch_up == CatchUpStatus(1_000, 20.0, None), "it is not gaining"
