@@ -21,6 +21,7 @@ from glasslog_trials.testnet import new_testnet
 from glasslog_trials.testnet_runner import open_fleet
 
 START_SECONDS = 60.0
+_KEPT_UP, _SLACK = 0.9, 5  # a run reached its rate if it published this share, less a few attestations in flight
 
 
 def load(
@@ -44,6 +45,8 @@ def load(
         print_json({"validators": validators, "labs": labs, "size": size, "rate": rate, **asdict(measured)})
     else:
         _print(measured)
+        if rate and measured.attestations_per_second < rate * _KEPT_UP - _SLACK / seconds:
+            print_line(f"the requested {rate:,.0f}/s were not reached, so the latencies are those of an overload")
 
 
 async def _run(folder: Path, validators: int, labs: int, load: Load) -> LoadResult:

@@ -6,7 +6,8 @@ import shutil
 import signal
 import sys
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import asdict
 from enum import StrEnum
 from math import isfinite
@@ -109,23 +110,27 @@ def command(  # noqa: PLR0913 - one parameter for each option
     check_namespaces()
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))  # so that the data is removed too
     rows: list[dict[str, object]] = []
+    with _open_cache(keep) as cache:
+        setup = Setup(cache, mbit, loss, size, seconds, timeout, program, hosts, _print_progress)
+        for scenario, round_trips in _list_runs(chosen, rtt):
+            result = _measure(setup, scenario, round_trips, (megabytes, heights, entries))
+            rows.append({"scenario": scenario.value, "round_trips_ms": round_trips, **asdict(result)})
+            for line in _format_result(scenario, round_trips, mbit, result):
+                (_print_progress if as_json else print_line)(line)
+    if as_json:
+        sides = [side.value for side in on or ((Side.CLIENT, Side.PEERS) if program else ())]
+        print_json({"mbit": mbit, "loss": loss, "size": size, "against": program, "on": sides, "rows": rows})
+
+
+@contextmanager
+def _open_cache(keep: Path | None) -> Generator[Path]:
     with tempfile.TemporaryDirectory(prefix="glasslog-bench-") as scratch:
         cache = (keep or Path(scratch)).absolute()
         try:
             cache.mkdir(parents=True, exist_ok=True)
         except OSError as error:
             raise cannot_write(cache, error) from error
-        setup = Setup(cache, mbit, loss, size, seconds, timeout, program, hosts, _print_progress)
-        for scenario, round_trips in _list_runs(chosen, rtt):
-            result = _measure(setup, scenario, round_trips, (megabytes, heights, entries))
-            rows.append({"scenario": scenario.value, "round_trips_ms": round_trips, **asdict(result)})
-            distance = " to ".join(f"{ms:g}" for ms in sorted({min(round_trips), max(round_trips)}))
-            title = f"{scenario} at {distance} ms and {mbit:g} Mbit/s: goal {'met' if result.met else 'missed'}"
-            for line in (title, *(f"  {line}" for line in _describe(result))):
-                (_print_progress if as_json else print_line)(line)
-    if as_json:
-        sides = [side.value for side in on or ((Side.CLIENT, Side.PEERS) if program else ())]
-        print_json({"mbit": mbit, "loss": loss, "size": size, "against": program, "on": sides, "rows": rows})
+        yield cache
 
 
 def _find_other(against: str | None, sides: Sequence[Side], chosen: Sequence[Scenario]) -> tuple[str | None, set[int]]:
@@ -171,6 +176,12 @@ def _measure(setup: Setup, scenario: Scenario, round_trips: list[float], sizes: 
         case _:
             fault = scenario.value if scenario in _FAULTS else None
             return trio.run(scenarios.measure_catch_up, setup, round_trips, megabytes, fault)
+
+
+def _format_result(scenario: Scenario, round_trips: Sequence[float], mbit: float, result: Result) -> list[str]:
+    distance = " to ".join(f"{ms:g}" for ms in sorted({min(round_trips), max(round_trips)}))
+    title = f"{scenario} at {distance} ms and {mbit:g} Mbit/s: goal {'met' if result.met else 'missed'}"
+    return [title, *(f"  {line}" for line in _describe(result))]
 
 
 def _describe(result: Result) -> Iterator[str]:

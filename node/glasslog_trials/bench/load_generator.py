@@ -104,12 +104,13 @@ class Driver:
         self._maker = StatementMaker(load.entry_bytes, node.name)
         self._lab = LoadClient(node.config.http.bind, read_token(node.config.token_path), FOLLOW_SECONDS + 10)
         self._slots = trio.CapacityLimiter(IN_FLIGHT if load.rate is None else 100_000)
+        self._requests = trio.Semaphore(RECENT)  # each needs a connection, and a node limits those
         self._recent: deque[str] = deque(maxlen=RECENT)
         self._published = 0
         self.counting = False
 
     async def run(self, nursery: trio.Nursery, rate: float | None) -> None:
-        """Submit until cancelled."""
+        """Submit until cancelled; below the rate if the node cannot keep up."""
         while rate is None:
             await self.offer(nursery, BATCH)
         if rate == 0:
@@ -119,20 +120,24 @@ class Driver:
             due += 1 / rate
             await trio.sleep_until(due)
             if number % every:
+                await self._requests.acquire()
                 nursery.start_soon(self._submit, 1, None)
             else:
-                await self._slots.acquire_on_behalf_of(token := object())
-                nursery.start_soon(self._submit, 1, token)
+                await self.offer(nursery, 1)
 
     async def offer(self, nursery: trio.Nursery, size: int) -> None:
         """Submit one batch as soon as the concurrency limit allows, and track it until it is published."""
         await self._slots.acquire_on_behalf_of(token := object())
+        await self._requests.acquire()
         nursery.start_soon(self._submit, size, token)
 
     async def _submit(self, size: int, token: object | None) -> None:
         """Submit one batch; with a token, also wait until its checkpoint is published."""
         body, sent = self._maker.batch(size), trio.current_time()
-        location = await self._post(body)
+        try:
+            location = await self._post(body)
+        finally:
+            self._requests.release()
         acknowledged = trio.current_time()
         counting = self.counting
         self._traffic.acknowledged += size
