@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import gc
 import os
+import sys
 from collections.abc import Generator
+from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
@@ -33,6 +35,9 @@ os.environ["XDG_CONFIG_HOME"] = CONFIGURATION.name
 for variable in ("CONTEXT", "NODE", "LOG", "POLICY", "TOKEN_FILE", "SPOOL"):
     os.environ.pop(f"GLASSLOG_{variable}", None)
 
+# OpenBLAS reads this when NumPy is imported. Its threads spin while they wait for cores that other workers are using.
+os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+
 CHAOS = TESTS / "system" / "chaos"
 EXTENDED_FOLDERS = {TESTS / "system", TESTS / "explorer", TESTS / "trials"}
 PORTS_PER_WORKER = 4_000
@@ -57,11 +62,16 @@ def pytest_unconfigure() -> None:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
-    """Hide the half a million long-lived objects of modules and tests from the garbage collector."""
+    """Hide the half a million long-lived objects of modules and tests from the garbage collector.
+
+    Also cache the rewritten test modules despite PYTHONDONTWRITEBYTECODE: rewriting is a third of collection.
+    """
     gc.disable()
+    dont_write_bytecode, sys.dont_write_bytecode = sys.dont_write_bytecode, False
     try:
         return (yield)
     finally:
+        sys.dont_write_bytecode = dont_write_bytecode
         gc.collect()
         gc.freeze()
         gc.set_threshold(YOUNG_OBJECTS)
@@ -92,6 +102,14 @@ def is_extended(item: pytest.Item) -> bool:
         return False
     in_folder = not EXTENDED_FOLDERS.isdisjoint(item.path.parents)
     return in_folder or starts_processes(item) or bool(item.get_closest_marker("extended"))
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """With ``--core``, do not import the files that hold only extended tests."""
+    if not config.getoption("core") or not collection_path.match("test_*.py"):
+        return None
+    extended = collection_path.stem.endswith("_processes") or not EXTENDED_FOLDERS.isdisjoint(collection_path.parents)
+    return True if extended and b"mark.core" not in collection_path.read_bytes() else None
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

@@ -46,7 +46,8 @@ Model: TypeAlias = Mapping[str, Given]
 
 def make_given(dtype: str, shape: Sides, seed: int = 1) -> Given:
     size = prod(shape) * BITS[dtype] // 8
-    return Given(dtype, shape, bytes((seed * 37 + at * 11) % 251 for at in range(size)))
+    period = bytes((seed * 37 + at * 11) % 251 for at in range(251))
+    return Given(dtype, shape, (period * (size // 251 + 1))[:size])
 
 
 def tensors_of(model: Model) -> list[Tensor]:

@@ -6,6 +6,7 @@ Prints one line of JSON: how many seeds were run, what was found, and what else 
 from __future__ import annotations
 
 import argparse
+import gc
 import io
 import json
 import sys
@@ -58,6 +59,8 @@ def main() -> int:
     parser.add_argument("--repeat", nargs="*", default=[], help="SEED:MUTANT, whose world is run with that seed")
     options = parser.parse_args()
     assert Path(str(glasslog.__file__)).is_relative_to(options.copy), f"this is not the copy: {glasslog.__file__}"
+    gc.freeze()  # as tests/conftest.py does for the simulations that run in a worker
+    gc.set_threshold(10_000)
     by_name = {mutant.name: mutant for mutant in MUTANTS}
     if options.repeat:
         pairs = [pair.split(":", 1) for pair in options.repeat]
