@@ -53,6 +53,12 @@ def test_git_install_is_extended_at_its_commit(prefix: Path, installer: str, com
     assert shlex.split(advise_packages("torch")) == [*command, "torch"]
 
 
+def test_image_supplies_its_own_advice(prefix: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    install(prefix, "pip", None)
+    monkeypatch.setenv("GLASSLOG_INSTALL_HINT", "rebuild PACKAGES={}")
+    assert shlex.split(advise_extra("detect", "s3")) == ["rebuild", "PACKAGES=numpy>=2 s3fs>=2026.9"]
+
+
 def test_local_git_url_gets_the_host_that_older_pip_requires(prefix: Path) -> None:
     install(prefix, "pip", GIT | {"url": prefix.as_uri()})
     assert shlex.split(advise_extra("s3")) == [*PIP, f"glasslog[s3] @ git+file://localhost{prefix}@{COMMIT}"]

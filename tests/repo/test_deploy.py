@@ -17,7 +17,7 @@ import pytest
 from bundle_libp2p import TARGET
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
-from release import build_wheel, write_list, write_page
+from release import build_wheel, write_list, write_node_list, write_page
 
 from glasslog_node.network import libp2p_imports
 from support.paths import ROOT
@@ -91,6 +91,17 @@ def list_missing(text: str) -> set[str]:
     needs = [Requirement(line) for name in pins for line in distribution(name).requires or ()]
     needed = {canonicalize_name(one.name) for one in needs if one.marker is None or one.marker.evaluate({"extra": ""})}
     return {str(name) for name in needed} - pins
+
+
+def test_node_list_is_complete_and_has_nothing_for_labs_or_reports(tmp_path: Path) -> None:
+    (wheel := tmp_path / "glasslog-1-py3-none-any.whl").touch()
+    text = write_node_list(wheel, DEPLOY).read_text()
+    names = set(re.findall(r"^([a-z0-9-]+)==", text, re.MULTILINE))
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    declared = [*project["dependencies"], *project["optional-dependencies"]["node"]]
+    assert {canonicalize_name(Requirement(line).name) for line in declared} <= names
+    assert list_missing(text) == set()
+    assert not names & {"pyarrow", "fonttools", "numpy", "dask", "huggingface-hub"}
 
 
 def test_site_builder_needs_neither_the_test_nor_the_check_tools() -> None:

@@ -32,8 +32,17 @@ def test_service_and_container_run_one_command() -> None:
     assert line.split() == ["/opt/glasslog/bin/glasslog", *RUNS]
     assert read_instruction("ENTRYPOINT") + read_instruction("CMD") == ["glasslog", *RUNS]
     node = yaml.safe_load((DEPLOY / "compose.yaml").read_text())["services"]["node"]
-    assert node["healthcheck"]["test"] == ["CMD", "glasslog", "status", *RUNS[2:]]
-    assert all("--config" in describe_commands()[command]["options"] for command in ("node run", "status"))
+    assert node["healthcheck"]["test"] == ["CMD", "glasslog", "node", "ready", "--node", RUNS[-1]]
+    assert node["restart"] == "unless-stopped"
+    assert "--config" in describe_commands()["node run"]["options"]
+
+
+def test_image_is_built_on_a_base_that_is_pinned_by_digest() -> None:
+    text = (DEPLOY / "Containerfile").read_text()
+    assert re.search(r"^ARG BASE=\S+@sha256:[0-9a-f]{64}$", text, re.MULTILINE)
+    parents, stages = zip(*re.findall(r"^FROM (\S+) AS (\S+)$", text, re.MULTILINE), strict=True)
+    assert set(parents) - set(stages) == {"${BASE}"}
+    assert stages[-1] == "node"
 
 
 def test_systemd_takes_the_unit_and_finds_it_safe(tmp_path: Path) -> None:
