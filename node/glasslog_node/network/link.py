@@ -34,7 +34,7 @@ LINK_PROTOCOLS = {f"/glasslog/link/{version}": version for version in LINK_VERSI
 TWIN = "TWIN-01"  # the rejection code if another process with the same keys already has a link
 _PING_PARTS = 4
 _SILENCE_PARTS = 10  # a ping may be sent one such fraction early
-LINK_WINDOW = 1 << 20  # unread bytes that a peer may send: limits memory, and bytes per round trip
+LINK_WINDOW = 2 << 20  # unread bytes that a peer may send: limits memory, and bytes per round trip
 
 WRITE_BYTES = FRAME_DATA_MAX  # control bytes per write, and the size of a bulk piece: one Noise message
 QUEUE_BYTES_MAX = 64 << 20
@@ -238,13 +238,14 @@ class SendQueue:
         return self.queued_bytes > 0
 
     def next_write(self) -> bytes:
-        """Dequeue the next write: control frames, then at most one bulk frame. Empty if nothing is queued."""
+        """Dequeue the next write: control frames, then at most one piece of bulk. Empty if nothing is queued."""
         parts: list[bytes | memoryview] = []
         room = WRITE_BYTES
         while room > FRAME_HEADER_BYTES and self._lanes[0]:
             room -= self._take(Lane.CONTROL, room - FRAME_HEADER_BYTES, parts)
-        if self._lanes[1]:  # however much control there is: bulk is never starved
-            self._take(Lane.BULK, WRITE_BYTES - FRAME_HEADER_BYTES, parts)
+        room = WRITE_BYTES  # however much control there is: bulk is never starved
+        while room > FRAME_HEADER_BYTES and self._lanes[1]:
+            room -= self._take(Lane.BULK, room - FRAME_HEADER_BYTES, parts)
         return b"".join(parts)
 
     def _take(self, lane: Lane, most: int, parts: list[bytes | memoryview]) -> int:

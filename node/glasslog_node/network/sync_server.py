@@ -31,6 +31,7 @@ from glasslog_store.store import Store
 
 QUEUED_BYTES_MAX = 4 << 20  # read ahead per peer
 REQUESTS_MAX = 64  # queued per peer; further requests are dropped
+BATCH_BYTES = 16 << 10  # of small blocks, read between two turns of the other tasks
 POLL_SECONDS = 0.02
 ARCHIVE_SECONDS = 60.0  # between two log lines about an archive that cannot be read
 
@@ -69,11 +70,14 @@ class SyncServer:
         thread = trio.CapacityLimiter(1)  # one per peer, so that archive reads do not delay other peers
         async for request in requests:
             answer = self._answer(request)  # lazily: a long answer is read as fast as the peer takes it
+            unflushed = 0
             while (message := await self._read_next(answer, request, thread)) is not None:
-                await self._wait_for_room(request.peer)
                 send_message(self._transport, (request.peer,), message)
-                self._transport.flush()
-                await trio.lowlevel.checkpoint()
+                unflushed += len(message.header) + len(message.entries) if isinstance(message, BlockBody) else 0
+                if unflushed >= BATCH_BYTES:
+                    unflushed = 0
+                    await self._flush(request.peer)
+            await self._flush(request.peer)
 
     async def _read_next(
         self, answer: Iterator[Message], request: Serve, thread: trio.CapacityLimiter
@@ -104,8 +108,10 @@ class SyncServer:
                 if chain := self._store.chain(epoch, view, digest):
                     yield chain
 
-    async def _wait_for_room(self, peer: str) -> None:
-        """Wait while a connected peer's send queue is full."""
+    async def _flush(self, peer: str) -> None:
+        """Send what is queued, let other tasks run, and wait while a connected peer's send queue is full."""
+        self._transport.flush()
+        await trio.lowlevel.checkpoint()
         while True:
             state = self._transport.peers().get(peer)
             if state is None or not state.connected or state.queued_bytes < QUEUED_BYTES_MAX:

@@ -1,4 +1,7 @@
-"""Fetch missing blocks from peers, avoiding requests for blocks in flight (specs/protocol/consensus.md, A9)."""
+"""Fetch the missing blocks of current views, avoiding requests for blocks in flight (consensus.md, A9).
+
+A replica that has missed finalized heights uses ``block_download`` instead.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,6 @@ from glasslog.consensus.replica_state import ReplicaState
 from glasslog.errors import AdmissionError
 from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
 
-LOOKAHEAD = 4  # heights whose blocks are fetched while the first of them is executed
 HINTS_PER_AUTHOR_MAX = 8  # only the newest: their ancestors are fetched with them
 
 
@@ -172,7 +174,7 @@ class BlockFetcher:
     def _needed_proposals(self) -> list[bytes]:
         """Return the proposals whose blocks are needed: certified, about to be finalized, or of the current view."""
         r = self._r
-        digests = [*r.final_path()[:LOOKAHEAD], *self._transition.wanted()]
+        digests = [*r.final_path(), *self._transition.wanted()]
         for view, round_ in sorted(r.tally.rounds.items()):
             certificate = round_.parent_certificate
             if certificate is not None and certificate.kind is not VoteKind.FINALIZE:

@@ -23,6 +23,7 @@ class _Author:
     """One author's pending blocks in arrival order, the last that each validator stores, and recent final headers."""
 
     blocks: dict[bytes, BlockSummary] = field(default_factory=dict[bytes, BlockSummary])
+    by_seq: dict[int, list[BlockSummary]] = field(default_factory=dict[int, list[BlockSummary]])
     haves: dict[int, Ref] = field(default_factory=dict[int, Ref])
     announced_at: dict[int, int] = field(default_factory=dict[int, int])
     supported_since: dict[bytes, int] = field(default_factory=dict[bytes, int])
@@ -61,8 +62,7 @@ class BlockPool:
 
     def siblings(self, ref: Ref) -> list[BlockSummary]:
         """Return the pending blocks that conflict with *ref*: same author and number, another hash."""
-        pending = self._author(ref.author).blocks.values()
-        return [block for block in pending if block.ref.seq == ref.seq and block.ref.hash != ref.hash]
+        return [block for block in self._author(ref.author).by_seq.get(ref.seq, ()) if block.ref.hash != ref.hash]
 
     def conflicting_headers(self, ref: Ref) -> list[bytes]:
         """Return the header leaves of pending or recently finalized blocks that conflict with *ref* (A14)."""
@@ -78,7 +78,9 @@ class BlockPool:
     def store(self, block: BlockSummary) -> None:
         """Add a persisted block to the pool."""
         author = self._active[block.ref.author] = self._author(block.ref.author)
-        author.blocks[block.ref.hash] = block
+        if block.ref.hash not in author.blocks:
+            author.blocks[block.ref.hash] = block
+            author.by_seq.setdefault(block.ref.seq, []).append(block)
 
     def chain_of(self, tip: Tip, ref: Ref) -> list[BlockSummary] | None:
         """Return the blocks from just above *tip* to *ref*, oldest first, or None while one is missing.
@@ -86,7 +88,7 @@ class BlockPool:
         Raises:
             AdmissionError: *ref*'s chain does not pass through *tip*, and never will.
         """
-        chain = self._walk_back(tip, ref)
+        chain = self._walk_back(tip.seq, ref)
         if len(chain) < ref.seq - tip.seq:
             return None
         if chain[-1].prev != tip.hash:
@@ -96,12 +98,12 @@ class BlockPool:
             )
         return chain[::-1]
 
-    def _walk_back(self, tip: Tip, ref: Ref) -> list[BlockSummary]:
-        """Return the linked pending blocks from *ref* back towards *tip*, newest first."""
+    def _walk_back(self, above: int, ref: Ref) -> list[BlockSummary]:
+        """Return the linked pending blocks from *ref* back to just above block number *above*, newest first."""
         blocks = self._author(ref.author).blocks
         chain: list[BlockSummary] = []
         next_hash, seq = ref.hash, ref.seq
-        while seq > tip.seq:
+        while seq > above:
             block = blocks.get(next_hash)
             if block is None:
                 break
@@ -115,13 +117,18 @@ class BlockPool:
 
     def missing(self, tip: Tip, ref: Ref) -> BlockRequest | None:
         """Return the request for the blocks missing between *tip* and *ref*, or None if none is missing."""
-        chain = self._walk_back(tip, ref)
+        return self.missing_from(tip.seq + 1, ref)
+
+    def missing_from(self, first_seq: int, ref: Ref) -> BlockRequest | None:
+        """Return the request for the blocks missing from number *first_seq* to *ref*, or None if none is missing."""
+        chain = self._walk_back(first_seq - 1, ref)
         seq = ref.seq - len(chain)
-        if seq <= tip.seq:
+        if seq < first_seq:
             return None
         last_hash = chain[-1].prev if chain else ref.hash
-        pending = tip.seq + len(self.forward(ref.author, tip))
-        first = (pending if pending < seq else tip.seq) + 1  # otherwise the stored blocks are on another fork
+        stored = self._author(ref.author).by_seq
+        # If every number is stored, some of the blocks are on another fork.
+        first = next((number for number in range(first_seq, seq + 1) if number not in stored), first_seq)
         return BlockRequest(ref.author, max(first, seq - REQUEST_BLOCKS_MAX + 1), seq, last_hash)
 
     def forward(self, author: str, tip: Tip) -> list[BlockSummary]:
@@ -151,19 +158,17 @@ class BlockPool:
             next_hash = block.prev
         for seq in sorted(state.final)[:-FINAL_HEADERS_MAX]:
             del state.final[seq]
-        lost: list[Ref] = []
-        above: dict[bytes, BlockSummary] = {}
-        for hash_, block in state.blocks.items():
-            on_fork = block.ref.seq == tip.seq + 1 and block.prev != tip.hash
-            if block.ref.seq > tip.seq and not on_fork:
-                above[hash_] = block
-            elif hash_ not in final:
-                lost.append(block.ref)
-        state.blocks = above
-        state.supported_since = {hash_: at for hash_, at in state.supported_since.items() if hash_ in above}
+        dropped = [block for seq in [seq for seq in state.by_seq if seq <= tip.seq] for block in state.by_seq.pop(seq)]
+        following = state.by_seq.pop(tip.seq + 1, [])
+        dropped += [block for block in following if block.prev != tip.hash]
+        if children := [block for block in following if block.prev == tip.hash]:
+            state.by_seq[tip.seq + 1] = children
+        for block in dropped:
+            del state.blocks[block.ref.hash]
+            state.supported_since.pop(block.ref.hash, None)
         state.haves = {voter: ref for voter, ref in state.haves.items() if ref.seq > tip.seq}
         self._prune_idle_authors()
-        return tuple(lost)
+        return tuple(block.ref for block in dropped if block.ref.hash not in final)
 
     def _prune_idle_authors(self) -> None:
         self._active = {name: author for name, author in self._active.items() if author.blocks or author.haves}

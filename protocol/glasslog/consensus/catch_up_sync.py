@@ -1,7 +1,8 @@
 """Catch-up synchronization for a replica that has fallen behind (specs/protocol/consensus.md, A7, A18).
 
 A lagging validator and a non-voting replica do the same: ask a peer that is ahead for a run of finalized heights,
-verify the run's one finalize certificate, fetch its blocks, execute them and ask for more.
+verify the run's one finalize certificate, and ask for the next run at once. Meanwhile ``BlockDownload`` fetches the
+blocks. Runs wait here for their turn, so that the proposal tree and each step stay small (A22).
 
 While fewer than q validators send finalize votes, notarized heights pile up. The next finalize certificate can then
 finalize thousands at once, and none of them has its own. A replica that missed them backfills: it walks down from the
@@ -11,9 +12,11 @@ certificate, and verifies each response by the parent digest of the one above. I
 
 from __future__ import annotations
 
+from collections.abc import Container
 from itertools import pairwise
 from typing import NamedTuple
 
+from glasslog.consensus.block_download import BlockDownload
 from glasslog.consensus.durable_state import LastFinalized
 from glasslog.consensus.messages import (
     Certificate,
@@ -26,7 +29,19 @@ from glasslog.consensus.messages import (
 )
 from glasslog.consensus.replica_state import ReplicaState
 from glasslog.errors import AdmissionError
-from glasslog.limits import REQUEST_VIEWS_MAX
+from glasslog.limits import REQUEST_VIEWS_MAX, RUN_HEIGHTS_MAX
+
+IN_FLIGHT_HEIGHTS = 8  # a smaller gap is usually closed by messages in flight
+LOOKAHEAD = 4  # finalized heights whose blocks a replica that follows consensus fetches one by one (A9)
+HEIGHTS_AHEAD_MAX = 4_096  # verified but not executed: a few seconds of work, which covers a late peer's deadline
+RANGES_AHEAD_MAX = 65_536  # the same limit for heights with many authors
+PROPOSAL_BYTES = 150  # typical
+
+
+class _RunInFlight(NamedTuple):
+    peer: str
+    asked_at: int
+    deadline: int
 
 
 class Anchor(NamedTuple):
@@ -117,16 +132,54 @@ class SyncClient:
         self._r = replica
         self._unreached_since: int | None = None
         self.backfill = Backfill()
+        self.download = BlockDownload(replica)
+        self._runs: list[tuple[FinalizedRun, list[bytes]]] = []  # verified and consecutive, with their digests
+        self._known = 0  # the height up to which all finalized proposals are known
+        self._asked: _RunInFlight | None = None
+        self._ms_per_height: dict[str, float] = {}  # by peer, in its last run
+        self._ending_at: int | None = None  # when a run last ended the epoch
+
+    @property
+    def backlog(self) -> int:
+        """The number of heights that are verified as final, but not yet executed."""
+        return max(self._known - self._r.branches.last_final.height, 0)
+
+    @property
+    def is_far_behind(self) -> bool:
+        """Whether certificates prove that this replica is too far behind to take part in the current views (A22)."""
+        return self.backlog > self._r.config.timing.far_behind
+
+    def download_due(self, ending: list[bytes], signed: Container[bytes]) -> bool:
+        """Download the blocks of finalized heights if this replica missed them, and return whether that is in progress.
+
+        ``ending`` are the heights up to the approved end of the epoch. ``signed`` are the proposals that came from
+        their leaders, whose blocks are probably in flight.
+        """
+        r = self._r
+        path = r.final_path()
+        if self._runs and len(path) <= r.config.timing.far_behind:
+            self._adopt(*self._runs.pop(0))
+            r.wake_at(r.now.mono)  # its heights are executed in the next step
+        path = max(path, ending, key=len)
+        self._known = max(self._known, r.branches.last_final.height + len(path))
+        unplanned = path[max(self.download.height - r.branches.last_final.height, 0) :]
+        if len(unplanned) > LOOKAHEAD or any(digest not in signed for digest in unplanned):
+            self.download.plan(r.branches.proposals[digest] for digest in unplanned)
+        self._ask_next_run()  # first, so that the run does not wait behind the blocks
+        if self.download.is_active:
+            self.download.send_due()
+        return self.download.is_active
 
     def send_due(self) -> None:
-        """Send the sync requests that are due."""
-        r = self._r
+        """Send the requests for missing proposals that are due."""
         self._ask_parents()
-        peer, wake = r.peers.run_to_ask(r.branches.last_final.height, r.progress_at, r.now.mono)
-        if peer is not None:
-            self.ask_run(peer)
-        r.wake_at(wake)
         self._ask_chain()
+
+    def fail(self, peer: str) -> None:
+        """Ask others for what was requested from a peer that is late, sent invalid data or disconnected."""
+        if self._asked is not None and self._asked.peer == peer:
+            self._asked = None
+        self.download.fail(peer)
 
     def ask_views(self, views: list[int], peer: str) -> None:
         """Request the certificates and proposals of these views, which are needed to validate a proposal."""
@@ -155,11 +208,47 @@ class SyncClient:
             r.send(peer, CertificateRequest(r.membership.epoch, (view,)))
         r.wake_at(wake)
 
-    def ask_run(self, peer: str) -> None:
-        """Ask a peer for the finalized heights that follow this replica's."""
-        self._r.send(peer, RunRequest(self._r.branches.last_final.height + 1))
+    def _ask_next_run(self) -> None:
+        """Ask the fastest peer that is ahead for the next heights, as soon as the last run has arrived."""
+        r, now = self._r, self._r.now.mono
+        if self._asked is not None and now >= self._asked.deadline:
+            self.fail(self._asked.peer)
+        ahead = {peer: status.height for peer, status in r.peers.statuses.items() if status.height > self._known}
+        if ahead:
+            is_urgent = max(ahead.values()) - self._known > IN_FLIGHT_HEIGHTS or self.download.is_active
+            due = now if is_urgent else r.progress_at + r.config.timing.fetch
+            if self._ending_at is not None:
+                due = max(due, self._ending_at + r.config.timing.fetch_retry)
+            if now >= due:
+                usable = self.download.usable(sorted(ahead))
+                self.ask_run(min(usable, key=lambda peer: self._ms_per_height.get(peer, 0.0)))
+            else:
+                r.wake_at(due)
+        r.wake_at(None if self._asked is None else self._asked.deadline)
 
-    def take_run(self, run: FinalizedRun) -> bool:
+    def ask_run(self, peer: str) -> None:
+        """Ask a peer for the heights after the known ones, unless a request is in flight or enough heights wait."""
+        r, download = self._r, self.download
+        if self._asked is not None and (download.has_failed(peer) or not download.has_failed(self._asked.peer)):
+            return
+        if self._is_full or (self._ending_at is not None and self.backlog):
+            return
+        known = max(self._known, r.branches.last_final.height)
+        status = r.peers.statuses.get(peer)
+        heights = 1 if status is None else min(max(status.height - known, 1), RUN_HEIGHTS_MAX)
+        self._asked = _RunInFlight(peer, r.now.mono, r.now.mono + download.patience(peer, heights * PROPOSAL_BYTES))
+        r.send(peer, RunRequest(known + 1))
+
+    @property
+    def _is_full(self) -> bool:
+        return self.backlog >= HEIGHTS_AHEAD_MAX or self.download.ranges >= RANGES_AHEAD_MAX
+
+    def note_ending(self, peer: str) -> None:
+        """Record that a peer answered with the end of the epoch, after which there are no runs to request."""
+        if self._asked is not None and self._asked.peer == peer:
+            self._asked, self._ending_at = None, self._r.now.mono
+
+    def take_run(self, peer: str, run: FinalizedRun) -> bool:
         """Verify and store a run of finalized heights from any peer. Return whether it is new.
 
         Raises:
@@ -170,10 +259,25 @@ class SyncClient:
         if run.certificate.epoch != r.membership.epoch or run.certificate.view <= r.branches.last_final.view:
             return False
         r.tally.verify_certificate(run.certificate)
-        for digest, proposal in zip(digests, run.proposals, strict=True):
-            r.branches.add(digest, proposal)
-        r.learn_certificate(run.certificate)
+        known = max(self._known, r.branches.last_final.height)
+        if not run.proposals[0].height <= known + 1 <= run.proposals[-1].height:
+            self._adopt(run, digests)
+            return True
+        if self._asked is not None and self._asked.peer == peer:
+            self._ms_per_height[peer] = (r.now.mono - self._asked.asked_at + 1) / (run.proposals[-1].height - known)
+        self._asked = self._ending_at = None
+        if not self._runs and not self.is_far_behind:
+            self._adopt(run, digests)
+        elif not self._is_full:
+            self._runs.append((run, digests))
+            self._known = run.proposals[-1].height
+            self.download.plan(run.proposals)
         return True
+
+    def _adopt(self, run: FinalizedRun, digests: list[bytes]) -> None:
+        for digest, proposal in zip(digests, run.proposals, strict=True):
+            self._r.branches.add(digest, proposal)
+        self._r.learn_certificate(run.certificate)
 
     def take_chain(self, chain: Chain) -> None:
         """Store backfilled heights, which a much later finalize certificate proves final.
@@ -195,7 +299,7 @@ class SyncClient:
         r, now = self._r, self._r.now.mono
         anchor = self.backfill.next_anchor
         if anchor is None:
-            missing = self._unreached_final()
+            missing = None if self.download.is_active else self._unreached_final()
             if missing is None:
                 self._unreached_since = None
                 return

@@ -43,6 +43,7 @@ class Timing:
     have_flow: int = 1_000  # the same for a block that is known only from Haves
     have_patience: int = 3_000  # such a block is requested after this anyway; a proposed one after ``fetch``
     fetch_retry: int = 700  # then the next holder is asked
+    far_behind: int = 64  # heights; a replica this far behind only catches up, and is skipped as leader (A22)
     once: int = 3_000  # an author does not resend a block that it sent this recently (A9)
     standstill: int = 2_000  # without progress while there is work, everything unfinished is resent (A7)
     inactive: int = 5_000  # a validator not heard for this long is skipped as leader (A6)

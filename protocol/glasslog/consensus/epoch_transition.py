@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 from typing import NamedTuple
 
+from glasslog.block import decode_header_leaf
 from glasslog.consensus.catch_up_sync import check_links
 from glasslog.consensus.checkpoint_publisher import CheckpointPublisher
 from glasslog.consensus.closing_statement import ClosingStatement
@@ -111,6 +112,21 @@ def is_authored(message: Message, members: Membership, verify: Verify) -> bool:
     except ProtocolError:
         return False
     return True
+
+
+def is_of_later_epoch(message: Message, epoch: int) -> bool:
+    """Return whether a message has a block header that names a later epoch, whose authors' keys are not known yet."""
+    match message:
+        case BlockBody(header):
+            headers: tuple[bytes, ...] = (header,)
+        case Announcement(headers):
+            pass
+        case _:
+            return False
+    try:
+        return any((decode_header_leaf(leaf)[0].epoch or 1) > epoch for leaf in headers)
+    except ProtocolError:
+        return False
 
 
 class _DrainQuorum(NamedTuple):

@@ -16,7 +16,6 @@ from glasslog.limits import CLOCK_SKEW_MS_MAX
 
 STALE_MS = 60_000  # a clock reading older than this is ignored
 VOTING = frozenset((Participation.VOTES, Participation.DRAINS))
-FAR_BEHIND = 8  # heights; a smaller gap is usually closed by messages in flight
 
 
 @dataclass(slots=True)
@@ -131,7 +130,6 @@ class PeerTracker:
 
     timing: Timing
     statuses: dict[str, Status] = field(default_factory=dict[str, Status])
-    _ask_at: int = 0
     _ask_chain_at: int = 0
     _answered_stale: dict[str, int] = field(default_factory=dict[str, int])
     _asked_views: dict[int, int] = field(default_factory=dict[int, int])
@@ -145,33 +143,18 @@ class PeerTracker:
         """Forget a disconnected peer."""
         self.statuses.pop(peer, None)
 
-    def run_to_ask(self, height: int, progress_at: int, now: int) -> tuple[str | None, int | None]:
-        """Return the peer to ask for the heights after *height*, if a request is due, and when to check again."""
-        ahead = sorted([peer for peer, status in self.statuses.items() if status.height > height])
-        if not ahead:
-            return None, None
-        best = max(self.statuses[peer].height for peer in ahead)
-        due = self._ask_at if best - height > FAR_BEHIND else max(self._ask_at, progress_at + self.timing.fetch)
-        if now < due:
-            return None, due
-        self._ask_at = now + self.timing.fetch_retry
-        return self._next_of(ahead), self._ask_at
-
     def chain_to_ask(self, view: int, now: int) -> tuple[str | None, int | None]:
         """Return the peer to ask for the chain up to *view*, if a request is due, and when to check again."""
         ahead = sorted(peer for peer, status in self.statuses.items() if status.finalized_view >= view)
         if not ahead or now < self._ask_chain_at:
             return None, self._ask_chain_at if ahead else None
         self._ask_chain_at = now + self.timing.fetch_retry
-        return self._next_of(ahead), self._ask_chain_at
-
-    def _next_of(self, peers: list[str]) -> str:
         self._turn += 1
-        return peers[self._turn % len(peers)]
+        return ahead[self._turn % len(ahead)], self._ask_chain_at
 
     def ask_again_soon(self) -> None:
-        """Allow the next request at once, because the last one was answered."""
-        self._ask_at = self._ask_chain_at = 0
+        """Allow the next chain request at once, because the last one was answered."""
+        self._ask_chain_at = 0
 
     def views_to_ask(self, views: list[int], now: int) -> tuple[tuple[int, ...], int | None]:
         """Return the views whose missing certificates are due to be requested, and when to check again."""

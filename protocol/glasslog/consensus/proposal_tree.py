@@ -157,9 +157,16 @@ class ProposalTree:
         Raises:
             AdmissionError: A chain does not extend the last finalized height.
         """
+        unreached: set[bytes] = set()  # or each of many heights above a gap would walk down to it again
         for digest in digests:
+            if digest in unreached:
+                continue
             if path := self.path_to(digest):
                 return path
+            ancestor = digest
+            while ancestor in self.proposals and ancestor not in unreached:
+                unreached.add(ancestor)
+                ancestor = self.proposals[ancestor].parent_digest
         return []
 
     def finalize(self, digest: bytes) -> HeightPlan:

@@ -1,6 +1,6 @@
 """A consensus replica as a pure state machine: ``step(now, event) -> effects``.
 
-The protocol is Simplex (Chan & Pass 2023) by the rules A1 to A21 of consensus.md. In each view one leader
+The protocol is Simplex (Chan & Pass 2023) by the rules A1 to A22 of consensus.md. In each view one leader
 proposes the next height on top of a notarized parent. Upon the proposal, validators that hold its blocks and can
 recompute its root sign *notarize*. Upon q notarize votes, everybody enters the next view and signs *finalize*. Upon q
 finalize votes the height and all its ancestors are final. A validator whose timer ends first signs *nullify*; upon q of
@@ -68,7 +68,7 @@ from glasslog.consensus.effects import (
     Tick,
     Undrain,
 )
-from glasslog.consensus.epoch_transition import EpochTransition, is_authored
+from glasslog.consensus.epoch_transition import EpochTransition, is_authored, is_of_later_epoch
 from glasslog.consensus.equivocation_evidence import Evidence, decode_evidence, of_headers
 from glasslog.consensus.messages import (
     NO_DIGEST,
@@ -111,6 +111,8 @@ HAVES_KEPT = 10_000  # ms; every status repeats them
 PROPOSALS_PER_VIEW_MAX = 2  # a second proposal proves that the leader equivocated; more add nothing
 VIEWS_GIVEN_UP_MAX = 64  # unfinalized views after which an empty height is due, so that certificates can be pruned
 _ROUTINE_MESSAGES = (SignedProposal, Vote, Certificate, Have, BlockBody, Cosignature)
+_CURRENT_VIEW_MESSAGES = (SignedProposal, Vote, Certificate, Have, Announcement)
+_SYNC_RESPONSES = (BlockBody, FinalizedRun, EndingRun, Chain, NextMembers)
 
 
 class Replica(ReplicaState):
@@ -131,6 +133,7 @@ class Replica(ReplicaState):
         self._status_at = 0
         self._cosignature: Cosignature | None = None
         self._has_new_blocks = False
+        self._lagging: set[int] = set()  # validators whose last status was far behind
         self.sent_blocks = SentBlocks(config.timing)
         self.relay = Relay(self, durable.last_final.view)
         self.sync = SyncClient(self)
@@ -211,6 +214,8 @@ class Replica(ReplicaState):
                 self.emit(PeerMisbehaved(self.config.name, error.code, error.fact))
             elif not self._is_of_another_epoch(event.peer, event.message):
                 self.emit(PeerMisbehaved(event.peer, error.code, error.fact))
+                if isinstance(event.message, _SYNC_RESPONSES):
+                    self.sync.fail(event.peer)
             return True
 
     @property
@@ -233,9 +238,10 @@ class Replica(ReplicaState):
         return self.transition.appends
 
     def _is_of_another_epoch(self, peer: str, message: Message) -> bool:
-        """Return whether a rejected message may be valid in the sender's epoch or an earlier one (epochs.md, Y13)."""
+        """Return whether a rejected message may be valid in the sender's epoch or another one (epochs.md, Y13)."""
         status = self.peers.statuses.get(peer)
-        if status is not None and status.epoch != self.membership.epoch:
+        epoch = self.membership.epoch
+        if (status is not None and status.epoch != epoch) or is_of_later_epoch(message, epoch):
             return True
         return any(is_authored(message, earlier.members, self.config.verify) for earlier in self._earlier)
 
@@ -272,7 +278,7 @@ class Replica(ReplicaState):
                 index = self.membership.index_of(peer)
                 if index is not None:
                     self.presence.heard(index, self.now.mono)
-                return self._handle_message(peer, message)
+                return not self._skips(message) and self._handle_message(peer, message)
             case OwnBlock(block):
                 return self._on_own_block(block)
             case PeerUp(peer):
@@ -290,6 +296,11 @@ class Replica(ReplicaState):
                 self.transition.ask(event)
         return True
 
+    def _skips(self, message: Message) -> bool:
+        """Return whether to drop a message of the current views, which would pile up while catching up (A22)."""
+        is_own_vote = isinstance(message, Vote) and message.voter == self.index  # it may reveal a rollback (A20)
+        return self.sync.is_far_behind and isinstance(message, _CURRENT_VIEW_MESSAGES) and not is_own_vote
+
     def _handle_message(self, peer: str, message: Message) -> bool:  # noqa: C901, PLR0911, PLR0912 - one arm for each message type
         match message:
             case SignedProposal():
@@ -301,7 +312,7 @@ class Replica(ReplicaState):
             case Have(refs):
                 return self._on_haves(peer, refs)
             case BlockBody():
-                return self._on_block(message)
+                return self._on_block(peer, message)
             case BlockRequest():
                 self._answer_blocks(peer, message)
             case CertificateRequest():
@@ -310,9 +321,11 @@ class Replica(ReplicaState):
                 if height <= self.branches.last_final.height:
                     self.emit(Serve(peer, message))
             case FinalizedRun():
-                return self.sync.take_run(message)
+                return self.sync.take_run(peer, message)
             case EndingRun():
-                return self.transition.take_run(message)
+                is_news = self.transition.take_run(message)
+                self.sync.note_ending(peer)
+                return is_news
             case NextMembers():
                 return self.transition.take_members(message)
             case ChainRequest():
@@ -406,15 +419,21 @@ class Replica(ReplicaState):
 
     # --- blocks -------------------------------------------------------------------------------------
 
-    def _on_block(self, body: BlockBody) -> bool:
+    def _on_block(self, peer: str, body: BlockBody) -> bool:
         header = self.read_header(body.header)
         ref = ref_of(header, body.header)
         tip = self.branches.tip(ref.author)
         self._accuse_fork(ref, body.header)
         self.block_fetcher.queue.arrived(ref.author, ref.seq, self.now.mono)
-        if not self.block_pool.may_store(ref, tip, named=self.block_fetcher.queue.is_named(ref.author)):
+        is_requested = ref not in self.block_pool and self.sync.download.expects(peer, ref)
+        if not (
+            is_requested or self.block_pool.may_store(ref, tip, named=self.block_fetcher.queue.is_named(ref.author))
+        ):
             return False
-        return self._admit(verify_body(header, body.header, body.entries, rules=self.membership.term.rules))
+        block = verify_body(header, body.header, body.entries, rules=self.membership.term.rules)
+        self._admit(block, is_new=not is_requested)
+        self.sync.download.received(peer, block)
+        return True
 
     def _on_own_block(self, block: Block) -> bool:
         """Accept a local block without verification: its entries were checked on submission."""
@@ -422,12 +441,12 @@ class Replica(ReplicaState):
         self._accuse_fork(ref, block.leaf)
         return self.block_pool.may_store(ref, self.branches.tip(ref.author), named=False) and self._admit(block)
 
-    def _admit(self, block: Block) -> bool:
+    def _admit(self, block: Block, *, is_new: bool = True) -> bool:
         ref, body = block.ref, BlockBody(block.leaf, block.entries)
         member = self.membership.author(ref.author)
         if block.header.count > member.quota_entries or block.body_bytes > member.quota_bytes:
             raise AdmissionError("BLOCK-08", f"block {ref.seq} of {ref.author} exceeds the author's quota per height")
-        if block.ref.author == self.config.name:
+        if is_new and block.ref.author == self.config.name:
             self._broadcast_block(block.ref, body)  # durable since it was built (storage.md, S11)
         self.persist(HeldBlock(block.ref, body.header, body.entries))
         self.store(block)
@@ -457,7 +476,9 @@ class Replica(ReplicaState):
 
     def _note_haves(self) -> None:
         """Announce (Have) the stored blocks of each author whose gapless local chain has grown (A9)."""
-        self._has_new_blocks = False
+        self._has_new_blocks = self.sync.is_far_behind  # then they are final already, and of no use to a leader
+        if self._has_new_blocks:
+            return
         grown: list[Ref] = []
         for author in sorted({*self.block_pool.authors(), *self._announced}):
             chain = self.block_pool.forward(author, self.branches.tip(author))
@@ -542,6 +563,8 @@ class Replica(ReplicaState):
     def _on_peer_down(self, peer: str) -> None:
         self.connected.discard(peer)
         self.peers.lost(peer)
+        if self.sync.download.is_active:
+            self.sync.fail(peer)
         index = self.membership.index_of(peer)
         if index is not None:
             self.presence.lost(index, self.now.mono)
@@ -560,6 +583,8 @@ class Replica(ReplicaState):
             is_news |= self.presence.set_participation(index, participation) | self.transition.heard(
                 index, is_closed=is_closed
             )
+            is_lagging = status.height + self.config.timing.far_behind < self.branches.last_final.height
+            (self._lagging.add if is_lagging else self._lagging.discard)(index)
         if status.epoch != epoch:
             return is_news
         if index is not None:
@@ -704,7 +729,8 @@ class Replica(ReplicaState):
             self.handover.publish()
         self.relay.send_due()  # including the certificate that caused a halt
         if self.halted is None:
-            self.block_fetcher.collect()
+            if not self.sync.download_due(self.transition.wanted(), self.signatures):
+                self.block_fetcher.collect()
             self._resend()
             self._send_periodic()
 
@@ -933,6 +959,7 @@ class Replica(ReplicaState):
             self._timer = now + self._view_time()
         leader = self.membership.leader(self.view)
         is_gone = leader != self.index and self.presence.is_gone(leader, now)
+        is_gone |= leader in self._lagging
         given_up = round_.expired or leader in round_.votes[VoteKind.NULLIFY] or is_gone
         is_idle = not self._has_heights_to_finish() and not self._is_height_due()  # others wait for the view to pass
         if now < self._timer and not given_up and not is_idle:
@@ -993,7 +1020,8 @@ class Replica(ReplicaState):
         self.emit(HeightFinalized(state.height, state.size, state.root, proposal.time, blocks))
         self.publication.executed(state.size, state.root)
         self._note_haves()
-        self.checkpoints.cosign(state, proposal.time)
+        if not self.sync.is_far_behind:  # otherwise a later checkpoint covers this height (A22)
+            self.checkpoints.cosign(state, proposal.time)
 
     # --- resending ----------------------------------------------------------------------------------
 

@@ -6,11 +6,24 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.consensus.catch_up_sync import check_run
+from glasslog.consensus.catch_up_sync import IN_FLIGHT_HEIGHTS, check_run
 from glasslog.consensus.config import Timing
-from glasslog.consensus.messages import Certificate, FinalizedRun, Proposal, Status, VoteKind
-from glasslog.consensus.peer_state import FAR_BEHIND, PeerTracker
+from glasslog.consensus.effects import PeerDown, PeerMisbehaved, Send
+from glasslog.consensus.messages import (
+    Announcement,
+    Certificate,
+    FinalizedRun,
+    Have,
+    Proposal,
+    RunRequest,
+    Status,
+    VoteKind,
+)
+from glasslog.consensus.peer_state import PeerTracker
 from glasslog.errors import AdmissionError
+from glasslog.rule_versions import EpochRules, Rules
+from support.replica_harness import GENESIS_HASH, ONE, Bench, body, certify, own_kinds
+from system.simulation.suite import make_block
 
 TIMING = Timing()
 
@@ -53,30 +66,49 @@ def status(height: int) -> Status:
     return Status(1, height, height, height, 6 + height, 0)
 
 
+def asked_for_runs(effects):
+    return [effect.peer for effect in effects if isinstance(effect, Send) and isinstance(effect.message, RunRequest)]
+
+
 def test_far_behind_asks_at_once_near_waits_for_what_is_under_way() -> None:
-    catchup = PeerTracker(TIMING)
-    catchup.heard("v1", status(3))
-    assert catchup.run_to_ask(3, 0, 10) == (None, None)
-    assert catchup.run_to_ask(2, 0, 10) == (None, TIMING.fetch)
-    catchup.heard("v2", status(4 + FAR_BEHIND))
-    assert catchup.run_to_ask(3, 0, 10)[0] == "v2"
+    bench = Bench()
+    assert asked_for_runs(bench.hear("v1", status(1)) + bench.wait(TIMING.fetch - 1)) == []
+    assert asked_for_runs(bench.wait(1)) == ["v1"]
+    assert asked_for_runs(Bench().hear("v2", status(1 + IN_FLIGHT_HEIGHTS))) == ["v2"]
 
 
 def test_peers_ahead_are_asked_in_turn_and_not_more_often_than_the_retry() -> None:
-    catchup = PeerTracker(TIMING)
-    for name in ("v1", "v2"):
-        catchup.heard(name, status(50))
-    asked, now = list[str](), 0
-    for _ in range(4):
-        peer, wake = catchup.run_to_ask(0, 0, now)
-        assert peer is not None
-        assert catchup.run_to_ask(0, 0, now + TIMING.fetch_retry - 1)[0] is None
-        asked.append(peer)
-        now = wake or 0
-    assert set(asked) == {"v1", "v2"}
-    catchup.lost("v1")
-    catchup.ask_again_soon()
-    assert catchup.run_to_ask(0, 0, now)[0] == "v2"
+    bench = Bench()
+    asked = asked_for_runs(bench.hear("v1", status(50)) + bench.hear("v2", status(50)))
+    assert asked_for_runs(bench.wait(TIMING.fetch_retry)) == []
+    asked += asked_for_runs(bench.wait(4 * TIMING.fetch_retry))
+    assert asked == ["v1", "v2", "v1", "v2"]
+    assert set(asked_for_runs(bench.step(PeerDown("v1")) + bench.wait(10_000))) == {"v2"}
+
+
+def test_certificates_for_missing_heights_cause_one_request() -> None:
+    certificates = [certify(view, VoteKind.FINALIZE, bytes([view]) * 32) for view in range(5, 9)]
+    assert asked_for_runs(Bench().hear("v1", *certificates)) == ["v1"]
+
+
+@pytest.mark.parametrize("is_lagging", [False, True])
+def test_view_of_a_leader_that_is_far_behind_is_skipped_without_a_timeout(is_lagging) -> None:
+    bench = Bench()
+    last = TIMING.far_behind + 4
+    for view in range(1, last + 1):
+        bench.finalize(view)
+    bench.hear("v1", status(0 if is_lagging else last))  # v1 leads the next view
+    effects = bench.hear("lab", body(ONE)) + bench.hear("v2", Have((ONE.ref,))) + bench.wait(TIMING.delay)
+    assert own_kinds(effects) == [VoteKind.NULLIFY] * is_lagging
+
+
+def test_block_of_a_later_epoch_accuses_nobody() -> None:
+    """Gossip brings it from an honest lab whose status a node that is catching up has not heard."""
+    block = make_block(GENESIS_HASH, "lab", 1, GENESIS_HASH, 0, 1, term=EpochRules(2, Rules.of(2)))
+    effects = Bench().hear("lab", Announcement((block.leaf,)), body(block))
+    assert [effect for effect in effects if isinstance(effect, PeerMisbehaved)] == []
+    effects = Bench().hear("lab", Announcement((block.leaf[:-1],)))
+    assert [effect.code for effect in effects if isinstance(effect, PeerMisbehaved)] == ["BLOCK-02"]
 
 
 def test_stale_votes_are_answered_now_and_then() -> None:

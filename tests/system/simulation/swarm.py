@@ -153,6 +153,7 @@ def draw(validators: int, seed: int, *, lost: bool = False) -> Swarm:
         observer=rng.random() < 0.3,
         wary=rng.random() < 0.7,
         busy=rng.choice((0, 0, 3, 30)),
+        timing=Timing(far_behind=rng.choice((1, 2, Timing().far_behind, Timing().far_behind))),  # runs are short (A22)
     )
 
 
@@ -214,6 +215,7 @@ def draw_behind(validators: int, seed: int) -> Swarm:
         tail=2,
         tail_gap=8_000,
         wary=swarm.wary,
+        timing=swarm.timing,
     )
 
 
