@@ -274,12 +274,20 @@ COMMANDS: Words = {
             ),
             "beacon": ("Publish randomness beacon values for others' tests.", ".publish.beacon:attest_beacon"),
             "backup": ("Back up a node's store, even while the node runs.", ".node.backup_and_archive:backup"),
-            "restore": ("Replace a lost store with a backup.", ".node.backup_and_archive:restore"),
+            "restore": ("Restore a lost store from a backup, node or mirror.", ".node.backup_and_archive:restore"),
             "recover": ("Show the progress of recovery after lost state.", ".node.status:recover"),
             "archive": ("Move old entries to cheaper storage.", ".node.backup_and_archive:archive"),
             "prepare-downgrade": (
                 "Prepare a validator for running an older release.",
                 ".node.run_and_check:prepare_downgrade",
+            ),
+            "token": (
+                "Manage a node's named API tokens.",
+                {
+                    "add": ("Create a token with scopes, an expiry and a rate limit.", ".node.tokens:add"),
+                    "revoke": ("Revoke a token, without a restart.", ".node.tokens:revoke"),
+                    "list": ("List the tokens and their scopes.", ".node.tokens:list_all"),
+                },
             ),
             "keys": (
                 "Manage a node's keys.",

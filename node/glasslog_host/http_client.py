@@ -2,8 +2,6 @@
 
 Broken connections and "try later" statuses are retried a few times, honouring Retry-After. A call returns a complete
 response with any status, or raises an error that names the cause. Only ``ConnectionPool`` needs closing.
-
-
 """
 
 from __future__ import annotations
@@ -15,29 +13,19 @@ import socket
 import ssl
 import time
 import zlib
-from collections.abc import Callable, Generator, Iterable, Mapping
-from contextlib import contextmanager, suppress
+from base64 import b64encode
+from collections.abc import Iterable, Mapping
+from contextlib import closing, suppress
 from datetime import datetime
 from email.utils import parsedate_to_datetime
-from functools import cached_property
 from ipaddress import IPv6Address, ip_address
+from string import punctuation
 from threading import Lock, Timer
 from types import MappingProxyType
-from typing import cast
-from urllib.error import HTTPError
-from urllib.parse import urlsplit
-from urllib.request import (
-    AbstractHTTPHandler,
-    BaseHandler,
-    HTTPDefaultErrorHandler,
-    HTTPRedirectHandler,
-    OpenerDirector,
-    ProxyHandler,
-    Request,
-    UnknownHandler,
-    getproxies,
-    proxy_bypass,
-)
+from typing import NamedTuple, cast
+from urllib.parse import quote, unquote, urljoin, urlsplit
+from urllib.request import getproxies, proxy_bypass
+from weakref import WeakSet
 
 from glasslog_host.http_connection import BrokenOffError, HttpResponse, NoResponseError, UnixConnection
 from glasslog_host.node_address import UNIX_PREFIX
@@ -53,24 +41,12 @@ WAIT_SECONDS_MAX = 60.0  # a longer Retry-After is not waited for; the response 
 _ACCEPTED = "gzip, identity"
 _PART_BYTES = 64 << 10
 _REDIRECTS = (301, 302, 303, 307, 308)
+_REDIRECTS_MAX = 10
+_IDLE_SECONDS = 30.0  # a NAT may have forgotten an older connection, which would then stay silent
+_IDLE_MAX = 64
 _LATER = frozenset((429, 502, 503, 504))
 _BROKEN = (ConnectionResetError, ConnectionAbortedError, BrokenPipeError, http.client.IncompleteRead, ssl.SSLEOFError)
 _NOTHING: Mapping[str, str] = MappingProxyType({})
-
-
-class _Redirects(HTTPRedirectHandler):
-    """A handler that follows redirects and returns every other status as a response, not an error."""
-
-    def http_response(self, request: Request, response: http.client.HTTPResponse) -> http.client.HTTPResponse:
-        """Follow the response if it is a redirect."""
-        if response.status not in _REDIRECTS:
-            return response
-        response.close()  # unread: its body may be endless
-        code, reason = response.status, response.reason
-        led: http.client.HTTPResponse = self.parent.error("http", request, response, code, reason, response.headers)
-        return led
-
-    https_response = http_response
 
 
 def ask(
@@ -89,56 +65,18 @@ def ask(
     Raises:
         NoResponseError: no complete response arrived in time.
     """
-    return _retry(lambda until: _ask_once(url, size_max, body, headers, until), ends, tries)
-
-
-def _retry(ask_once: Callable[[float], HttpResponse], ends: float | None, tries: int) -> HttpResponse:
-    attempt = 0
-    while True:
-        attempt += 1
-        pause = PAUSE_SECONDS * 2 ** (attempt - 1) * random.uniform(0.75, 1.25)  # noqa: S311 - no secret
-        until = time.monotonic() + ANSWER_SECONDS if ends is None else ends
-        answer: HttpResponse | NoResponseError
-        try:
-            answer = ask_once(until)
-        except BrokenOffError as error:
-            answer = error
-        else:
-            if answer.status not in _LATER:
-                return answer
-            pause = max(pause, answer.retry_after or 0.0)
-        if attempt >= tries or pause > WAIT_SECONDS_MAX or (ends is not None and time.monotonic() + pause >= ends):
-            if isinstance(answer, NoResponseError):
-                raise answer
-            return answer
-        time.sleep(pause)
-
-
-def _ask_once(url: str, size_max: int, body: bytes | None, headers: Mapping[str, str], ends: float) -> HttpResponse:
-    proxies = _Proxies()
-    handlers: list[BaseHandler] = [proxies]
-    if body is None:
-        handlers += [_Redirects(), HTTPDefaultErrorHandler()]
-    try:
-        request = Request(url, body, {"accept-encoding": _ACCEPTED, **headers})  # noqa: S310 - no other scheme is opened
-        with _open_until(request, ends, SILENCE_SECONDS, handlers) as response:
-            return _read(response, response.url, size_max, proxies.used)
-    except HTTPError as error:
-        error.close()
-        raise NoResponseError(f"the server's redirect could not be followed ({error.code})", proxies.used) from error
-    except (OSError, ValueError, http.client.HTTPException) as error:
-        raise _explain(error, ends, proxies.used) from error
+    with closing(ConnectionPool(url)) as pool:
+        return pool.ask(None, size_max=size_max, body=body, headers=headers, ends=ends, tries=tries)
 
 
 def _explain(error: Exception, ends: float, proxy: str | None) -> NoResponseError:
-    reason = getattr(error, "reason", error)
     if time.monotonic() >= ends:
         return NoResponseError("no complete response in time", proxy)
-    if isinstance(reason, TimeoutError):
+    if isinstance(error, TimeoutError):
         return NoResponseError(f"no data for {SILENCE_SECONDS:g} seconds", proxy)
-    if isinstance(reason, _BROKEN):
+    if isinstance(error, _BROKEN):
         return BrokenOffError("the connection broke off", proxy)
-    return NoResponseError(str(reason).lower() or type(reason).__name__, proxy)
+    return NoResponseError(str(error).lower() or type(error).__name__, proxy)
 
 
 def _read(response: http.client.HTTPResponse, url: str, size_max: int, proxy: str | None) -> HttpResponse:
@@ -201,18 +139,29 @@ def is_local_host(host: str) -> bool:
     return True
 
 
-class _Proxies(ProxyHandler):
-    """The environment's proxies. ``used`` is the one that the last request went through, as ``HOST:PORT``."""
+class _Route(NamedTuple):
+    """How to reach a server: directly, or through ``proxy`` (``HOST:PORT``) with the header ``login``."""
 
-    used: str | None = None
+    scheme: str
+    host: str
+    proxy: str | None = None
+    is_proxy_tls: bool = False
+    login: Mapping[str, str] = _NOTHING
 
-    def proxy_open(self, req: Request, proxy: str, type: str) -> object:  # noqa: A002 - the base class's name
-        """Send a request through its proxy, unless it is for this machine or excepted by ``no_proxy``."""
-        host = urlsplit(req.full_url).hostname or ""
-        if is_local_host(host) or proxy_bypass(host):
-            return None
-        self.used = proxy.rpartition("@")[2].rstrip("/").rpartition("/")[2]  # without a password
-        return super().proxy_open(req, proxy, type)
+
+def _find_route(scheme: str, host: str) -> _Route:
+    """Return the route through the environment's proxy, unless the host is this machine or in ``no_proxy``."""
+    if scheme == "unix":
+        return _Route(scheme, host)
+    name = urlsplit(f"//{host}").hostname
+    if scheme not in ("http", "https") or not name:
+        raise ValueError("the address does not start with http:// or https:// and a host")
+    proxy = getproxies().get(scheme)
+    if not proxy or is_local_host(name) or proxy_bypass(name) or proxy_bypass(host):
+        return _Route(scheme, host)
+    user, _, place = proxy.split("://", 1)[-1].rpartition("@")
+    login = {"Proxy-Authorization": f"Basic {b64encode(unquote(user).encode()).decode()}"} if user else {}
+    return _Route(scheme, host, unquote(place.partition("/")[0]), proxy.startswith("https://"), login)
 
 
 def read_encoded(body: http.client.HTTPResponse, encoding: str, size_max: int) -> bytes:
@@ -270,7 +219,7 @@ class _Watch:
     def __init__(self, ends: float) -> None:
         self._ends = ends
         self._sockets: list[socket.socket] = []
-        self._timer = Timer(max(0.0, ends - time.monotonic()), self._shut)
+        self._timer = Timer(max(0.0, ends - time.monotonic()), self.shut)
         self._timer.daemon = True
         self._timer.start()
 
@@ -278,9 +227,11 @@ class _Watch:
         # Duplicate the descriptor, because TLS takes over the original.
         self._sockets.append(socket.socket(fileno=os.dup(connected.fileno())))
         if time.monotonic() >= self._ends:
-            self._shut()
+            self.shut()
 
-    def _shut(self) -> None:
+    def shut(self) -> None:
+        """End the request now."""
+        self._ends = 0.0
         for sock in tuple(self._sockets):
             with suppress(OSError):  # the other side closed it first
                 sock.shutdown(socket.SHUT_RDWR)
@@ -294,6 +245,7 @@ class _Watch:
 
 class _Watched(http.client.HTTPConnection):
     watch: _Watch
+    idle_since = 0.0
 
     def connect(self) -> None:
         super().connect()
@@ -308,140 +260,185 @@ class _WatchedTls(http.client.HTTPSConnection, _Watched):
     """A TLS connection with a deadline, which by the method resolution order also covers the handshake."""
 
 
-class _Handler(AbstractHTTPHandler):
-    """An HTTP and HTTPS handler whose connections have a deadline."""
-
-    http_request = https_request = AbstractHTTPHandler.do_request_
-
-    def __init__(self, watch: _Watch) -> None:
-        super().__init__()
-        self._watch = watch
-
-    def http_open(self, req: Request) -> http.client.HTTPResponse:
-        return self.do_open(self._connect(_Watched), req)
-
-    def https_open(self, req: Request) -> http.client.HTTPResponse:
-        return self.do_open(self._connect(_WatchedTls), req)
-
-    def _connect(self, kind: type[_Watched]) -> Callable[..., http.client.HTTPConnection]:
-        def connect(host: str, *, timeout: float) -> _Watched:
-            connection = kind(host, timeout=timeout)
-            connection.watch = self._watch
-            return connection
-
-        return connect
-
-
-@contextmanager
-def _open_until(
-    request: Request, ends: float, silence: float, handlers: Iterable[BaseHandler]
-) -> Generator[http.client.HTTPResponse]:
-    """Open a request whose response, body included, must finish by ``ends`` on the monotonic clock.
-
-    ``silence`` is the longest wait for a byte, in seconds. ``handlers`` deal with redirects and proxies.
-
-    Raises:
-        OSError, http.client.HTTPException: the deadline passed, or the request failed.
-    """
-    left = ends - time.monotonic()
-    if left <= 0:
-        raise TimeoutError("the deadline passed")
-    watch = _Watch(ends)
-    try:
-        # Like build_opener, but without file and FTP handlers, and without setting up TLS for plain HTTP.
-        opener = OpenerDirector()
-        for handler in (UnknownHandler(), *handlers, _Handler(watch)):
-            opener.add_handler(handler)
-        with opener.open(request, timeout=min(silence, left)) as answer:
-            yield answer
-            if time.monotonic() >= ends:
-                raise TimeoutError("the deadline passed")  # the shutdown may have truncated the body
-    finally:
-        watch.close()
-
-
-# --- many requests to one server ----------------------------------------------------------------
+# --- requests -----------------------------------------------------------------------------------
 
 
 class ConnectionPool:
-    """A thread-safe pool of keep-alive connections for GET requests under one base address.
+    """A thread-safe pool of keep-alive connections for requests under one base address, proxied or redirected too.
 
-    The address is ``http://``, ``https://`` or ``unix:PATH``. Proxied and redirected requests use ``ask``, with a new
-    connection each. ``received`` counts the bytes of all responses.
+    The address is ``http://``, ``https://`` or ``unix:PATH``. A Retry-After delays all of the pool's requests.
+    ``received`` counts the bytes of all responses.
     """
 
     def __init__(self, address: str) -> None:
         self.received = 0
         self._address = address
-        self._idle: list[_Watched] = []
+        self._routes: dict[tuple[str, str], _Route] = {}
+        self._idle: list[tuple[_Route, _Watched]] = []  # oldest first
+        self._busy: set[_Watched] = set()
+        self._tls: ssl.SSLContext | None = None
+        self._resume_at = 0.0
+        self._is_closed = False
         self._lock = Lock()
+        _pools.add(self)
 
-    def ask(self, path: str, *, size_max: int, headers: Mapping[str, str], ends: float | None = None) -> HttpResponse:
-        """Return the response for a path below the address. Retries and errors are those of ``ask``."""
-        answer = _retry(lambda until: self._ask_once(path, size_max, headers, until), ends, TRIES)
-        with self._lock:
-            self.received += answer.received
-        return answer
+    def ask(
+        self,
+        path: str | None,
+        *,
+        size_max: int,
+        headers: Mapping[str, str],
+        body: bytes | None = None,
+        ends: float | None = None,
+        tries: int = TRIES,
+    ) -> HttpResponse:
+        """Return the response for a path below the address, or for the address itself. Otherwise as ``ask``."""
+        url = self._address if path is None else f"{self._address}/{path}"
+        sent = {"accept-encoding": _ACCEPTED, "user-agent": "glasslog", **headers}
+        attempt = 0
+        while True:
+            attempt += 1
+            if ends is None or self._resume_at < ends:
+                time.sleep(max(0.0, self._resume_at - time.monotonic()))
+            pause = PAUSE_SECONDS * 2 ** (attempt - 1) * random.uniform(0.75, 1.25)  # noqa: S311 - no secret
+            until = time.monotonic() + ANSWER_SECONDS if ends is None else ends
+            answer: HttpResponse | NoResponseError
+            try:
+                answer = self._follow(url, _Request(body, sent, size_max, until))
+            except BrokenOffError as error:
+                answer = error
+            else:
+                if answer.status not in _LATER:
+                    return answer
+                pause = max(pause, asked := answer.retry_after or 0.0)
+                if asked <= WAIT_SECONDS_MAX:
+                    self._resume_at = max(self._resume_at, time.monotonic() + asked)
+            if attempt >= tries or pause > WAIT_SECONDS_MAX or (ends is not None and time.monotonic() + pause >= ends):
+                if isinstance(answer, NoResponseError):
+                    raise answer
+                return answer
+            time.sleep(pause)
 
     def close(self) -> None:
-        """Close the idle connections."""
-        while self._idle:
-            self._idle.pop().close()
-
-    @cached_property
-    def _is_direct(self) -> bool:
-        if self._address.startswith(UNIX_PREFIX):
-            return True
-        url = urlsplit(self._address)
-        host = url.hostname or ""
-        return url.scheme not in getproxies() or is_local_host(host) or bool(proxy_bypass(host))
-
-    def _ask_once(self, path: str, size_max: int, headers: Mapping[str, str], ends: float) -> HttpResponse:
-        try:
-            answer = self._ask_directly(path, size_max, headers, ends) if self._is_direct else None
-        except (OSError, ValueError, http.client.HTTPException) as error:
-            raise _explain(error, ends, None) from error
-        return answer or _ask_once(f"{self._address}/{path}", size_max, None, headers, ends)
-
-    def _ask_directly(self, path: str, size_max: int, headers: Mapping[str, str], ends: float) -> HttpResponse | None:
-        """Return the response, or None for a redirect."""
+        """Close all connections. Requests in progress fail."""
         with self._lock:
-            kept = self._idle.pop() if self._idle else None
-        if kept is not None:
-            with suppress(*_BROKEN):  # servers close idle connections at any time
-                return self._exchange(kept, path, size_max, headers, ends)
-        return self._exchange(self._connect(), path, size_max, headers, ends)
+            self._is_closed = True
+            for connection in self._busy:
+                connection.watch.shut()
+            while self._idle:
+                self._idle.pop()[1].close()
 
-    def _connect(self) -> _Watched:
-        if self._address.startswith(UNIX_PREFIX):
-            return _WatchedUnix(self._address, SILENCE_SECONDS)
-        url = urlsplit(self._address)
-        if not url.hostname:
-            raise ValueError("no host given")
-        return (_WatchedTls if url.scheme == "https" else _Watched)(url.netloc, timeout=SILENCE_SECONDS)
+    def reset_in_child(self) -> None:
+        """Release the connections that a forked process inherited, without disturbing its parent's use of them."""
+        for _, connection in self._idle:
+            connection.close()
+        self._idle, self._busy, self._lock = [], set(), Lock()
+
+    def _follow(self, url: str, request: _Request) -> HttpResponse:
+        hops, proxy = 0, None
+        try:
+            while True:
+                route, target = self._locate(url)
+                proxy = route.proxy
+                answer, location = self._send(route, url, target, request)
+                if location is None:
+                    return answer
+                url, hops = urljoin(url, quote(location, punctuation, "latin-1")), hops + 1
+                if not location or hops > _REDIRECTS_MAX or not url.startswith(("http://", "https://")):
+                    raise NoResponseError(f"the server's redirect could not be followed ({answer.status})", proxy)
+        except (OSError, ValueError, http.client.HTTPException) as error:
+            raise _explain(error, request.ends, proxy) from error
+
+    def _locate(self, url: str) -> tuple[_Route, str]:
+        """Return a URL's route and request target."""
+        if url.startswith(UNIX_PREFIX):
+            server, target = ("unix", self._address), url.removeprefix(self._address)
+        else:
+            parts = urlsplit(url)
+            server, target = (parts.scheme, parts.netloc), (parts.path or "/") + (parts.query and f"?{parts.query}")
+        route = self._routes.get(server) or self._routes.setdefault(server, _find_route(*server))
+        return route, f"http://{route.host}{target}" if route.proxy and route.scheme == "http" else target
+
+    def _send(self, route: _Route, url: str, target: str, request: _Request) -> tuple[HttpResponse, str | None]:
+        with self._lock:
+            expired = time.monotonic() - _IDLE_SECONDS
+            while self._idle and (self._idle[0][1].idle_since < expired or len(self._idle) > _IDLE_MAX):
+                self._idle.pop(0)[1].close()
+            # The newest connection has the widest congestion window.
+            at = max((at for at, idle in enumerate(self._idle) if idle[0] is route), default=None)
+            kept = None if at is None or request.body is not None else self._idle.pop(at)[1]
+        if kept is not None:
+            with suppress(*_BROKEN, ssl.SSLError):  # servers close idle connections at any time, some with a 408
+                result = self._exchange(kept, route, url, target, request)
+                if result[0].status != http.client.REQUEST_TIMEOUT:
+                    return result
+        return self._exchange(self._connect(route), route, url, target, request)
+
+    def _connect(self, route: _Route) -> _Watched:
+        if route.scheme == "unix":
+            return _WatchedUnix(route.host, SILENCE_SECONDS)
+        if route.scheme == "http" and not route.is_proxy_tls:
+            return _Watched(route.proxy or route.host, timeout=SILENCE_SECONDS)
+        with self._lock:
+            self._tls = self._tls or ssl.create_default_context()  # loading the authorities is slow
+        connection = _WatchedTls(route.proxy or route.host, timeout=SILENCE_SECONDS, context=self._tls)
+        if route.proxy and route.scheme == "https":
+            connection.set_tunnel(route.host, headers=dict(route.login))
+        return connection
 
     def _exchange(
-        self, connection: _Watched, path: str, size_max: int, headers: Mapping[str, str], ends: float
-    ) -> HttpResponse | None:
-        is_unix, is_reusable = isinstance(connection, _WatchedUnix), False
-        connection.watch = _Watch(ends)
+        self, connection: _Watched, route: _Route, url: str, target: str, request: _Request
+    ) -> tuple[HttpResponse, str | None]:
+        """Return the response, and its location if it is a redirect to follow."""
+        is_reusable, connection.watch = False, _Watch(request.ends)
         try:
+            with self._lock:
+                self._busy.add(connection)
+                if self._is_closed or time.monotonic() >= request.ends:
+                    raise TimeoutError("the deadline passed")
             if (connected := cast("socket.socket | None", connection.sock)) is not None:
                 connection.watch.add(connected)
-            below = "" if is_unix else urlsplit(self._address).path
-            connection.request("GET", f"{below}/{path}", headers={"accept-encoding": _ACCEPTED, **headers})
-            with connection.getresponse() as response:
-                if response.status in _REDIRECTS and not is_unix:
-                    return None
-                answer = _read(response, f"{self._address}/{path}", size_max, None)
-                if time.monotonic() >= ends:
-                    raise TimeoutError("the deadline passed")
-                is_reusable = response.isclosed() and not response.will_close
-                return answer
-        finally:
-            connection.watch.close()
-            if is_reusable:
-                with self._lock:
-                    self._idle.append(connection)
             else:
-                connection.close()
+                connection.timeout = max(0.001, min(SILENCE_SECONDS, request.ends - time.monotonic()))
+            headers = {**request.headers, **(route.login if route.scheme == "http" else {})}
+            connection.request("GET" if request.body is None else "POST", target, request.body, headers)
+            with connection.getresponse() as response:
+                if response.status in _REDIRECTS and request.body is None and route.scheme != "unix":
+                    if response.length is not None and response.length <= _PART_BYTES:  # another may be endless
+                        response.read()
+                    answer, location = HttpResponse(url, response.status, b""), response.headers.get("location", "")
+                else:
+                    answer, location = _read(response, url, request.size_max, route.proxy), None
+                if time.monotonic() >= request.ends:
+                    raise TimeoutError("the deadline passed")  # the shutdown may have truncated the body
+                is_reusable = response.isclosed() and not response.will_close
+            with self._lock:
+                self.received += answer.received
+            return answer, location
+        finally:
+            with self._lock:
+                self._busy.discard(connection)
+            connection.watch.close()
+            with self._lock:
+                if is_reusable and not self._is_closed:
+                    connection.idle_since = time.monotonic()
+                    self._idle.append((route, connection))
+                else:
+                    connection.close()
+
+
+class _Request(NamedTuple):
+    body: bytes | None
+    headers: Mapping[str, str]
+    size_max: int
+    ends: float
+
+
+def _reset_pools() -> None:
+    for pool in _pools:
+        pool.reset_in_child()
+
+
+_pools = WeakSet[ConnectionPool]()
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_reset_pools)

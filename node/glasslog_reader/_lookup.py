@@ -10,13 +10,12 @@ Example::
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Generator, Iterable, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Generator, Iterable
 from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import cached_property
 from pathlib import Path
 from string import ascii_lowercase, ascii_uppercase
-from typing import TYPE_CHECKING, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, TypeAlias
 
 from glasslog.bundle.builder import DatedBundles
 from glasslog.errors import DecodeError
@@ -30,7 +29,7 @@ from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
 from glasslog_host.shell_commands import format_command
 from glasslog_host.static_log_files import LogFolder
-from glasslog_reader._searching.attested_index import AttestedIndex, IndexFiles, ReadFile
+from glasslog_reader._searching.attested_index import AttestedIndex, IndexFiles, ReadFile, prefetch_start
 from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Entry, Query
 from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 from glasslog_reader._sources import Upstream, open_source
@@ -43,14 +42,12 @@ if TYPE_CHECKING:
 
 __all__ = ["Entry", "Lookup", "open_lookup"]
 
-_T = TypeVar("_T")
 Types: TypeAlias = Iterable[type[Predicate] | str]
 
 UNINDEXED_MAX = 1 << 17  # entries of a remote log that are read where the index cannot be used
 BUNDLES_MAX = 4_096  # entry bundles that the index may name for one search
 WAIT_SECONDS = 30.0
 _POLL_SECONDS = 0.1
-_CONNECTIONS = 6
 _LOWER_CASE = str.maketrans(ascii_uppercase, ascii_lowercase)
 
 
@@ -73,11 +70,12 @@ class Lookup:
         self.omitted: list[str] = []
         self._opened = opened
         self._policy = policy
-        self._log = ProvedLog(opened.source, opened.fetch)
+        self._log = ProvedLog(opened.source)
         self.note, self.size, self.origin = self._log.note, self._log.checkpoint.size, self._log.checkpoint.origin
+        files = IndexFiles(opened.source.label, opened.head, opened.read_index, opened.source.prefetch)
+        prefetch_start(self._log, files, is_attested=policy is not None)
         self.trusted = None if policy is None else verify_checkpoint(policy, opened.source, self._log)
         validators = None if self.trusted is None else self.trusted.epochs[-1].policy.bft()
-        files = IndexFiles(opened.source.label, opened.head, opened.read_index, opened.fetch)
         self._index = AttestedIndex(self._log, files, validators)
         self._log.may_close = self._index.may_close
         self._bundles = DatedBundles(self._log)
@@ -253,14 +251,6 @@ class _OpenedLog:
         self.connections: ConnectionPool | None = None
         self._target = target
         self._source = ExitStack()
-        self._threads: ThreadPoolExecutor | None = None
-
-    def fetch(self, read: Callable[[_T], bytes | None], names: Sequence[_T]) -> Iterable[bytes | None]:
-        """Read several files; from a remote log, in parallel."""
-        if self.connections is None or len(names) < 2:
-            return map(read, names)
-        self._threads = self._threads or ThreadPoolExecutor(_CONNECTIONS)
-        return self._threads.map(read, names)
 
     def open(self, at_least: int, wait: float) -> None:
         deadline = time.monotonic() + wait
@@ -277,11 +267,9 @@ class _OpenedLog:
             refuse("LOOKUP-04", f"the log at {self._target} shrank after publishing {size:,} entries")
 
     def close(self) -> None:
-        if self._threads is not None:
-            self._threads.shutdown(cancel_futures=True)
+        self._source.close()
         if self.connections is not None:
             self.connections.close()
-        self._source.close()
 
     def _reopen(self, *, may_be_empty: bool) -> int:
         """Open the source at its newest checkpoint, and return that checkpoint's size."""
@@ -307,4 +295,5 @@ class _OpenedLog:
         from glasslog_reader._sources.http_log import LogAddress, base_address
 
         self.connections = self.connections or ConnectionPool(base_address(self._target))
-        return LogAddress(self._target, connections=self.connections)
+        remote = LogAddress(self._target, connections=self.connections, first=[(HEAD_PATH, HEAD_BYTES_MAX)])
+        return self._source.enter_context(closing(remote))

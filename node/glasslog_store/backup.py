@@ -13,17 +13,20 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterable, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from itertools import islice
 from pathlib import Path
 
 from glasslog.block import Ref
+from glasslog.consensus.effects import Record
 from glasslog.consensus.wire import decode_proposal
 from glasslog.tiles import join_entries, split_entries
 from glasslog_host.errors import StoreError
 from glasslog_host.file_io import hold_lock, sync_folder
 from glasslog_store import schema
+from glasslog_store.consensus_records import apply_records
 from glasslog_store.epoch_history import read_epochs
 from glasslog_store.finalized_log_reader import CHUNK_BYTES, Ledger
 from glasslog_store.lmdb_environment import (
@@ -37,7 +40,7 @@ from glasslog_store.lmdb_environment import (
     store_exists,
 )
 from glasslog_store.spool import read_counters, read_own_chain
-from glasslog_store.store import OWNER_FILE
+from glasslog_store.store import OWNER_FILE, write_genesis
 
 _META_COPIED = (
     schema.META_SCHEMA,
@@ -49,6 +52,7 @@ _META_COPIED = (
     schema.META_PUBLISHED,
 )
 _STAGING = ".restored"
+_RECORDS_PER_COMMIT = 128  # at most 128 MiB of blocks
 
 
 @dataclass(frozen=True, slots=True)
@@ -276,6 +280,28 @@ def stage_copy(copy: Path, data: Path, owner: str, *, ledger_only: bool = False)
     Raises:
         StoreError: STORE-10 a store exists, STORE-08 a node has it open; STORE-nn the copy cannot be read or written.
     """
+    with _stage(data) as staging:
+        yield _write_staged(copy, staging, owner, ledger_only=ledger_only)
+
+
+@contextmanager
+def stage_records(genesis: Sequence[bytes], records: Iterable[Record], data: Path) -> Generator[StagedCopy]:
+    """As ``stage_copy``, but build the copy from a log's records. It is marked as lost, like a backup (S7)."""
+    with _stage(data) as staging:
+        with closing(open_environment(staging, create=True)) as copy:
+            with store_errors("writing", staging):
+                write_genesis(copy, genesis)
+            remaining = iter(records)
+            while batch := list(islice(remaining, _RECORDS_PER_COMMIT)):
+                with store_errors("writing", staging), copy.env.begin(write=True) as txn:
+                    txn.put(schema.META_LOST, b"restored from a node or mirror", db=copy.db.meta)
+                    apply_records(txn, copy.db, batch)
+            staged = StagedCopy(staging, Ledger(copy).size, Ledger(copy).height, 0, 0)
+        yield staged
+
+
+@contextmanager
+def _stage(data: Path) -> Generator[Path]:
     if store_exists(data):
         raise StoreError("STORE-10", f"{data} already contains a store")
     is_new = not data.exists()
@@ -287,7 +313,7 @@ def stage_copy(copy: Path, data: Path, owner: str, *, ledger_only: bool = False)
             for leftover in data.glob(f"*{_STAGING}*"):  # left by interrupted runs
                 shutil.rmtree(leftover, ignore_errors=True)
             try:
-                yield _write_staged(copy, staging, owner, ledger_only=ledger_only)
+                yield staging
             finally:
                 shutil.rmtree(staging, ignore_errors=True)
     finally:

@@ -105,7 +105,7 @@ class Store(Ledger):
         try:
             if begin is not None and environment.meta(schema.META_SCHEMA) is None:
                 with store_errors("initialising", path):
-                    _begin(environment, begin)
+                    write_genesis(environment, begin)
             genesis_hash = environment.meta(schema.META_GENESIS) or b""
         except BaseException:
             environment.close()
@@ -333,7 +333,7 @@ def own_store(path: Path, *, create: bool) -> int:
     return fd
 
 
-def _begin(environment: Environment, genesis: Sequence[bytes]) -> None:
+def write_genesis(environment: Environment, genesis: Sequence[bytes]) -> None:
     """Write the genesis leaves and the schema version in one transaction, as generation 1."""
     founded, membership = read_genesis(genesis)
     state, tiles = genesis_state(genesis, founded.time)

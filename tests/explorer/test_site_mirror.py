@@ -37,7 +37,7 @@ def mirror(world: World, folder: Path, wish: SiteOptions | None = None) -> Path:
     """Bring ``folder / "site"`` up to the world."""
     write_mirror(world, folder / "source")
     wish = wish or SiteOptions(is_asked=True, copies=COPIES)
-    sync_mirror(TilesFolder(folder / "source"), folder / "site", None, lambda *_: None, threads=1, site_options=wish)
+    sync_mirror(TilesFolder(folder / "source"), folder / "site", None, lambda *_: None, site_options=wish)
     return folder / "site"
 
 

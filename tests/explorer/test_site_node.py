@@ -59,9 +59,7 @@ def test_node_and_mirror_serve_equal_bytes(tmp_path: Path) -> None:
     world.publish()
     (tmp_path / "copies").write_text(LISTED)
     with open_source(str(write_store(config.data, world))) as source:
-        sync_mirror(
-            source, mirror, None, lambda *_: None, threads=1, site_options=SiteOptions(is_asked=True, copies=COPIES)
-        )
+        sync_mirror(source, mirror, None, lambda *_: None, site_options=SiteOptions(is_asked=True, copies=COPIES))
     files = list_files(mirror)
     del files[".mirror.lock"], files["index/4096/0/summary"]
     assert {"index.html", "policy", "handover/1", "change/1", "index/list/4096", "index/4096/0/63"} < files.keys()

@@ -40,7 +40,7 @@ def grow(world: World, days: int) -> None:
 
 def sync(source: object, mirror: Path, world: World) -> None:
     with open_source(str(source)) as upstream:
-        sync_mirror(upstream, mirror, world.policy, lambda _done, _size: None, threads=1)
+        sync_mirror(upstream, mirror, world.policy, lambda _done, _size: None)
 
 
 def with_node(folder: Path, world: World, work: Callable[[str, Store], None]) -> None:

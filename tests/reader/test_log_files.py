@@ -6,6 +6,7 @@ import gzip
 import threading
 import zlib
 from collections.abc import Iterator
+from contextlib import closing
 from http.client import HTTPResponse
 from pathlib import Path
 
@@ -244,8 +245,8 @@ def test_our_reader_asks_for_gzip_and_gets_the_entries(office: Office, monkeypat
         size = await publish(api, 300)
 
         def read() -> bytes | None:
-            log = LogAddress(str(api.client.base_url))
-            return log.read(entries_path(0), size_max=1 << 24)
+            with closing(LogAddress(str(api.client.base_url))) as log:
+                return log.read(entries_path(0), size_max=1 << 24)
 
         bundle = await trio.to_thread.run_sync(read)
         assert bundle is not None

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import shlex
-from contextlib import suppress
+from collections.abc import Generator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -22,9 +24,12 @@ from glasslog_host.shell_commands import format_command
 from glasslog_node.config import load_config
 
 if TYPE_CHECKING:
+    from glasslog_reader._sources import Upstream
     from glasslog_store.archive_writer import ArchiveResult
+    from glasslog_store.backup import StagedCopy
 
 
+_COPY_HELP = "A backup, a copy of another member's store, a mirror's folder, or the URL of a node or mirror."
 _BELOW_HELP = "Archive only entries below this log index. Default: all published entries."
 
 
@@ -78,7 +83,7 @@ def _format_bytes(count: int) -> str:
 
 
 def restore(
-    copy: Annotated[Path, typer.Argument(metavar="COPY", help="A backup, or a copy of another member's store.")],
+    copy: Annotated[str, typer.Argument(metavar="COPY", help=_COPY_HELP)],
     config: ConfigOption,
     policy: Annotated[
         Path | None,
@@ -100,8 +105,15 @@ def restore(
     network = load_genesis(settings.genesis)
     founders = make_policy(network.genesis.origin, network.genesis.network, network.membership)
     named = None if policy is None else load_policy(policy)
+    is_public = copy.startswith(("http://", "https://")) or (
+        os.path.isfile(Path(copy, "checkpoint")) and not os.path.isfile(Path(copy, "data.mdb"))  # noqa: PTH113 - never raises
+    )
     try:
-        with stage_copy(copy, settings.data, settings.name, ledger_only=ledger_only) as staged:
+        with (
+            _stage_public(copy, settings.data, network.leaves, founders, policy)
+            if is_public
+            else stage_copy(Path(copy), settings.data, settings.name, ledger_only=ledger_only)
+        ) as staged:
             trusted = named or follow_copy(staged.folder, founders)
             _require_intact(_audit(staged.folder, trusted), copy, policy)
             staged.put_in_place()
@@ -131,16 +143,48 @@ def restore(
     print_line(f"Next: {start}; then, in another terminal, {watch}")
 
 
+@contextmanager
+def _stage_public(
+    copy: str, data: Path, genesis: Sequence[bytes], founders: Policy, policy: Path | None
+) -> Generator[StagedCopy]:
+    """Build a store from the public files of a node or mirror, verifying each as it arrives."""
+    from glasslog_reader._mirror.store_records import read_records
+    from glasslog_reader._sources import open_source
+    from glasslog_reader._sources.static_tiles import TlogSource
+    from glasslog_reader._trust_files import load_policy
+    from glasslog_store.backup import stage_records
+
+    with ExitStack() as stack:
+        with open_source(copy) as source, show_progress("restoring", "restored") as progress:
+            assert isinstance(source, TlogSource), "it is a URL or a mirror"
+            trusted = _follow_source(source, founders) if policy is None else load_policy(policy)
+            try:
+                staged = stack.enter_context(
+                    stage_records(genesis, read_records(source, genesis, trusted, progress), data)
+                )
+            except ProtocolError as error:
+                step = "use another node, mirror or backup"
+                if error.code.startswith("POLICY") and policy is None:
+                    step += "; after a repair of the network, pass its latest trust policy with --policy FILE"
+                raise OperatingError(
+                    "STORE-11", f"{copy} was not restored: {error.fact} ({error.code})", step
+                ) from error
+        yield staged
+
+
 def follow_copy(folder: Path, founders: Policy) -> Policy:
     """Return the trust policy for a copy of the log: the genesis policy, updated by its epoch transition proofs."""
-    from glasslog.light.epoch_transitions import follow_policy, verify_checkpoint
     from glasslog_reader._sources import open_source
+
+    with open_source(str(folder)) as source:
+        return _follow_source(source, founders)
+
+
+def _follow_source(source: Upstream, founders: Policy) -> Policy:
+    from glasslog.light.epoch_transitions import follow_policy, verify_checkpoint
     from glasslog_reader._sources.entry_reader import SourceReader
 
-    with (
-        open_source(str(folder)) as source,
-        suppress(ProtocolError),
-    ):  # no proof leads past a repair; the audit reports that
+    with suppress(ProtocolError):  # no proof leads past a repair; the caller reports that
         epochs, _ = follow_policy(founders, source, SourceReader(source).read_epoch())
         for epoch in reversed(epochs):  # the copy may have been made just as an epoch ended
             with suppress(ProtocolError):
@@ -158,7 +202,7 @@ def _audit(folder: Path, policy: Policy) -> Report:
         return auditor.audit(source, log, policy, None, lambda done: show(done, source.size))
 
 
-def _require_intact(report: Report, copy: Path, policy: Path | None) -> None:
+def _require_intact(report: Report, copy: str, policy: Path | None) -> None:
     if report.status:
         more = format_command("audit", log=copy, policy=policy)
         step = f"use another copy, or start the node without one; for details, run {more}"

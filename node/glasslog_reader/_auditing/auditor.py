@@ -152,6 +152,8 @@ class Auditor:
         count = self.options.count
         if count == 1 or (self.processes is None and source.size < PARALLEL_LEAVES_MIN):
             return None
+        if self.options.processes is None and self.collected is None and target.startswith(("http://", "https://")):
+            return None  # the download limits such an audit, and workers would fetch their ranges' edges twice
         processes = self.processes or stack.enter_context(open_process_pool(count))
         return None if processes is None else ParallelRanges(target, source.size, processes, os.getpid())
 

@@ -115,7 +115,7 @@ class ParallelRanges:
             with self._tolerate_failure():
                 if not self._has_no_workers:
                     started = self.executor.start(
-                        audit_range_packed, self.target, task, self._first, last, self.main_pid
+                        audit_range_packed, self.target, task, self._first, last, self.main_pid, self._workers
                     )
             self._in_flight.append((last, started))
             self._first = last
@@ -152,11 +152,13 @@ class ParallelRanges:
             self._has_no_workers |= isinstance(error, OperatingError) and error.code == "CLUSTER-02"
 
 
-def audit_range_packed(target: str, task: RangeTask, first: int, last: int, main_pid: int | None) -> bytes:
+def audit_range_packed(
+    target: str, task: RangeTask, first: int, last: int, main_pid: int | None, workers: int = 1
+) -> bytes:
     """Audit one range of the log at ``target`` in a worker, and return the result packed to save memory."""
     if os.getpid() == main_pid:
         return b""  # LMDB must not be opened twice in one process, so leave the range to the main audit
-    result = audit_range(_open(target), task, first, last)
+    result = audit_range(_open(target, workers), task, first, last)
     return b"" if result is None else pack(result)
 
 
@@ -164,6 +166,7 @@ _open_sources = ExitStack()
 
 
 @lru_cache(1)
-def _open(target: str) -> Source:
+def _open(target: str, workers: int) -> Source:
     """Open a log once per worker process, and keep it open until the process exits."""
-    return _open_sources.enter_context(open_source(target, is_proven=True))  # the main process has validated the store
+    source = open_source(target, is_proven=True, readers=workers)  # the main process has validated the store
+    return _open_sources.enter_context(source)

@@ -7,10 +7,8 @@ interrupted sync therefore leaves a complete earlier mirror plus some verified f
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
-from itertools import islice
 from pathlib import Path
 
 from glasslog.audit.tile_check import TrustedTiles
@@ -34,7 +32,6 @@ from glasslog_reader._sources.entry_reader import SourceReader, read_published
 from glasslog_reader._sources.static_tiles import BUNDLE_BYTES_MAX
 
 CHECKPOINT = "checkpoint"
-_AHEAD = 16  # entry bundles to prefetch
 _KEEP_SITE = SiteOptions()
 
 
@@ -69,7 +66,6 @@ def sync_mirror(
     policy: Policy | None,
     progress: Callable[[int, int], None],
     *,
-    threads: int,
     site_options: SiteOptions = _KEEP_SITE,
 ) -> SyncResult:
     """Update the mirror at ``path`` to the upstream's checkpoint, calling ``progress`` with leaves done and total.
@@ -98,7 +94,7 @@ def sync_mirror(
             if trusted.prefix(old.size).root() != old.root:
                 assert old_note is not None, "the old checkpoint was parsed from it"
                 raise _keep_fork(folder, upstream, policy, old_note, note)
-        _copy(upstream, folder, trusted, before, progress, threads)
+        _copy(upstream, folder, trusted, before, progress)
         names = list(_list_partials(new.size))
         folder.settle(*(entries_path(index) for index in range(before // TILE_WIDTH, new.size // TILE_WIDTH)), *names)
         if note != old_note:
@@ -150,42 +146,21 @@ def _copy(
     trusted: TrustedTiles,
     before: int,
     progress: Callable[[int, int], None],
-    threads: int,
 ) -> None:
     size = trusted.size
-    first = before // TILE_WIDTH
-    with ThreadPoolExecutor(threads) as pool:
-        for index, future in _prefetch(pool, upstream, folder, size, first):
-            width = tile_width(size, 0, index)
-            expected = trusted.tile(0, index)
-            kept, bundle = future.result()
-            if kept is None or not has_hashes(kept, expected):
-                name, served = entries_path(index, width), upstream.entries(index, width) if bundle is None else bundle
-                folder.write(name, require_entries(served, name, expected))
-            _write_tile(folder, tile_path(0, index, width), expected)
-            progress(min(size, index * TILE_WIDTH + width), size)
+    for index in range(before // TILE_WIDTH, -(-size // TILE_WIDTH)):
+        width = tile_width(size, 0, index)
+        name, expected = entries_path(index, width), trusted.tile(0, index)
+        kept = folder.read(name, BUNDLE_BYTES_MAX)
+        if kept is None or not has_hashes(kept, expected):
+            folder.write(name, require_entries(upstream.entries(index, width), name, expected))
+        _write_tile(folder, tile_path(0, index, width), expected)
+        progress(min(size, index * TILE_WIDTH + width), size)
     for level in range(1, (size.bit_length() + 7) // 8):
         for index in range(before >> 8 * (level + 1), (size >> 8 * (level + 1)) + 1):
             width = tile_width(size, level, index)
             if width:
                 _write_tile(folder, tile_path(level, index, width), trusted.tile(level, index))
-
-
-def _prefetch(
-    pool: ThreadPoolExecutor, upstream: Upstream, folder: LogFolder, size: int, first: int
-) -> Iterator[tuple[int, Future[tuple[bytes | None, bytes | None]]]]:
-    """Prefetch entry bundles and yield them in order, each as a future of (local copy, else upstream's copy)."""
-
-    def fetch(index: int) -> tuple[bytes | None, bytes | None]:
-        width = tile_width(size, 0, index)
-        kept = folder.read(entries_path(index, width), BUNDLE_BYTES_MAX)
-        return kept, None if kept is not None else upstream.entries(index, width)
-
-    remaining = iter(range(first, -(-size // TILE_WIDTH)))
-    waiting = [(index, pool.submit(fetch, index)) for index in islice(remaining, _AHEAD)]
-    while waiting:
-        yield waiting.pop(0)
-        waiting += [(index, pool.submit(fetch, index)) for index in islice(remaining, 1)]
 
 
 def _write_tile(folder: LogFolder, name: str, data: bytes) -> None:

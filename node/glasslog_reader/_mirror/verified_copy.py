@@ -67,6 +67,14 @@ class VerifiedCopy(TlogSource):
         found = self._source.entries(index, width)
         return require_entries(found, entries_path(index, width), self.trusted.tile(0, index))
 
+    def approved(self, epoch: int) -> bytes | None:
+        """Return an approved reconfiguration as served, which older nodes do at another path."""
+        return self._source.approved(epoch)
+
+    def hand_over(self, epoch: int) -> bytes | None:
+        """Return an epoch transition proof as served."""
+        return self._source.hand_over(epoch)
+
     def _split(self, bundle: int) -> list[bytes]:
         return split_entries(self.entries(bundle, tile_width(self.size, 0, bundle)))
 

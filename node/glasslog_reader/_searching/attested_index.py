@@ -35,12 +35,13 @@ from glasslog.search_index.shards import LARGE, SMALL, Range
 from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import refuse
 from glasslog_reader._searching.query import Query
-from glasslog_reader._searching.verified_bundle_reader import Fetch, ProvedLog
+from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 
 ReadFile: TypeAlias = Callable[[str, int], bytes | None]
 """A function from a path and a size limit to the file's bytes, or None if there is no such file."""
 
 _WORDS_MAX = 4
+_SHARDS_AHEAD = 32
 _SHARDS_PER_BUNDLE = 16  # an entry bundle is at least as large as this many ordinary shards
 
 
@@ -51,7 +52,19 @@ class IndexFiles:
     label: str
     head: IndexHead | None
     read: ReadFile
-    fetch: Fetch[str]
+    prefetch: Callable[[Iterable[tuple[str, int]]], None]
+
+
+def prefetch_start(log: ProvedLog, files: IndexFiles, *, is_attested: bool) -> None:
+    """Request at once what verifying the checkpoint and choosing the index's ranges will read."""
+    size, head = log.checkpoint.size, files.head
+    if is_attested:
+        log.prefetch([log.bundle_count - 1, 0, *range((size - size % SMALL) // TILE_WIDTH, log.bundle_count)])
+    if head is not None and size >= SMALL:
+        newest = max(head.last.values(), key=lambda hint: (hint.size, hint.index), default=None)
+        if is_attested and newest is not None:
+            log.prefetch([newest.index // TILE_WIDTH])
+            files.prefetch([(list_path(newest.size), LIST_BYTES_MAX)])
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,8 +151,10 @@ class AttestedIndex:
     def _load(self, needed: Iterable[tuple[Range, bytes]]) -> None:
         places = {_shard_path(span, key): (span, shard_number(span, key)) for span, key in needed}
         paths = [path for path in places if path not in self._shards]
-        files = self._files.fetch(lambda path: self._files.read(path, SHARD_BYTES_MAX), paths)
-        for path, data in zip(paths, files, strict=True):
+        for at, path in enumerate(paths):
+            if at % _SHARDS_AHEAD == 0:
+                self._files.prefetch((ahead, SHARD_BYTES_MAX) for ahead in paths[at : at + 2 * _SHARDS_AHEAD])
+            data = self._files.read(path, SHARD_BYTES_MAX)
             span, number = places[path]
             if data is None:
                 self.problems.append(f"{path} is missing")

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache, cached_property
 from hashlib import sha256
-from typing import TypeAlias, TypeVar
 
 from glasslog import merkle
 from glasslog.entry import ENDING_START, HEADER_START, MEMBERSHIP_START
@@ -14,10 +13,7 @@ from glasslog.tiles import TILE_WIDTH, HashReader, entries_path, split_entries, 
 from glasslog_host.errors import refuse
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader, read_published
-
-_T = TypeVar("_T")
-Fetch: TypeAlias = Callable[[Callable[[_T], bytes | None], Sequence[_T]], Iterable[bytes | None]]
-"""Like ``map``; for a remote log it reads several files at once."""
+from glasslog_reader._sources.static_tiles import name_bundle, name_tile
 
 _CACHED_BYTES_MAX = 128 << 20
 _BATCH = 16  # entry bundles that are requested together
@@ -30,11 +26,10 @@ class ProvedLog(SourceReader):
     header (``b"header"``) or the end of a height (``b"ending"``), so that a search for one can skip the others.
     """
 
-    def __init__(self, source: Upstream, fetch: Fetch[int]) -> None:
+    def __init__(self, source: Upstream) -> None:
         super().__init__(source)
         self.note, _, self.checkpoint = read_published(source)
         self.may_close: Callable[[int, bytes], bool] = lambda _bundle, _kind: True
-        self._fetch = fetch
         self._bundles: dict[int, list[bytes]] = {}
         self._cached_bytes = 0
         self._proved: dict[int, bytes] = {}  # the SHA-256 of each bundle that was proved
@@ -55,6 +50,15 @@ class ProvedLog(SourceReader):
         """Return whether an entry bundle can be read without a request."""
         return number in self._bundles
 
+    def prefetch(self, numbers: Iterable[int]) -> None:
+        """Request entry bundles, together with the tiles that prove them."""
+        size, count = self.checkpoint.size, self.bundle_count
+        absent = [number for number in numbers if 0 <= number < count and not self.is_cached(number)]
+        levels = range(1, (size.bit_length() + 7) // 8)
+        tiles = {(level, at >> 8 * level) for number in absent for at in (number, count - 1) for level in levels}
+        self._source.prefetch(name_bundle(size, number) for number in absent)
+        self._source.prefetch(name_tile(size, *tile) for tile in sorted(tiles) if tile_width(size, *tile))
+
     def read_bundles(
         self, numbers: Sequence[int], may_match: Callable[[bytes], bool] = bool
     ) -> Iterator[tuple[int, list[bytes]]]:
@@ -67,13 +71,12 @@ class ProvedLog(SourceReader):
         """
         for start in range(0, len(numbers), _BATCH):
             batch = {number: self._bundles.get(number) for number in numbers[start : start + _BATCH]}
-            absent = [number for number, leaves in batch.items() if leaves is None]
-            fetched = iter(self._fetch(self._read_bundle, absent))
+            self.prefetch(batch)
             for number, leaves in batch.items():
                 if leaves is not None:
                     yield number, leaves
                     continue
-                data = next(fetched)
+                data = self._read_bundle(number)
                 if data is None or not self._is_proved(number, data) or may_match(data):
                     yield number, self._keep(number, data)
 
@@ -98,6 +101,8 @@ class ProvedLog(SourceReader):
         return None
 
     def _leaves_of(self, number: int) -> list[bytes]:
+        if not self.is_cached(number):
+            self.prefetch([number])
         return self._bundles.get(number) or self._keep(number, self._read_bundle(number))
 
     def _read_bundle(self, number: int) -> bytes | None:

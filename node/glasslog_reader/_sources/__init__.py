@@ -5,7 +5,7 @@ Each kind of source is imported on demand, so that auditing a mirror needs no LM
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Protocol
@@ -21,6 +21,10 @@ class Upstream(Source, Protocol):
 
     def entries(self, index: int, width: int) -> bytes | None:
         """Return the entry bundle of ``width`` leaves that starts at log index ``256 * index``."""
+        ...
+
+    def prefetch(self, files: Iterable[tuple[str, int]]) -> None:
+        """Announce the paths and size limits of files that will be read soon."""
         ...
 
     def dates(self) -> DateList | None:
@@ -48,11 +52,13 @@ class Upstream(Source, Protocol):
 
 
 @contextmanager
-def open_source(target: str, *, patience: float | None = None, is_proven: bool = False) -> Generator[Upstream]:
+def open_source(
+    target: str, *, patience: float | None = None, is_proven: bool = False, readers: int = 1
+) -> Generator[Upstream]:
     """Open a log from an HTTP(S) URL, a node's store or backup, or a mirror's folder.
 
     ``patience`` limits the total time for a URL, in seconds. ``is_proven`` skips validating a store's LMDB pages, if
-    the caller has just done so.
+    the caller has just done so. ``readers`` processes share the connections that a URL is allowed.
 
     Raises:
         StoreError: STORE-nn, the store cannot be read.
@@ -62,7 +68,8 @@ def open_source(target: str, *, patience: float | None = None, is_proven: bool =
     if target.startswith(("http://", "https://")):
         from glasslog_reader._sources.http_log import LogAddress
 
-        yield LogAddress(target, patience)
+        with closing(LogAddress(target, patience, readers=readers)) as remote:
+            yield remote
         return
     path = Path(target)
     try:

@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
-from functools import partial
+from collections.abc import Iterable
 from time import monotonic
 
 from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX
 from glasslog.limits import MESSAGE_BYTES_MAX
+from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import OperatingError
-from glasslog_host.http_client import ConnectionPool, ask
+from glasslog_host.http_client import ConnectionPool
 from glasslog_host.http_connection import HttpResponse, NoResponseError
-from glasslog_reader._sources.static_tiles import TlogSource, find_compression
+from glasslog_host.http_prefetch import CONNECTIONS_MAX, File, Prefetcher
+from glasslog_reader._sources.static_tiles import TlogSource, find_compression, name_bundle, name_tile
 
 _NEXT = "check the address and try again, or use a local copy of the log"
 _MISSING = (403, 404, 410)  # buckets that forbid listing answer 403 for a missing file
 _CHECKPOINT = "checkpoint"
+_HEADERS = {"user-agent": "glasslog-audit"}
+_RAMP = 8  # files requested ahead for each one that was read in sequence
 _EXPLORER = "index.html"  # the only file of a log that is a web page
 
 
@@ -24,19 +28,68 @@ def base_address(url: str) -> str:
 
 
 class LogAddress(TlogSource):
-    """A log source that reads files below an HTTP(S) URL; with ``connections``, also below ``unix:PATH``.
+    """A log source that reads files below an HTTP(S) URL or ``unix:PATH``, and reads ahead of a sequential reader.
 
     ``patience`` limits the total time of all reads, in seconds. Without it only an idle connection times out, because
-    an audit of a large log may take any length of time.
+    an audit of a large log may take any length of time. ``readers`` processes share the allowed connections. With
+    ``first``, the caller announces what it reads: these files now, and others with ``prefetch``. The caller closes
+    its own ``connections``.
     """
 
-    def __init__(self, url: str, patience: float | None = None, connections: ConnectionPool | None = None) -> None:
+    def __init__(
+        self,
+        url: str,
+        patience: float | None = None,
+        connections: ConnectionPool | None = None,
+        *,
+        readers: int = 1,
+        first: Iterable[File] | None = None,
+    ) -> None:
         self.label = base_address(url)
-        self._connections = connections
+        self._pool, self._owns_pool = connections or ConnectionPool(self.label), connections is None
         self._patience = patience
         self._ends = None if patience is None else monotonic() + patience
-        if self.checkpoint() is None:
-            raise OperatingError("SOURCE-03", f"{self.label} has no published checkpoint", _NEXT)
+        self._files = Prefetcher(self._pool, _HEADERS, self._ends, max(1, CONNECTIONS_MAX // readers))
+        self._reads_ahead = first is None
+        self._streaks: dict[tuple[bool, int, int], int] = {}  # by kind, direction and the last file's index
+        try:
+            self.prefetch(first or ())
+            if self.checkpoint() is None:
+                raise OperatingError("SOURCE-03", f"{self.label} has no published checkpoint", _NEXT)  # noqa: TRY301 - closes
+        except BaseException:
+            self.close()
+            raise
+
+    def close(self) -> None:
+        """Stop prefetching, and close the connections."""
+        self._files.cancel()
+        if self._owns_pool:
+            self._pool.close()
+
+    def prefetch(self, files: Iterable[File]) -> None:
+        """Request files in the background."""
+        self._files.prefetch(files)
+
+    def entries(self, index: int, width: int) -> bytes | None:
+        """Return an entry bundle."""
+        self._read_ahead(index, is_bundle=True)
+        return super().entries(index, width)
+
+    def tile(self, level: int, index: int, width: int) -> bytes | None:
+        """Return a tile."""
+        if level == 0:
+            self._read_ahead(index, is_bundle=False)
+        return super().tile(level, index, width)
+
+    def _read_ahead(self, index: int, *, is_bundle: bool) -> None:
+        """Prefetch the files that continue a forward or backward sequence of reads; more as the sequence grows."""
+        for step in (1, -1) if self._reads_ahead else ():
+            streak = self._streaks[is_bundle, step, index] = self._streaks.get((is_bundle, step, index - step), -1) + 1
+            ahead = (index + step * count for count in range(1, min(_RAMP * streak, self._files.depth) + 1))
+            numbers = [number for number in ahead if 0 <= number * TILE_WIDTH < self.size]
+            self.prefetch(name_bundle(self.size, at) if is_bundle else name_tile(self.size, 0, at) for at in numbers)
+            if len(self._streaks) > TILE_WIDTH:
+                del self._streaks[next(iter(self._streaks))]
 
     def approved(self, epoch: int) -> bytes | None:
         """Return an approved reconfiguration, from a mirror's file or a node's API."""
@@ -53,9 +106,8 @@ class LogAddress(TlogSource):
             OperatingError: SOURCE-02, the request failed; SOURCE-05, it timed out; SOURCE-06, the file is compressed.
         """
         url = f"{self.label}/{path}"
-        request = partial(ask, url) if self._connections is None else partial(self._connections.ask, path)
         try:
-            answer = request(size_max=size_max, headers={"user-agent": "glasslog-audit"}, ends=self._ends)
+            answer = self._files.get((path, size_max))
         except NoResponseError as error:
             if self._ends is not None and monotonic() >= self._ends:
                 fact = f"{self.label} took more than {self._patience:g} seconds to answer"

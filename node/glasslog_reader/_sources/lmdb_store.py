@@ -7,7 +7,7 @@ that it sees a consistent snapshot.
 from __future__ import annotations
 
 import struct
-from collections.abc import Generator, Iterator, Mapping, Sequence
+from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cached_property
 from pathlib import Path
@@ -133,6 +133,9 @@ class ReplicaFolder:
         """Return the first ``width`` hashes of a tile, which never change as the tree grows."""
         with _report_corruption(self._ledger.environment.path):
             return self._ledger.tile(level, index, width)
+
+    def prefetch(self, files: Iterable[tuple[str, int]]) -> None:
+        """Do nothing: the store is local."""
 
     def dates(self) -> DateList:
         """Return the date list, built from the validators' blocks and the kept daily checkpoints."""

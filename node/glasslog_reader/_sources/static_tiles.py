@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cached_property
 from pathlib import Path
 
@@ -36,6 +36,16 @@ def find_compression(path: str, data: bytes) -> str | None:
     return next((name for magic, name in _COMPRESSIONS.items() if data.startswith(magic)), None)
 
 
+def name_bundle(size: int, index: int) -> tuple[str, int]:
+    """Return the path and size limit of an entry bundle in a log of ``size`` leaves."""
+    return entries_path(index, tile_width(size, 0, index)), BUNDLE_BYTES_MAX
+
+
+def name_tile(size: int, level: int, index: int) -> tuple[str, int]:
+    """Return the path and size limit of a tile in a log of ``size`` leaves."""
+    return tile_path(level, index, tile_width(size, level, index)), TILE_BYTES
+
+
 class TlogSource(ABC):
     """A log source in tlog-tiles layout. Subclasses implement ``read`` for a folder, a URL or a zip file."""
 
@@ -44,6 +54,9 @@ class TlogSource(ABC):
     @abstractmethod
     def read(self, path: str, *, size_max: int) -> bytes | None:
         """Return at most ``size_max`` + 1 bytes of the file at a path of the layout; None if it does not exist."""
+
+    def prefetch(self, files: Iterable[tuple[str, int]]) -> None:  # noqa: B027 - only a remote source needs it
+        """Announce the paths and size limits of files that will be read soon."""
 
     @cached_property
     def _checkpoint(self) -> bytes | None:

@@ -27,7 +27,7 @@ DAY = "dates/2027-01-15"
 
 def sync(folder: Path) -> Path:
     wish = SiteOptions(is_asked=True)
-    sync_mirror(TilesFolder(folder / "source"), folder / "site", None, lambda *_: None, threads=1, site_options=wish)
+    sync_mirror(TilesFolder(folder / "source"), folder / "site", None, lambda *_: None, site_options=wish)
     return folder / "site"
 
 

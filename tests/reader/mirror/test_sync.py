@@ -324,7 +324,7 @@ def test_entry_that_is_not_there_has_one_line(tmp_path: Path, site: Site, entry:
 
 def sync(source: Path, mirror: Path) -> None:
     with open_source(str(source)) as upstream:
-        sync_mirror(upstream, mirror, None, lambda _done, _size: None, threads=1)
+        sync_mirror(upstream, mirror, None, lambda _done, _size: None)
 
 
 def test_witnessed_checkpoint_is_taken_over_and_keeps_its_partial_tiles(tmp_path: Path, world: World) -> None:

@@ -54,7 +54,7 @@ def test_store_is_intact_by_its_archive(folder: Path, world: World) -> None:
 def test_mirror_and_policy_follow_a_store(folder: Path, world: World, tmp_path: Path) -> None:
     with open_source(str(folder)) as source:
         epochs, _ = follow_policy(world.policies[1], source, SourceReader(source).read_epoch())
-        sync_mirror(source, tmp_path / "mirror", world.policy, lambda _done, _size: None, threads=1)
+        sync_mirror(source, tmp_path / "mirror", world.policy, lambda _done, _size: None)
     assert epochs[-1].policy == world.policy
     assert (tmp_path / "mirror" / "change" / "1").read_bytes() == world.approved[1]
     assert (tmp_path / "mirror" / "handover" / "1").read_bytes() == world.hand_overs[1].encode()

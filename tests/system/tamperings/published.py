@@ -98,8 +98,8 @@ def other_log(one: Mirroring) -> Mirroring:
 def judge_mirroring(one: Mirroring) -> list[Found]:
     """Mirror what is kept, honest as it is, and then what is served."""
     with TemporaryDirectory() as folder:
-        sync_mirror(ServedFiles(one.kept), Path(folder), None, lambda *_: None, threads=1)
-        return refusal(lambda: sync_mirror(ServedFiles(one.served), Path(folder), None, lambda *_: None, threads=1))
+        sync_mirror(ServedFiles(one.kept), Path(folder), None, lambda *_: None)
+        return refusal(lambda: sync_mirror(ServedFiles(one.served), Path(folder), None, lambda *_: None))
 
 
 Row = Tampering[Mirroring]

@@ -31,7 +31,6 @@ _STATUSES = {"sound": 0, "broken": EXIT_BROKEN, "incomplete": EXIT_UNABLE, "unco
 _FAULTS_SHOWN = 20
 _NO_INDEX = f"none is needed below {SMALL:,} leaves"
 _EXPECTED_COPIES_HELP = "The list of other log copies that the explorer must name. Default: the explorer's own list."
-_THREADS = 8  # for a URL, where latency dominates
 _Folder = Annotated[Path, typer.Argument(metavar="DIR", help="The mirror's folder: new, or an existing one to update.")]
 _Policy = Annotated[
     Path | None, typer.Option(help="The trust policy. Only checkpoints that its quorum cosigned are mirrored.")
@@ -160,9 +159,8 @@ def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *,
     if "://" not in source and Path(source).resolve() == folder.resolve():
         refuse("MIRROR-08", f"{folder} would be a mirror of itself")
     with open_source(source) as upstream, show_progress("mirroring", "mirrored") as progress:
-        threads = _THREADS if "://" in source else 1
         try:
-            mirrored = sync_mirror(upstream, folder, trusted, progress, threads=threads, site_options=site_options)
+            mirrored = sync_mirror(upstream, folder, trusted, progress, site_options=site_options)
         except ForkedError as fork:
             raise ForkedError(fork.code, fork.fact, fork.sides, proven=fork.proven, policy=policy) from fork
     if json:
