@@ -31,6 +31,7 @@ _IS_POSIX = os.name == "posix"
 _MOUNTS = Path("/proc/self/mountinfo")
 _TRUSTED = {b"btrfs", b"ext3", b"ext4", b"f2fs", b"xfs"}  # a write to a clean page updates the change time
 _IMAGE_MAJORS = {7, 43}  # loop and network block devices, whose numbers are reused for the next image
+_LOCAL = str | Path  # built once: a union costs more than the test that uses it
 _ALL_READ = stat.S_IRUSR | stat.S_IRGRP | stat.S_IROTH
 
 Place: TypeAlias = "str | Path | StoredObject"  # a listed file's real path, or an object in a store
@@ -269,7 +270,7 @@ def _list_mounts() -> list[tuple[int, bytes, list[bytes]]]:
 
 def find_size(place: Place) -> int:
     """Return a listed file's size in bytes; raises OSError."""
-    return os.stat(place).st_size if isinstance(place, str | Path) else place.size  # noqa: PTH116  a Path costs more
+    return os.stat(place).st_size if isinstance(place, _LOCAL) else place.size  # noqa: PTH116  a Path costs more
 
 
 def read_small_file(place: Place, *, at_place: bool = True) -> tuple[PlainKey, bytes] | None:
@@ -277,7 +278,7 @@ def read_small_file(place: Place, *, at_place: bool = True) -> tuple[PlainKey, b
 
     With ``at_place``, replacing the file at its path also counts as a change.
     """
-    if not isinstance(place, str | Path):
+    if not isinstance(place, _LOCAL):
         return None
     try:
         descriptor = os.open(place, READ_ONLY)

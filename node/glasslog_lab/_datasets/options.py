@@ -140,20 +140,21 @@ class ReaderNotes:
     """
 
     def __init__(self) -> None:
-        self._files = dict[str, dict[str, None]]()  # file names in order, by note
+        self._files = dict[str, list[str]]()  # file names by note; `lines` drops repeats, which keeps merging cheap
         self.read_otherwise = False
         self.new = False
         self.contents = set[str]()
 
     def add(self, fact: str, name: str, *, read_otherwise: bool = False) -> None:
         """Add a note about a file, once. ``read_otherwise`` means that release 0.1.0 read this file differently."""
-        self._files.setdefault(fact, {})[name] = None
+        if not (names := self._files.setdefault(fact, [])) or names[-1] != name:
+            names.append(name)
         self.read_otherwise |= read_otherwise
 
     def merge(self, later: ReaderNotes) -> None:
         """Append the notes of a later part of the dataset."""
         for fact, names in later._files.items():
-            self._files.setdefault(fact, {}).update(names)
+            self._files.setdefault(fact, []).extend(names)
         self.read_otherwise |= later.read_otherwise
         self.contents |= later.contents
 
@@ -164,12 +165,12 @@ class ReaderNotes:
         taken.contents = set(self.contents)
         return taken
 
-    def as_plain(self) -> tuple[dict[str, dict[str, None]], bool, list[str]]:
+    def as_plain(self) -> tuple[dict[str, list[str]], bool, list[str]]:
         """Return the notes in a form that JSON can store."""
         return self._files, self.read_otherwise, sorted(self.contents)
 
     @classmethod
-    def from_plain(cls, plain: tuple[dict[str, dict[str, None]], bool, list[str]]) -> ReaderNotes:
+    def from_plain(cls, plain: tuple[dict[str, list[str]], bool, list[str]]) -> ReaderNotes:
         """Restore notes from the result of ``as_plain``."""
         notes = cls()
         notes._files, notes.read_otherwise, notes.contents = plain[0], plain[1], set(plain[2])
@@ -178,7 +179,7 @@ class ReaderNotes:
     def lines(self) -> list[str]:
         """Return a line for each note, with the first file that it concerns and the number of others."""
         found = [
-            f"{quote(next(iter(names)))}{f' and {len(names) - 1} more' if len(names) > 1 else ''}: {fact}"
+            f"{quote(names[0])}{f' and {others} more' if (others := len(set(names)) - 1) else ''}: {fact}"
             for fact, names in self._files.items()
         ]
         if len(found) > _LINES_MAX:

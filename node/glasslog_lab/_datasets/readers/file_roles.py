@@ -59,7 +59,8 @@ _DOCUMENT = re.compile(
     r"(?:\.(?:bib|cff|html?|md|pdf|rst|txt))?"
     r"|\.(?:gitattributes|gitignore|gitmodules|lfsconfig|dvcignore)"
     r"|(?:croissant|datapackage|dataset[_-](?:dict|infos?|metadata))\.json"
-    r"|(?:checksums?|(?:manifest-)?(?:md5|sha1|sha256|sha512)(?:sums?)?)(?:\.txt)?|.*\.(?:md5|sha1|sha256|sha512)",
+    r"|(?:checksums?|(?:manifest-)?(?:md5|sha1|sha256|sha512)(?:sums?)?)(?:\.txt)?"
+    r"|.*+(?:(?<=\.md5)|(?<=\.sha1)|(?<=\.sha256)|(?<=\.sha512))",  # a suffix test without backtracking
     re.IGNORECASE,
 )
 _ROWS = re.compile(r".*\.(?:arrow|csv|feather|jsonl|ndjson|parquet|tsv)(?:\.[a-z0-9]{2,4})?", re.IGNORECASE)
@@ -79,6 +80,7 @@ def classify_files(names: Sequence[str]) -> list[FileRole]:
     """Return each file's role, such as data or documentation, judging by its relative path."""
     top, roles, above = find_top(names), list[FileRole](), None
     is_temporary = is_own = is_left_folder = False
+    data, start = FileRole.DATA, len(top)
     for name in names:
         folder, _, last = name.rpartition("/")
         if folder != above:
@@ -89,8 +91,8 @@ def classify_files(names: Sequence[str]) -> list[FileRole]:
             roles.append(FileRole.PARTIAL)
         elif is_left_folder or _is_left_file(last):
             roles.append(FileRole.LEFT)
-        elif "/" in (below := name[len(top) :]) or not _DOCUMENT.fullmatch(below) or _ROWS.fullmatch(below):
-            roles.append(FileRole.DATA)
+        elif "/" in (below := name[start:]) or not _DOCUMENT.fullmatch(below) or _ROWS.fullmatch(below):
+            roles.append(data)
         else:
             roles.append(FileRole.DOCUMENT)
     return roles

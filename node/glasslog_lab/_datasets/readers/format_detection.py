@@ -202,13 +202,13 @@ class _Planner:
                 self._refuse_partial(name)
             elif not self._is_sole:
                 documents.add(name)
-        kept = [source for source in sources if source.name not in leftovers]
+        kept = [source for source in sources if source.name not in leftovers] if leftovers else sources
         if self._options.format == "files":
             return [(source, "files") for source in kept]
-        if any(".arrow" in name.lower() and find_suffix(name) == ".arrow" for name, _ in kept):
+        if ".arrow" in "\n".join(names).lower() and any(find_suffix(name) == ".arrow" for name, _ in kept):
             documents |= {source.name for source in kept if source.name.rpartition("/")[2] in _SAVED}
             kept = self._drop_stale(kept)
-        data = [source for source in kept if source.name not in documents]
+        data = [source for source in kept if source.name not in documents] if documents else kept
         forms = self._detect_formats(data) if self._options.format == "auto" else self._match(data)
         for name in sorted(documents):
             self._notes.add("documentation of the dataset; not a record", name)
