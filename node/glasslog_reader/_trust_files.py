@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, BUNDLE_HEADS, Bundle
+from glasslog.bundle.model_proof import PROOF_HEAD, ModelProof
 from glasslog.bundle.verifier import read_policy
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import MissingError, ProtocolError
@@ -56,7 +57,7 @@ def read_checkpoint(data: bytes, where: str) -> tuple[Note, Checkpoint]:
 
 
 def read_note_file(path: Path) -> bytes:
-    """Return the unverified signed checkpoint in a file: bare, in a bundle, or in a C2SP tlog-proof.
+    """Return the unverified signed checkpoint in a file: bare, or in a bundle, model proof or C2SP tlog-proof.
 
     Raises:
         OperatingError: FILE-nn, the file cannot be read; SOURCE-04, the bundle or proof is malformed.
@@ -65,6 +66,8 @@ def read_note_file(path: Path) -> bytes:
     try:
         if data.startswith(BUNDLE_HEADS):
             return Bundle.decode(data).checkpoint
+        if data.startswith(PROOF_HEAD):
+            return ModelProof.decode(data).bundles[0].checkpoint
         if data.startswith(FIRST_LINE.encode()):
             return TlogProof.parse(data).checkpoint
     except ProtocolError as error:

@@ -11,6 +11,8 @@ import pytest
 
 from glasslog.audit import Fork, find_equivocators
 from glasslog.bundle.builder import make_bundle
+from glasslog.bundle.encoding import Bundle
+from glasslog.bundle.model_proof import ModelProof
 from glasslog.consensus.equivocation_evidence import decode_evidence, verify_evidence
 from glasslog.identity import verify_ed25519
 from glasslog.merkle import hash_leaf
@@ -246,6 +248,19 @@ def test_audit_since_what_it_does_not_go_on_from_is_a_fork(network: Network) -> 
     old = network.write("one.note", network.one.note)
     status, value = judge(network.second, "--policy", network.policy, "--since", old)
     assert (status, named(value)) == (1, CULPRITS)
+
+
+def test_audit_since_uses_the_checkpoint_of_a_model_proof(network: Network) -> None:
+    index = len(network.one.genesis)
+    proof = ModelProof(bytes(32), (Bundle.decode(make_bundle(network.one.reader(), index)),)).encode()
+    options = ("--policy", network.policy, "--since", network.write("glasslog.proof", proof))
+    status, value = judge(network.first, *options)
+    assert (status, value["since"]["size"]) == (0, len(network.one.leaves))
+    status, value = judge(network.second, *options)
+    assert (status, named(value)) == (1, CULPRITS)
+    status, value = judge(network.first, *options[:3], network.write("cut.proof", proof[:-9]))
+    assert (status, value["code"]) == (2, "SOURCE-04")
+    assert "damaged or not a model proof" in value["fact"]
 
 
 def test_audit_since_what_is_no_note_or_without_a_policy_is_refused(network: Network) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from json import loads
+from json import dumps, loads
 from typing import TYPE_CHECKING
 
 from glasslog.statement import to_json
@@ -74,7 +74,8 @@ def describe_bundle(verified: Verified) -> list[str]:
         f"  finalized by  {names}: {counted}",
     ]
     if verified.statement is not None:
-        lines.append(f"  statement     {to_json(verified.statement)}")
+        first, *rest = dumps(loads(to_json(verified.statement)), indent=2, ensure_ascii=False).split("\n")
+        lines += [f"  statement     {first}", *(f"  {line}" for line in rest)]
     if verified.field is not None:
         lines.append(f"  field         {verified.field[0]} = {_plain(verified.field[1])}")
     return [*lines, verified.sentence(format_timestamp(1000 * verified.no_later_than))]

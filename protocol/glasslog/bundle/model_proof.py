@@ -17,6 +17,7 @@ from glasslog.signed_note import NOTE_BYTES_MAX
 
 PROOF_NAME = "glasslog.proof"
 DOMAIN = "glasslog/model-proof/v1"
+PROOF_HEAD = b"\x86" + codec.encode(DOMAIN)  # a CBOR array of six items, the first of which is the domain
 PROOF_BYTES_MAX = 1 << 30
 BUNDLES_MAX = 100_000
 ATTACHMENTS_MAX = 64

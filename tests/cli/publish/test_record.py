@@ -63,6 +63,13 @@ def test_a_command_that_records_nothing_gets_one_warning_and_keeps_its_status(
     assert not any((tmp_path / "glasslog-records").iterdir())
 
 
+def test_a_wrapper_that_replaces_pythonpath_is_told_to_extend_it(tmp_path: Path) -> None:
+    replaced = record(tmp_path, "--", "sh", "-c", f"PYTHONPATH=lib {PYTHON} -c pass")
+    assert "a wrapper script must extend PYTHONPATH, not replace it" in replaced.stderr
+    extended = record(tmp_path, "--", "sh", "-c", f'PYTHONPATH="$PYTHONPATH:lib" {PYTHON} -c pass')
+    assert "no Python process that loaded the recorder imported torch" in extended.stderr
+
+
 @pytest.mark.parametrize("launcher", ["sh", "python"])
 def test_a_child_that_trains_is_enough_and_its_idle_siblings_raise_no_alarm(tmp_path: Path, launcher: str) -> None:
     (tmp_path / "train.py").write_text(TRAIN)

@@ -41,6 +41,16 @@ def test_verified_bundle_is_told_in_words(files: tuple[Path, Path], capsys: pyte
     assert not err
 
 
+def test_statement_is_printed_as_indented_json(files: tuple[Path, Path], capsys: pytest.CaptureFixture[str]) -> None:
+    arguments = ["verify", str(files[0]), "--policy", str(files[1])]
+    assert run(arguments) == 0
+    text = capsys.readouterr().out.partition("  statement     ")[2]
+    statement, end = json.JSONDecoder().raw_decode(text)
+    assert max(map(len, text[:end].splitlines())) <= 100
+    assert run([*arguments, "--json"]) == 0
+    assert statement == json.loads(capsys.readouterr().out)["statement"]
+
+
 def test_verified_bundle_as_json(files: tuple[Path, Path], capsys: pytest.CaptureFixture[str], world: World) -> None:
     assert run(["verify", str(files[0]), "--policy", str(files[1]), "--json"]) == 0
     value = json.loads(capsys.readouterr().out)
