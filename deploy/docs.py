@@ -82,7 +82,9 @@ def prepare_page(source: Path, root: Path, pages: Path) -> str:
         if not (target.exists() and target.is_relative_to(root)):
             return found[0]  # `find_broken_links` reports it
         there = _name_on_site(target, root)
-        if there.startswith("source/"):
+        if there.endswith("/openapi.json"):
+            shutil.copyfile(target, pages / there)
+        elif there.startswith("source/"):
             _copy_as_text(target, pages / there)
         relative = posixpath.relpath(there, posixpath.dirname(name) or ".")
         return found["before"] + relative + (url.fragment and f"#{url.fragment}")
@@ -99,6 +101,8 @@ def _name_on_site(path: Path, root: Path) -> str:
         return OVERVIEW if path.is_file() else "README.md"
     if path.is_relative_to(root / "specs") and path.suffix in SERVED_AS_IS:
         return path.relative_to(root / "specs").as_posix()
+    if path.name == "openapi.json":  # tools read it, so it keeps its name and bytes
+        return "reference/openapi.json"
     visible = "/".join(part.lstrip(".") for part in path.relative_to(root).parts)  # Zensical skips hidden files
     return f"source/{visible}.txt"
 

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 import command_reference
+import http_reference
 import node_reference
 import python_reference
 from citations import write_rules
@@ -55,7 +56,7 @@ def render() -> dict[str, str]:
     tables = [*map(to_table, PREDICATES), "## Shared records\n", *map(to_record_table, SHARED)]
     pages["reference/attestation-types.md"] = "\n".join([PREDICATES_HEAD, *tables])
     pages["../node/glasslog_explorer/claims/declarations.ts"] = to_typescript()
-    pages |= command_reference.render() | node_reference.render() | python_reference.render()
+    pages |= command_reference.render() | http_reference.render() | node_reference.render() | python_reference.render()
     pages["reference/errors.md"] = _render_errors()
     pages["reference/rules.md"] = write_rules()
     pages["protocol/auditing.md"] = _fill_table(

@@ -1,30 +1,41 @@
-"""The HTTP reference lists exactly the routes of a node."""
+"""The OpenAPI description is valid, and agrees with the status fields that a healthy node never shows."""
 
 from __future__ import annotations
 
-import re
-from unittest.mock import Mock
+from dataclasses import fields
 
-from glasslog_node.api import private_routes, public_routes, scitt_routes
-from glasslog_node.api.request_validation import BodyLimits
-from support.paths import SPECS
+import pytest
+from jsonschema import Draft202012Validator
+from starlette.routing import Route
 
-PAGE = (SPECS / "reference/http-api.md").read_text()
+from glasslog_node.api.openapi import describe_routes, load_description
+from glasslog_node.api.public_routes import health
+from glasslog_node.operations import status
 
-
-def list_routes() -> set[str]:
-    """Call every public ``*_routes`` function of the API with stand-ins, and return ``METHOD /path`` of each route."""
-    stand_in = Mock(limits=BodyLimits(1, 1))
-    return {
-        f"{method} {route.path_format}"
-        for module in (private_routes, public_routes, scitt_routes)
-        for name, build in vars(module).items()
-        if re.fullmatch(r"[a-z]\w*_routes", name)
-        for route in build(*[stand_in] * build.__code__.co_argcount)
-        for method in route.methods - {"HEAD"}
-    }
+DESCRIPTION = load_description()
+SCHEMAS = DESCRIPTION["components"]["schemas"]
 
 
-def test_tables_list_every_route_and_no_other() -> None:
-    first_cells = " ".join(re.findall(r"^\| ([^|]+) \|", PAGE, re.MULTILINE))
-    assert set(re.findall(r"`([A-Z]+ /[^`]*)`", first_cells)) == list_routes()
+def test_description_is_valid_openapi() -> None:
+    from openapi_spec_validator import OpenAPIV31SpecValidator
+
+    OpenAPIV31SpecValidator(DESCRIPTION).validate()
+
+
+@pytest.mark.parametrize("name", [name for name, schema in SCHEMAS.items() if "examples" in schema])
+def test_examples_fit_their_schema(name: str) -> None:
+    for example in SCHEMAS[name]["examples"]:
+        Draft202012Validator({**SCHEMAS[name], "components": DESCRIPTION["components"]}).validate(example)
+
+
+def test_status_schemas_have_the_fields_of_the_code() -> None:
+    parts = {"Recovery": status.RecoveryStatus, "CatchUp": status.CatchUpStatus, "Accusation": status.Accusation}
+    for name, kind in parts.items():
+        assert {*SCHEMAS[name]["properties"]} == {field.name for field in fields(kind)}
+    assert SCHEMAS["State"]["enum"] == [*status.State]
+
+
+@pytest.mark.parametrize("route", [Route("/new", health), Route("/health", health, methods=["POST"])])
+def test_undescribed_route_is_an_error(route: Route) -> None:
+    with pytest.raises(KeyError):
+        describe_routes([route])
