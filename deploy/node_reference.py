@@ -9,10 +9,10 @@ from types import NoneType
 from typing import Annotated, Any, Literal, get_args, get_origin
 
 from prometheus_client.metrics import MetricWrapperBase
-from pydantic import BaseModel
+from pydantic import AwareDatetime, BaseModel
 
 from glasslog_node import config
-from glasslog_node.operations.status import Accusation, NodeStatus, PeerStatus, State
+from glasslog_node.operations.status import Accusation, CatchUpStatus, NodeStatus, PeerStatus, State
 from glasslog_node.operations.telemetry import Metrics
 from glasslog_store import witness_config
 
@@ -22,6 +22,7 @@ A node's settings are the keys of its TOML configuration file, usually `config.t
 [Run a node](../guides/operators/run-a-node.md) has a minimal example.
 
 - The node reads the file once, at start-up, so restart it after a change.
+  Only [tokens](../guides/operators/access-control.md) are read again.
 - It reports all errors in the file together, each with its key. An unknown key is an error.
 - Relative paths are relative to the file, and times are in milliseconds.
 - A member's role, such as validator, comes from the network's membership and is not a setting.
@@ -54,6 +55,11 @@ METRICS_NOTES = """## Notes
 _KINDS: Sequence[tuple[object, str]] = (
     (config.Address, "`host:port`"),
     (config.Bind, "`host:port` or `unix:PATH`"),
+    (config.SocketBind, "`unix:PATH`"),
+    (config.TokenName, "name"),
+    (config.TokenHash, "`sha256:HEX`"),
+    (config.TokenScope, "scope"),
+    (AwareDatetime, "date and time with an offset"),
     (config.PublicKey, "64 hexadecimal digits"),
     (witness_config.Name, "name"),
     (witness_config.Prefix, "URL"),
@@ -68,7 +74,7 @@ _STATUS = NodeStatus(
     "", "", "", "", "", State.IDLE, 1, 1, 1, 1, b"", 1, 0,
     peers=(PeerStatus("", "", "", connected=True, height=1, round_trip_ms=1, last_error=None, clock_ms=0, link=1),),
     evidence=(Accusation("", "", 1),), voting=True, final_time_ms=1, lag=0, store_bytes=1, disk_free_bytes=1,
-    clock_ms=0, store_growth_bytes=1, disk_full_ms=1, validators_spare=1,
+    clock_ms=0, store_growth_bytes=1, disk_full_ms=1, validators_spare=1, catch_up=CatchUpStatus(1, 1, 1),
 )  # fmt: skip
 
 
@@ -88,13 +94,15 @@ def _render_section(model: type[BaseModel], prefix: str) -> Iterator[str]:
         if _is_section(field.annotation):
             inner[f"{prefix}{name}."] = field.rebuild_annotation()
             continue
-        inner |= {f"{prefix}{name}.NAME.": value for value in get_args(field.annotation) if _is_section(value)}
+        each = "N" if get_origin(field.annotation) is list else "NAME"
+        inner |= {f"{prefix}{name}.{each}.": value for value in get_args(field.annotation) if _is_section(value)}
         if not field.description:
             raise ValueError(f"the setting {prefix}{name} has no description")
         default = "required" if field.is_required() else _format_default(schemas[name].get("default"))
         takes = _describe_type(field.rebuild_annotation()) + _describe_bounds(schemas[name])
         rows.append((f"`{prefix}{name}`", default, takes, field.description))
-    yield f"## `[{prefix.removesuffix('.')}]`\n\n{_summarise(model)}\n" if prefix else "## Top level\n"
+    title = f"[{prefix.removesuffix('.N.')}]" if prefix.endswith(".N.") else prefix.removesuffix(".")
+    yield f"## `[{title}]`\n\n{_summarise(model)}\n" if prefix else "## Top level\n"
     yield _render_table(("setting", "default", "value", "meaning"), rows)
     for inner_prefix, section in inner.items():
         yield from _render_section(section, inner_prefix)

@@ -124,6 +124,7 @@ DEFAULTS: Mapping[str, Decisions] = {
     "node serve-public": {"config": CONFIG},
     "node recover": {"config": CONFIG},
     "node keys move-governance": {"config": _CHANGES},
+    "node token": {"config": _CHANGES},
     "node keys receipt": {"config": _CHANGES},
     "node restore": {"copy": _CHANGES, "config": _CHANGES, "policy": "the default is the node's own genesis"},
     "node archive": {"config": _CHANGES},

@@ -15,6 +15,7 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from urllib.parse import quote, unquote, urlsplit
 
+from glasslog_host.admin_socket import shorten_socket_path
 from glasslog_host.node_address import UNIX_PREFIX
 
 _UNQUOTED = "%/?:@!$&'()*+,;=[]"
@@ -71,9 +72,12 @@ class UnixConnection(http.client.HTTPConnection):
 
     def connect(self) -> None:
         """Connect to the socket."""
+        if not hasattr(socket, "AF_UNIX"):
+            raise OSError("this system has no Unix sockets")
         self.sock = socket.socket(socket.AF_UNIX)
         self.sock.settimeout(self.timeout)
-        self.sock.connect(self._path)
+        with shorten_socket_path(self._path) as path:
+            self.sock.connect(path)
 
 
 def ask_node(

@@ -22,9 +22,10 @@ class ConfiguredNode:
     """A node's URL (``http://HOST:PORT`` or ``unix:PATH``) and the paths of its token, genesis and store."""
 
     url: str
-    token_file: Path
+    token_file: Path | None  # None if the default token is disabled
     genesis: Path
     data: Path
+    admin: str | None = None  # the admin socket, as ``unix:PATH``
 
     @classmethod
     def read(cls, path: Path) -> ConfiguredNode:
@@ -49,7 +50,10 @@ class ConfiguredNode:
             raise OperatingError("CONFIG-06", f"{path}: http.bind is not loopback, and allow_remote is not set")
         url = bind if bind.startswith(UNIX_PREFIX) else f"http://{bind}"
         genesis, data = (base / str(table.get(key, key)) for key in ("genesis", "data"))
-        return cls(url, base / str(http.get("token_file", "token")), genesis, data)
+        token_file = None if http.get("token_scopes") == [] else base / str(http.get("token_file", "token"))
+        admin = http.get("admin_bind")
+        is_socket = isinstance(admin, str) and admin.startswith(UNIX_PREFIX)
+        return cls(url, token_file, genesis, data, anchor_bind(str(admin), base) if is_socket else None)
 
 
 def read_config(path: Path) -> dict[str, Any]:
@@ -58,8 +62,18 @@ def read_config(path: Path) -> dict[str, Any]:
     Raises:
         OperatingError: FILE-01 it cannot be read, FILE-09 it is too large, CONFIG-02 it is not TOML.
     """
+    return parse_config_file(read_config_file(path), path)
+
+
+def read_config_file(path: Path) -> bytes:
+    """Return a configuration file's bytes. Errors are those of ``read_config``."""
+    return read_small(path, _CONFIG_BYTES_MAX, _RIGHT_FILE)
+
+
+def parse_config_file(data: bytes, path: Path) -> dict[str, Any]:
+    """Parse the bytes of the configuration file ``path``. Errors are those of ``read_config``."""
     try:
-        return parse_table(read_small(path, _CONFIG_BYTES_MAX, _RIGHT_FILE))
+        return parse_table(data)
     except TextError as error:
         raise OperatingError("CONFIG-02", f"{path} {error.fact}", error.next_step) from error
 

@@ -16,6 +16,7 @@ class NodeAddress:
 
     url: str
     token: str | None = field(default=None, repr=False)
+    admin: str | None = None  # the admin socket, for what the default token may not submit
 
 
 def find_node(node: str, token_file: Path | None = None) -> NodeAddress:
@@ -31,7 +32,9 @@ def find_node(node: str, token_file: Path | None = None) -> NodeAddress:
     except OperatingError as error:
         fact = f"{node} is neither an address nor a node's configuration: {error.fact}"
         raise OperatingError("CLIENT-03", fact, "give http://HOST:PORT, unix:PATH or the node's config.toml") from error
-    return NodeAddress(found.url, _read_token(token_file or found.token_file))
+    if token_file is not None:
+        return NodeAddress(found.url, _read_token(token_file))
+    return NodeAddress(found.url, None if found.token_file is None else _read_token(found.token_file), found.admin)
 
 
 def format_node_command(*words: object, **options: object) -> str:

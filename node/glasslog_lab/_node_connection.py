@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping
+from contextlib import closing
 from typing import Any, cast
 
 import httpx
@@ -11,6 +12,7 @@ import tenacity
 
 from glasslog.gate.rejections_and_waivers import format_query
 from glasslog.rule_versions import FIRST
+from glasslog_host.admin_socket import prefers_admin_socket, shorten_socket_path
 from glasslog_host.errors import OperatingError
 from glasslog_host.http_client import NO_TLS
 from glasslog_host.node_address import UNIX_PREFIX
@@ -66,6 +68,8 @@ class NodeConnection:
         if unix and transport is None:
             transport = httpx.HTTPTransport(uds=address.url[len(UNIX_PREFIX) :], verify=NO_TLS)
         self.name = address.url
+        self._address = address
+        self._patience = patience
         try:
             self._http = httpx.Client(
                 base_url="http://node" if unix else address.url, transport=transport, headers=headers, timeout=30.0,
@@ -100,6 +104,15 @@ class NodeConnection:
 
     def post(self, item: Waiting, *, as_is: bool) -> None:
         """Send a submission and return once the node has durably stored it."""
+        admin = self._address.admin
+        if admin is not None and prefers_admin_socket(admin, self._address.token, item.body):
+            with (
+                shorten_socket_path(admin.removeprefix(UNIX_PREFIX)) as path,
+                closing(NodeConnection(NodeAddress(UNIX_PREFIX + path), self._patience, None, None)) as socket,
+            ):
+                socket.name = admin
+                socket.post(item, as_is=as_is)
+            return
         headers = {"content-type": item.media_type, "idempotency-key": item.key}
         path = "/v1/submissions" + format_query(item.waivers, as_is=as_is)
         answer = self._request_json("POST", path, content=item.body, headers=headers)

@@ -376,7 +376,8 @@ class Client:
                     receipts.append(self._send(item, as_is=as_is))
                     on_receipt(receipts[-1])
             except ClientError as error:
-                if not error.is_for_good:
+                # A submission that needs another scope stays queued, and must not hold up the later ones.
+                if not error.is_for_good and error.code != "ACCESS-04":
                     raise
                 problems.append(error)
             except OperatingError as error:

@@ -10,17 +10,33 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from difflib import get_close_matches
+from functools import lru_cache
 from pathlib import Path
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, get_args
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
+from pydantic import AfterValidator, AwareDatetime, BaseModel, ConfigDict, Field, ValidationError
 from pydantic_core import ErrorDetails
 
+from glasslog.codec import is_name
+from glasslog_host.admin_socket import UNIX_PATH_BYTES_MAX
 from glasslog_host.errors import OperatingError
-from glasslog_host.node_address import UNIX_PREFIX, anchor_bind, is_loopback, read_config, split_address
+from glasslog_host.file_io import read_small
+from glasslog_host.node_address import (
+    UNIX_PREFIX,
+    anchor_bind,
+    is_loopback,
+    parse_config_file,
+    read_config,
+    read_config_file,
+    split_address,
+)
 from glasslog_store.witness_config import Name, Section, Witnessing
 
-UNIX_PATH_BYTES_MAX = 100  # sun_path holds 108 bytes on Linux, 104 on the BSDs, with its final zero
+TokenScope = Literal["submit", "member", "epoch"]
+SCOPES: tuple[TokenScope, ...] = get_args(TokenScope)
+DEFAULT_TOKEN = "default"  # noqa: S105 - the name of the token in ``http.token_file``
+TOKENS_MAX = 1_000
+_SHOWN_TOKEN_KEYS = {"name", "scopes", "expires", "requests_per_minute"}  # other values may be a misplaced secret
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +82,27 @@ def _check_public(value: str) -> str:
     return value
 
 
+def _check_socket(value: str) -> str:
+    if not value.startswith(UNIX_PREFIX) or value == UNIX_PREFIX or "\0" in value:
+        raise ValueError("not unix:PATH")
+    return value
+
+
+def _check_token_name(value: str) -> str:
+    if not is_name(value) or value == DEFAULT_TOKEN:
+        raise ValueError("a token name has 1 to 63 of a-z, 0-9, '.' and '-', alphanumeric ends, and is not 'default'")
+    return value
+
+
+def _check_hash(value: str) -> str:
+    if not re.fullmatch(r"sha256:[0-9a-f]{64}", value):
+        raise ValueError("not 'sha256:' and 64 lowercase hexadecimal digits")
+    return value
+
+
+SocketBind = Annotated[str, AfterValidator(_check_socket)]
+TokenName = Annotated[str, AfterValidator(_check_token_name)]
+TokenHash = Annotated[str, AfterValidator(_check_hash)]
 Address = Annotated[str, AfterValidator(_check_address)]
 Bind = Annotated[str, AfterValidator(_check_bind)]
 PublicKey = Annotated[str, AfterValidator(_check_public)]
@@ -85,11 +122,37 @@ class Network(Section):
     )
 
 
+class NamedToken(Section):
+    """One bearer token, as ``glasslog node token add`` writes it."""
+
+    name: TokenName = Field(description="the name in the audit log and the metrics")
+    hash: TokenHash = Field(description="the SHA-256 of the secret")
+    scopes: list[TokenScope] = Field(description="what the token may do")
+    expires: AwareDatetime | None = Field(default=None, description="the token is refused from this time on")
+    requests_per_minute: Annotated[int, Field(ge=1, le=10_000_000)] | None = Field(
+        default=None, description="the rate limit, which is also the largest burst"
+    )
+
+
 class Http(Section):
     """Settings of the private HTTP API and the public read-only one."""
 
     bind: Bind = Field(description="the private API, for your own clients, status and metrics")
-    token_file: str = Field(default="token", description="the file with the bearer token for writes, mode 0600")
+    token_file: str = Field(default="token", description="the file with the default bearer token, mode 0600")
+    token_scopes: list[TokenScope] | None = Field(
+        default=None, description="the default token's scopes; all if unset, and `[]` disables the token"
+    )
+    tokens: list[NamedToken] = Field(default_factory=list[NamedToken], description="named bearer tokens")
+    named_tokens_file: str | None = Field(default=None, description="a file with further `[[http.tokens]]` tables")
+    admin_bind: SocketBind | None = Field(
+        default=None, description="the admin socket, mode 0600; if set, the epoch routes are served only there"
+    )
+    audit_log: str | None = Field(
+        default=None, description="the audit log's folder; if unset, `data` with `.audit` added"
+    )
+    audit_bytes_max: Annotated[int, Field(ge=1 << 16, le=1 << 40)] = Field(
+        default=32 << 20, description="the size at which each file of the audit log is rotated"
+    )
     public_bind: Bind | None = Field(
         default=None, description="the public read-only API, served by `glasslog node serve-public`"
     )
@@ -185,6 +248,11 @@ class NodeConfig(Section):
         return Path(self.http.token_file)
 
     @property
+    def audit_folder(self) -> Path:
+        """The audit log's folder, by default next to the store."""
+        return Path(self.http.audit_log or self.data.with_name(self.data.name + ".audit"))
+
+    @property
     def witnessed(self) -> Path:
         """The folder of witnessed checkpoints, next to the store."""
         return self.data.with_name(self.data.name + ".witnessed")
@@ -199,6 +267,67 @@ class _WitnessingFile(BaseModel):
     model_config = ConfigDict(extra="ignore", strict=True)
 
     witnessing: Witnessing
+
+
+class _HttpFile(BaseModel):
+    model_config = ConfigDict(extra="ignore", strict=True)
+
+    http: Http
+
+
+class _TokenTables(Section):
+    tokens: list[NamedToken] = Field(default_factory=list[NamedToken])
+
+
+class _TokensFile(Section):
+    http: _TokenTables = Field(default_factory=_TokenTables)
+
+
+def load_http(path: Path) -> Http:
+    """Read only the ``[http]`` table of a configuration file. Errors are those of ``load_config``."""
+    return _parse_http(read_config_file(path), path.absolute())
+
+
+@lru_cache(1)  # a running node reads the file up to twice a second
+def _parse_http(data: bytes, path: Path) -> Http:
+    try:
+        return _HttpFile.model_validate(_root_paths(parse_config_file(data, path), path.parent)).http
+    except ValidationError as e:
+        raise InvalidConfigError(path, [_problem(detail) for detail in e.errors()]) from None
+
+
+def parse_tokens(table: Mapping[str, Any], path: Path) -> tuple[NamedToken, ...]:
+    """Validate a parsed file that has only ``[[http.tokens]]`` tables. Errors are those of ``parse_config``."""
+    try:
+        return tuple(_TokensFile.model_validate(table).http.tokens)
+    except ValidationError as e:
+        raise InvalidConfigError(path, [_problem(detail) for detail in e.errors()]) from None
+
+
+@lru_cache(1)
+def _parse_tokens_file(data: bytes, path: Path) -> tuple[NamedToken, ...]:
+    return parse_tokens(parse_config_file(data, path), path)
+
+
+def list_tokens(http: Http) -> tuple[NamedToken, ...]:
+    """Return the named tokens of a configuration and of its ``named_tokens_file``.
+
+    Raises:
+        OperatingError: as ``load_config``; CONFIG-06, two tokens have the same name or hash, or there are too many.
+    """
+    tokens = tuple(http.tokens)
+    if http.named_tokens_file is not None:
+        path = Path(http.named_tokens_file)
+        data = read_small(path, 1 << 20, "create it, even empty, or correct http.named_tokens_file")
+        tokens += _parse_tokens_file(data, path)
+    if len(tokens) > TOKENS_MAX:
+        raise OperatingError("CONFIG-06", f"http.tokens: there are more than {TOKENS_MAX}", "revoke some")
+    seen = set[str]()
+    for token in tokens:
+        if token.name in seen or token.hash in seen:
+            raise OperatingError("CONFIG-06", f"http.tokens: {token.name} repeats another token's name or hash")
+        seen |= {token.name, token.hash}
+    return tokens
 
 
 def load_config(path: Path) -> NodeConfig:
@@ -254,9 +383,10 @@ def _root_paths(table: Mapping[str, Any], base: Path) -> dict[str, Any]:
         token = section.get("token_file", "token")
         if isinstance(token, str):
             section["token_file"] = str(base / token)
-        if isinstance(issuers := section.get("scitt_issuers"), str):
-            section["scitt_issuers"] = str(base / issuers)
-        for key in ("bind", "public_bind", "probe_bind"):
+        for key in ("scitt_issuers", "named_tokens_file", "audit_log"):
+            if isinstance(value := section.get(key), str):
+                section[key] = str(base / value)
+        for key in ("bind", "public_bind", "probe_bind", "admin_bind"):
             bind = section.get(key)
             if isinstance(bind, str):
                 section[key] = anchor_bind(bind, base)
@@ -283,6 +413,10 @@ def _contradictions(config: NodeConfig) -> Iterator[Problem]:
         yield Problem("CONFIG-06", "http.public_bind", "the same as http.bind; the public API needs its own address")
     if config.http.probe_bind in (config.http.bind, config.network.listen, config.http.public_bind or ""):
         yield Problem("CONFIG-06", "http.probe_bind", "another setting has the same address; probes need their own")
+    if config.http.admin_bind in (config.http.bind, config.http.public_bind or "", config.http.probe_bind or ""):
+        yield Problem(
+            "CONFIG-06", "http.admin_bind", "another setting has the same socket; administration needs its own"
+        )
     if config.name in config.network.peers:
         yield Problem("CONFIG-06", f"network.peers.{config.name}", "this is the node itself, not a peer")
     if config.network.listen == config.http.bind:
@@ -305,9 +439,9 @@ def _problem(detail: ErrorDetails) -> Problem:
             return Problem("CONFIG-04", where, f"unknown key{_suggestion(detail['loc'])}")
         case _:
             message = str(detail.get("ctx", {}).get("error") or detail["msg"])
-            return Problem(
-                "CONFIG-05", where, f"{message[:1].lower()}{message[1:]} (it is {_format_value(detail['input'])})"
-            )
+            is_shown = "tokens" not in detail["loc"] or not _SHOWN_TOKEN_KEYS.isdisjoint(detail["loc"])
+            value = f" (it is {_format_value(detail['input'])})" if is_shown else ""
+            return Problem("CONFIG-05", where, f"{message[:1].lower()}{message[1:]}{value}")
 
 
 def _suggestion(loc: tuple[int | str, ...]) -> str:
@@ -320,6 +454,8 @@ def _suggestion(loc: tuple[int | str, ...]) -> str:
 
 
 def _fields_at(loc: tuple[int | str, ...]) -> list[str]:
+    if loc[:2] == ("http", "tokens"):
+        return list(NamedToken.model_fields)
     model: type[BaseModel] = NodeConfig
     for part in loc:
         inner = model.model_fields[str(part)].annotation

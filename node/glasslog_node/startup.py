@@ -6,6 +6,7 @@ import socket
 import time
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
@@ -20,14 +21,25 @@ from glasslog.entry import Member, Role
 from glasslog.identity import Ed25519Key, MlDsa44Key
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.genesis_file import NetworkGenesis, load_genesis
-from glasslog_host.key_files import Purpose, read_key, read_token
+from glasslog_host.key_files import Purpose, read_key
 from glasslog_host.membership_requests import find_key, list_folders
-from glasslog_host.node_address import split_address
-from glasslog_node.api.app import node_app, open_listener, remove_unix, serve, serve_probes
+from glasslog_host.node_address import UNIX_PREFIX, split_address
+from glasslog_node.api.access import Access
+from glasslog_node.api.app import (
+    node_app,
+    open_admin_socket,
+    open_listener,
+    remove_unix,
+    serve,
+    serve_admin,
+    serve_probes,
+)
+from glasslog_node.api.audit_log import AuditLog
 from glasslog_node.api.private_routes import NodeServices, change_routes
 from glasslog_node.api.public_routes import site_routes
 from glasslog_node.api.request_validation import BodyLimits
 from glasslog_node.api.scitt_routes import RegistrationPolicy, scitt_read_routes, scitt_write_routes
+from glasslog_node.api.token_store import TokenStore, load_tokens
 from glasslog_node.config import NodeConfig
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Endpoint, PeerAddress, Transport
@@ -206,10 +218,22 @@ def assemble(
     return runtime
 
 
-async def run_node(config: NodeConfig, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+@dataclass(frozen=True, slots=True)
+class _Listeners:
+    """The HTTP sockets, which stay open from one epoch to the next."""
+
+    api: socket.socket
+    probes: socket.socket | None
+    admin: socket.socket | None
+
+
+async def run_node(
+    config: NodeConfig, source: Path | None = None, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+) -> None:
     """Run a node until cancelled. The task counts as started once it listens for peers and for HTTP.
 
     Each epoch gets a new runtime, built from durable state as after a crash (specs/protocol/epochs.md, Y9).
+    Tokens are read again from ``source``, the configuration's file, while the node runs.
 
     Raises:
         OperatingError: a key, file or address is unavailable; nothing was started.
@@ -217,46 +241,52 @@ async def run_node(config: NodeConfig, *, task_status: trio.TaskStatus[None] = t
     """
     network = load_genesis(config.genesis)
     _prepare(config, network)
+    tokens = TokenStore(load_tokens(config.http), config.http, source)
+    audit = AuditLog(config.audit_folder, config.http.audit_bytes_max)
+    access = Access(tokens, audit, has_admin_socket=config.http.admin_bind is not None)
     with ExitStack() as stack:
         listener = stack.enter_context(open_listener(config.http.bind))
         stack.callback(remove_unix, listener.getsockname())
-        probes = None
+        probes = admin = None
         if config.http.probe_bind is not None:
             probes = stack.enter_context(open_listener(config.http.probe_bind))
             stack.callback(remove_unix, probes.getsockname())
-        forgotten = None
+        if config.http.admin_bind is not None:
+            admin = stack.enter_context(open_admin_socket(config.http.admin_bind))
+            stack.callback(remove_unix, config.http.admin_bind.removeprefix(UNIX_PREFIX))
+        listeners, forgotten = _Listeners(listener, probes, admin), None
         while True:
-            forgotten = await _run_replica(config, network, listener, probes, forgotten, task_status)
+            forgotten = await _run_replica(config, network, listeners, access, forgotten, task_status)
             task_status = trio.TASK_STATUS_IGNORED
 
 
-def _prepare(config: NodeConfig, network: NetworkGenesis) -> tuple[Libp2pTransport, RegistrationPolicy, str]:
-    """Load the keys, token and peer list for the current epoch, without creating any file."""
+def _prepare(config: NodeConfig, network: NetworkGenesis) -> tuple[Libp2pTransport, RegistrationPolicy]:
+    """Load the keys, issuers and peer list for the current epoch, without creating any file."""
     try:
         epochs = read_epochs(config)
     except StoreError:  # the store's creation was interrupted, or opening it below will report the error
         epochs = (Epoch(network.membership),)
     member = find_member(config, epochs)
     check_keys(config, member, network)
-    token, issuers = read_token(config.token_path), config.http.scitt_issuers
+    issuers = config.http.scitt_issuers
     registration = RegistrationPolicy(
         config.http.scitt_without_token, None if issuers is None else Issuers.load(Path(issuers))
     )
-    return make_transport(config, member, network, epochs), registration, token
+    return make_transport(config, member, network, epochs), registration
 
 
 async def _run_replica(
     config: NodeConfig,
     network: NetworkGenesis,
-    listener: socket.socket,
-    probes: socket.socket | None,
+    listeners: _Listeners,
+    access: Access,
     forgotten: DetectedRollback | None,
     task_status: trio.TaskStatus[None],
 ) -> DetectedRollback | None:
     """Run a node until its epoch ends or a rollback is detected; return the last rollback detected, if any."""
     log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
-    transport, registration, token = _prepare(config, network)
-    metrics = Metrics()
+    transport, registration = _prepare(config, network)
+    metrics = access.metrics = Metrics()
     with ExitStack() as stack:
         check_room(config.data)
         store = stack.enter_context(Store.open(config.data, create=True, genesis=network.leaves))
@@ -277,21 +307,23 @@ async def _run_replica(
         health = HealthMonitor(runtime)
         metrics.show(health.status)
         writes = NodeServices(
-            submissions, health.status, metrics, token, limits, wait_max, lambda: runtime.published_size, health.refresh
-        )
+            submissions, lambda: access.add_causes(health.status()), metrics, access, limits, wait_max,
+            lambda: runtime.published_size, health.refresh, registration.issuers,
+        )  # fmt: skip
         service = TransparencyService(config.name)
         if signers := read_signers(config.keys, config.name):
             service = SigningService(store, network.genesis.origin, config.name, signers, submissions, runtime.index)
         site = open_site(config, store, network.genesis)
         public = [*scitt_read_routes(store, service), *site_routes(site)]
         more = scitt_write_routes(writes, store, service, registration)
-        more += change_routes(ReconfigurationService(runtime, requests), token, limits)
+        more += change_routes(ReconfigurationService(runtime, requests), access, limits)
         app = node_app(PublishedLog(store), writes, more, public=public, witnessed=config.witnessed)
         async with trio.open_nursery() as nursery:
             await nursery.start(runtime.run)
             nursery.start_soon(health.watch)
-            if probes is not None:
-                await nursery.start(serve_probes, writes, PublishedLog(store), probes)
+            nursery.start_soon(access.run)
+            if listeners.probes is not None:
+                await nursery.start(serve_probes, writes, PublishedLog(store), listeners.probes)
             if runtime.author is not None and member.vote_key is not None:
                 nursery.start_soon(declare_rules, member.name, member.vote_key, runtime.author, store, runtime.index)
             if config.explorer.index:
@@ -300,9 +332,11 @@ async def _run_replica(
             freeze_startup_objects()
             reuse_buffers()
             height = runtime.replica.branches.state.height
-            serving = partial(serve, app, listener.dup(), stop=runtime.over.wait, is_last=False)
+            serving = partial(serve, app, listeners.api.dup(), stop=runtime.over.wait, is_last=False)
             async with trio.open_nursery() as clients:
                 await clients.start(serving)
+                if listeners.admin is not None:
+                    await clients.start(serve_admin, app, listeners.admin, runtime.over.wait)
                 log.info("node runs", name=config.name, role=member.role.name.lower(), height=height)
                 task_status.started()
             nursery.cancel_scope.cancel()

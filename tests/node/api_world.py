@@ -7,6 +7,7 @@ import socket
 from collections.abc import AsyncGenerator, Callable, Coroutine, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 import httpx
@@ -16,9 +17,13 @@ from glasslog.merkle import hash_leaf, root
 from glasslog.tiles import TilePath, join_entries, tile_width
 from glasslog_host.errors import RequestError
 from glasslog_host.http_client import NO_TLS
+from glasslog_node.api.access import Access
 from glasslog_node.api.app import node_app, open_listener, public_app, serve
+from glasslog_node.api.audit_log import AuditLog
 from glasslog_node.api.private_routes import NodeServices
 from glasslog_node.api.request_validation import BodyLimits
+from glasslog_node.api.token_store import Tokens, TokenStore, with_default
+from glasslog_node.config import Http
 from glasslog_node.operations.status import Cause, NodeStatus, PeerStatus, State
 from glasslog_node.operations.telemetry import Metrics
 from glasslog_store.published_log_reader import PublishedLog
@@ -147,7 +152,7 @@ async def open_api(
         office.author,
         node.status,
         metrics,
-        TOKEN,
+        fixed_access(TOKEN),
         BodyLimits(BODY_MAX, body_seconds),
         5.0,
         lambda: office.store.published_size,
@@ -165,6 +170,13 @@ async def open_api(
         async with httpx.AsyncClient(base_url=base, transport=transport, timeout=10) as client:
             yield Api(client, office, log, node, metrics, address, body_seconds + 5)
         nursery.cancel_scope.cancel()
+
+
+def fixed_access(token: str) -> Access:
+    """Return access control with one token that has every scope. Its audit log is never written."""
+    http = Http(bind="127.0.0.1:1")
+    store = TokenStore(with_default(Tokens(), http, token), http, None)
+    return Access(store, AuditLog(Path("unused"), 1 << 16), has_admin_socket=False)
 
 
 def bound() -> socket.socket:

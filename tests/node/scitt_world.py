@@ -24,7 +24,7 @@ from glasslog_node.scitt.receipt_service import SigningService, TransparencyServ
 from glasslog_node.scitt.receipt_signing_proxy import RelayedService, relay_to
 from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.search_index import SearchIndex
-from node.api_world import TOKEN, StillNode, bound
+from node.api_world import TOKEN, StillNode, bound, fixed_access
 from node.author_world import AUTHOR, Office, until
 
 ORIGIN = "log.example/testnet"
@@ -70,7 +70,7 @@ async def open_scitt(
         if signers:
             service = SigningService(store, ORIGIN, AUTHOR, signers, office.author, index)
         writes = NodeServices(
-            office.author, StillNode().status, metrics, TOKEN, BodyLimits(1 << 20, 5.0), 5.0, lambda: 0
+            office.author, StillNode().status, metrics, fixed_access(TOKEN), BodyLimits(1 << 20, 5.0), 5.0, lambda: 0
         )
         routes = [
             *scitt_read_routes(store, service),

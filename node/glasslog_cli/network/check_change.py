@@ -17,7 +17,7 @@ from glasslog.entry import Member
 from glasslog.reconfiguration.validation import list_new_keys
 from glasslog.rule_versions import Rules
 from glasslog_cli.network.review_change import change_value, describe_file, format_fingerprint
-from glasslog_cli.node.client import connect
+from glasslog_cli.node.client import connect_admin
 from glasslog_cli.node.status import describe_peer
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_lines
@@ -60,7 +60,7 @@ class _LocalState:
 
 
 def _read_local_state(path: Path, settings: NodeConfig) -> _LocalState:
-    with connect(path, None, None, write=True) as node:
+    with connect_admin(path) as node:
         status, ending = node.get_json("/v1/status"), node.get_json("/v1/epoch")
     with open_log(settings) as store:
         epochs = store.epochs()

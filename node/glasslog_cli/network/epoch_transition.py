@@ -16,7 +16,7 @@ from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.reconfiguration.validation import check_approvals
 from glasslog.rule_versions import Rules
 from glasslog_cli.network.propose_change import join_file
-from glasslog_cli.node.client import NodeClient, connect
+from glasslog_cli.node.client import NodeClient, connect_admin
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_result
 from glasslog_host.errors import RequestError, as_operating, refuse
@@ -55,7 +55,7 @@ def close(
     meanwhile.
     """
     settings = load_config(config)
-    with connect(config, None, None, write=True) as node:
+    with connect_admin(config) as node:
         if undo:
             node.post("/v1/epoch/reopen", b"", {})
             value = {"name": settings.name, "closed": False, "file": None}
@@ -108,7 +108,7 @@ def apply(
         Rules.of(change.version)
     is_running = is_held(settings.data / OWNER_FILE)
     if is_running:
-        with connect(config, None, None, write=True) as node:
+        with connect_admin(config) as node:
             node.post("/v1/epoch/change", change.encode(), {}, again=True)
             epoch = _wait_for_epoch(node, change.present.epoch + 1)
     else:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self, cast
 
 from glasslog.errors import ProtocolError
+from glasslog_host.admin_socket import prefers_admin_socket
 from glasslog_host.errors import RequestError
 from glasslog_host.node_address import ConfiguredNode
 from glasslog_host.shell_commands import format_command
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from glasslog_host.http_connection import HttpResponse
 
 STARTING_SECONDS = 60.0  # how long a node may take to answer after it starts, even on a slow disk
+RATE_LIMIT_SECONDS = 60.0  # how long a request waits for a token's rate limit; the slowest limit is one per minute
 
 
 class NodeClient:
@@ -80,7 +82,14 @@ class NodeClient:
                 if not again:
                     raise
                 response = ask()  # a node closes its connections between two epochs (specs/protocol/epochs.md, Y9)
+            until = time.monotonic() + RATE_LIMIT_SECONDS
+            while (pause := _read_rate_limit(response)) is not None and time.monotonic() < until:
+                time.sleep(pause)
+                response = ask()
         except NoResponseError as e:
+            if isinstance(e.__cause__, PermissionError) and self._address.startswith("unix:"):
+                step = "run the command as the user that runs the node"
+                raise RequestError("ACCESS-03", f"this user may not open {self._address}", step, status=0) from e
             raise RequestError("CLIENT-01", f"no answer from {self._address}: {e}", self._next_step, status=0) from e
         if response.status >= 400:
             raise _problem(response, self._address)
@@ -90,6 +99,20 @@ class NodeClient:
 def connect(config: Path | None, url: str | None, token_file: Path | None, *, write: bool = False) -> NodeClient:
     """Return a client for the node that a command's options name. Errors are those of ``locate``."""
     return NodeClient(*locate(config, url, token_file, write=write), config=config)
+
+
+def connect_admin(config: Path) -> NodeClient:
+    """Return a client for administration: the node's admin socket if it has one, and otherwise its default token."""
+    admin = ConfiguredNode.read(config).admin
+    return connect(config, None, None, write=True) if admin is None else NodeClient(admin, None, config=config)
+
+
+def connect_to_submit(config: Path | None, url: str | None, token_file: Path | None, body: bytes) -> NodeClient:
+    """Return a client that can submit ``body``, through the admin socket if the default token may not be enough."""
+    address, token = locate(config, url, token_file)
+    if config is not None and prefers_admin_socket(ConfiguredNode.read(config).admin, token, body):
+        return connect_admin(config)
+    return NodeClient(address, token, config=config)
 
 
 def locate(
@@ -136,6 +159,14 @@ def find_policy(config: Path | None) -> Path | None:
     if not policy.is_file():
         return None
     return policy.relative_to(here) if policy.is_relative_to(here) else policy
+
+
+def _read_rate_limit(response: HttpResponse) -> float | None:
+    """Return the seconds to wait if a token's rate limit refused the request, which was then not carried out."""
+    after = response.headers.get("retry-after", "")
+    if response.status != 429 or not after.isdecimal() or _problem(response, "").code != "ACCESS-05":
+        return None
+    return min(float(after), RATE_LIMIT_SECONDS)
 
 
 def _problem(response: HttpResponse, address: str) -> RequestError:

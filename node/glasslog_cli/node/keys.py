@@ -12,7 +12,7 @@ from glasslog.audit.listeners import AuditedBlock
 from glasslog.policy import Policy
 from glasslog.scitt.receipt_keys import TYPES, declare, format_keyring, read_attestation, read_receipt_keys
 from glasslog.statement import Statement, encode_statement
-from glasslog_cli.node.client import connect
+from glasslog_cli.node.client import connect_admin
 from glasslog_cli.options import LOG_HELP, ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_text
 from glasslog_host.errors import OperatingError, RequestError, refuse
@@ -69,7 +69,7 @@ def _declare(path: Path, settings: NodeConfig, signers: list[ReceiptSigner]) -> 
     from glasslog_host.genesis_file import load_genesis
 
     origin = load_genesis(settings.genesis).genesis.origin
-    with connect(path, None, None, write=True) as node:
+    with connect_admin(path) as node:
         for signer in signers:
             body = encode_statement(declare(signer, origin, settings.name))
             # The idempotency key is the key's id, so repeating the command declares it only once.

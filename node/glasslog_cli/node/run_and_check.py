@@ -20,7 +20,7 @@ import typer
 
 from glasslog.codes import list_families
 from glasslog.statement import encode_statement
-from glasslog_cli.node.client import connect
+from glasslog_cli.node.client import connect, connect_admin
 from glasslog_cli.node.submit import wait_until_published
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import (
@@ -79,7 +79,7 @@ def prepare_downgrade(config: ConfigOption, json: JsonFlag = False) -> None:
         )
         raise OperatingError("CONFIG-21", fact, step)
     body = encode_statement(withdrawal_of_rules(member.name, member.vote_key, datetime.now(UTC).date().isoformat()))
-    with connect(config, None, None, write=True) as node:
+    with connect_admin(config) as node:
         answer = node.post_json("/v1/submissions", body, {"content-type": "application/cbor"})
         wait_until_published(node, str(answer["submission"]))
     if json:
@@ -149,7 +149,7 @@ def run(config: ConfigOption, with_parent: WithParent = False) -> None:
     async def work(settings: NodeConfig) -> None:
         from glasslog_node.startup import run_node
 
-        await run_node(settings)
+        await run_node(settings, config)
 
     _run(config, work, with_parent=with_parent)
 
@@ -203,9 +203,7 @@ async def _until_signal(
         task_status.started()
         async for number in signals:
             if number == signal.SIGHUP:
-                log.info(
-                    "SIGHUP is ignored: the configuration is read only at start-up, and the log goes to standard error"
-                )
+                log.info("SIGHUP is ignored: tokens reload by themselves, and other settings are read only at start-up")
                 continue
             log.info("stopping", signal=signal.Signals(number).name)
             scope.cancel()

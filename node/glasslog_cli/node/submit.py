@@ -11,11 +11,12 @@ import typer
 
 from glasslog.gate.rejections_and_waivers import format_query, read_waivers
 from glasslog.sealing.commitments import SEALED_ITEM
-from glasslog_cli.node.client import NodeClient, connect, locate
+from glasslog_cli.node.client import NodeClient, connect_to_submit, locate
 from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, OptionalConfig, TokenOption, UrlOption, Waivers
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.entry_preview import AS_IS_ENDING, describe_item, show_entry
 from glasslog_host.errors import RequestError, as_operating
+from glasslog_host.node_address import ConfiguredNode
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8
 from glasslog_node.submission.request_body_parser import PresubmissionError, list_items, run_presubmission_check
@@ -69,12 +70,14 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
             )
         address, token = locate(config, url, token_file)
         from glasslog_cli.publish.destination import submit_spool
+        from glasslog_lab._node_address import NodeAddress
 
-        submit_spool(Path(file), address, token, wait=wait, json=json, as_is=as_is, waive=waivers)
+        admin = None if config is None else ConfiguredNode.read(config).admin
+        submit_spool(Path(file), NodeAddress(address, token, admin), wait=wait, json=json, as_is=as_is, waive=waivers)
         return
     body, media_type = _read(file)
     headers = {"content-type": media_type, **({} if key is None else {"idempotency-key": key})}
-    with connect(config, url, token_file, write=True) as node:
+    with connect_to_submit(config, url, token_file, body) as node:
         if not as_is:
             _check_unless_known(body, media_type, file, waivers, lambda: key is not None and _is_known(node, key))
         path = "/v1/submissions" + format_query(waivers, as_is=as_is)

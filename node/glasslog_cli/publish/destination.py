@@ -335,7 +335,7 @@ def _send(items: Sequence[bytes], to: Destination, *, apart: bool) -> list[Recei
 
 
 def submit_spool(
-    folder: Path, address: str, token: str | None, *, wait: bool, json: bool, as_is: bool = False, waive: Waive = None
+    folder: Path, node: Address, *, wait: bool, json: bool, as_is: bool = False, waive: Waive = None
 ) -> None:
     """Submit a spool to a node and print the outcome. Exit with 1 if an item is damaged or rejected.
 
@@ -348,7 +348,7 @@ def submit_spool(
         if not json and (receipt.state == "published" or not wait):
             print_lines(receipt.lines())
 
-    with _using_spool(), Client(Address(address, token), spool=folder, patience=_SPOOL_PATIENCE_SECONDS) as client:
+    with _using_spool(), Client(node, spool=folder, patience=_SPOOL_PATIENCE_SECONDS) as client:
         drained = client.send_spool(wait=wait, on_receipt=print_receipt, as_is=as_is, waive=waive)
     if json:
         problems = [{"code": error.code, "fact": error.fact, "next": error.next_step} for error in drained.problems]

@@ -19,12 +19,15 @@ import trio
 from starlette.routing import BaseRoute, Route, Router
 from starlette.types import ASGIApp, Receive, Scope, Send
 
+from glasslog_host.admin_socket import shorten_socket_path
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.file_io import describe_os_error
 from glasslog_host.genesis_file import load_genesis
 from glasslog_host.node_address import UNIX_PREFIX, split_address
+from glasslog_node.api.access import ON_ADMIN_SOCKET
 from glasslog_node.api.error_responses import ErrorMiddleware
 from glasslog_node.api.http_server import Server
+from glasslog_node.api.openapi import description_route
 from glasslog_node.api.private_routes import NodeServices, node_routes
 from glasslog_node.api.public_routes import health, read_routes, site_routes
 from glasslog_node.api.scitt_routes import scitt_read_routes
@@ -35,6 +38,7 @@ from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.store import Store
 
 _BACKLOG = 256
+ADMIN_CONNECTIONS_MAX = 32
 PROBE_CONNECTIONS_MAX = 64  # the port is open to a whole cluster, and must not use up the node's descriptors
 
 
@@ -69,10 +73,34 @@ async def serve_probes(
     await serve(app, listener.dup(), is_last=False, connections_max=PROBE_CONNECTIONS_MAX, task_status=task_status)
 
 
+def open_admin_socket(bind: str) -> socket.socket:
+    """Listen on the admin socket at once, so that a second process cannot take it for stale. Raises HTTP-20 or -21."""
+    try:
+        listener = open_listener(bind)
+    except OperatingError as error:
+        step = "set http.admin_bind to a free path in a writable folder whose file system supports sockets"
+        raise OperatingError(error.code, error.fact, step) from error
+    listener.listen(_BACKLOG)
+    return listener
+
+
+async def serve_admin(
+    app: ASGIApp, listener: socket.socket, stop: Callable[[], Awaitable[None]], *, task_status: trio.TaskStatus[None]
+) -> None:
+    """Serve the node's application on the admin socket, and leave ``listener`` open for the next epoch."""
+
+    async def as_admin(scope: Scope, receive: Receive, send: Send) -> None:
+        await app({**scope, ON_ADMIN_SOCKET: True}, receive, send)
+
+    most = ADMIN_CONNECTIONS_MAX
+    await serve(as_admin, listener.dup(), stop=stop, is_last=False, connections_max=most, task_status=task_status)
+
+
 def _guarded(public: Sequence[BaseRoute], private: Sequence[BaseRoute], refused: Callable[[str], object]) -> ASGIApp:
     # Use the bare router: Starlette's application would answer errors in plain text before our middleware sees them.
     # Redirects are off because the client would control their host. Private routes come first, since most requests are
     # submissions.
+    public = [*public, description_route([*private, *public])]
     return ErrorMiddleware(Router([*private, *public], redirect_slashes=False, default=_no_such_path), refused, private)
 
 
@@ -88,7 +116,8 @@ def open_listener(bind: str) -> socket.socket:
     """
     try:
         if bind.startswith(UNIX_PREFIX):
-            return _open_unix(Path(bind[len(UNIX_PREFIX) :]))
+            with shorten_socket_path(bind[len(UNIX_PREFIX) :]) as path:
+                return _open_unix(Path(path))
         host, port = split_address(bind)
         infos = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
         family, kind, protocol, _, address = infos[0]

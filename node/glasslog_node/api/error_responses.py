@@ -61,7 +61,7 @@ def _headers(error: RequestError, headers: Mapping[str, str]) -> dict[str, str]:
         # The rest of the body is not going to be read, so the connection cannot carry another request.
         extra["connection"] = "close"
     if status in (409, 429, 503) and error.code != "SUBMIT-09":
-        extra.setdefault("retry-after", str(RETRY_SECONDS))
+        extra.setdefault("retry-after", str(error.members.get("retry_after", RETRY_SECONDS)))
     if status == 401:
         extra["www-authenticate"] = 'Bearer realm="glasslog"'
     return extra

@@ -130,6 +130,7 @@ class _Connection:
         self._response_head = b""  # is sent with the body, in one write
         self._is_head_request = False
         self._may_skip_body = False
+        self._peer = _identify_peer(stream)
         self.is_idle = True
 
     async def run(self, *, is_admitted: bool) -> None:
@@ -158,6 +159,7 @@ class _Connection:
             request = await self._read_head()
         self.is_idle, self._is_head_request = False, request.method == b"HEAD"
         scope = _make_scope(request)
+        scope["peer"] = self._peer
         fields = dict(scope["headers"])
         is_short = int(fields.get(b"content-length", 0)) <= _SKIPPED_BYTES_MAX
         self._may_skip_body = is_short and b"transfer-encoding" not in fields and b"expect" not in fields
@@ -247,6 +249,18 @@ class _Connection:
             with suppress(OSError):  # reset on close, or the kernel would keep what the client does not read
                 self._stream.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             raise
+
+
+def _identify_peer(stream: trio.SocketStream) -> dict[str, object]:
+    """Return the client's IP address, or for a Unix socket its user ID where the system reports it."""
+    try:
+        if stream.socket.family != socket.AF_UNIX:
+            return {"peer": stream.socket.getpeername()[0]}
+        option = getattr(socket, "SO_PEERCRED", None)
+        uid = None if option is None else struct.unpack("iII", stream.getsockopt(socket.SOL_SOCKET, option, 12))[1]
+    except OSError:  # the client has already reset the connection
+        return {"peer": None}
+    return {"peer": "unix", "uid": uid}
 
 
 def _make_scope(request: h11.Request) -> Scope:

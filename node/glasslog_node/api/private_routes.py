@@ -6,7 +6,7 @@ import json
 from base64 import b64encode
 from collections.abc import Awaitable, Callable, Generator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from functools import partial
 
 import trio
@@ -17,10 +17,10 @@ from starlette.routing import Route
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import OperatingError, RequestError
+from glasslog_node.api.access import Access, Call
 from glasslog_node.api.public_routes import bundle_response
 from glasslog_node.api.request_validation import (
     BodyLimits,
-    check_token,
     read_as_is,
     read_body,
     read_idempotency_key,
@@ -29,12 +29,14 @@ from glasslog_node.api.request_validation import (
     read_waive,
     refuse_token,
 )
+from glasslog_node.api.submission_policy import authorize_batch
 from glasslog_node.network.socket_io import acquire
 from glasslog_node.operations.reconfiguration import EpochProgress, ReconfigurationService
 from glasslog_node.operations.status import NodeStatus, cause_value, status_value
 from glasslog_node.operations.telemetry import METRICS_CONTENT_TYPE, Metrics
+from glasslog_node.scitt.trusted_issuers import Issuers
 from glasslog_node.submission.request_body_parser import read_batch
-from glasslog_node.submission.service import SubmissionService, SubmissionState, state_value
+from glasslog_node.submission.service import Acknowledgement, SubmissionService, SubmissionState, state_value
 from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.spool import Stage
 
@@ -43,36 +45,33 @@ _JSON = json.JSONEncoder(ensure_ascii=False)
 _STAGES = {stage.name.lower(): stage for stage in Stage}
 
 
-def change_routes(service: ReconfigurationService, token: str, limits: BodyLimits) -> list[Route]:
+def change_routes(service: ReconfigurationService, access: Access, limits: BodyLimits) -> list[Route]:
     """Return the authenticated routes that close an epoch and apply a reconfiguration (specs/protocol/epochs.md)."""
 
-    async def show(request: Request) -> Response:
-        check_token(request, token)
+    async def show(_request: Request, _call: Call) -> Response:
         with _as_conflict():
             return _epoch_response(service.state())
 
-    def take(action: Callable[[], None]) -> Callable[[Request], Awaitable[Response]]:
-        async def answer(request: Request) -> Response:
-            check_token(request, token)
+    def take(action: Callable[[], None]) -> Callable[[Request, Call], Awaitable[Response]]:
+        async def answer(_request: Request, _call: Call) -> Response:
             with _as_conflict():
                 action()
             return _epoch_response(service.state())
 
         return answer
 
-    async def apply(request: Request) -> Response:
-        check_token(request, token)
+    async def apply(request: Request, _call: Call) -> Response:
         body = await read_body(request, limits)
         with _as_conflict():
             service.apply(ChangeFile.decode(body))
         return _epoch_response(service.state())
 
     return [
-        Route("/v1/epoch", show),
-        Route("/v1/epoch/close", take(service.close), methods=["POST"]),
-        Route("/v1/epoch/close-now", take(partial(service.close, at_once=True)), methods=["POST"]),
-        Route("/v1/epoch/reopen", take(service.reopen), methods=["POST"]),
-        Route("/v1/epoch/change", apply, methods=["POST"]),
+        access.route("GET", "/v1/epoch", "epoch", show),
+        access.route("POST", "/v1/epoch/close", "epoch", take(service.close)),
+        access.route("POST", "/v1/epoch/close-now", "epoch", take(partial(service.close, at_once=True))),
+        access.route("POST", "/v1/epoch/reopen", "epoch", take(service.reopen)),
+        access.route("POST", "/v1/epoch/change", "epoch", apply),
     ]
 
 
@@ -110,35 +109,33 @@ class NodeServices:
     submissions: SubmissionService
     status: Callable[[], NodeStatus]
     metrics: Metrics
-    token: str = field(repr=False)
+    access: Access
     limits: BodyLimits
     wait_seconds_max: float
     published_size: Callable[[], int]
     refresh: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint
+    issuers: Issuers | None = None
 
 
 def node_routes(writes: NodeServices, reader: PublishedLog) -> list[Route]:
     """Return the routes for submissions, status, readiness and metrics."""
     slots = trio.Semaphore(BODIES_AT_ONCE)
 
-    async def submit(request: Request) -> Response:
+    async def submit(request: Request, call: Call) -> Response:
         # Run the cheap checks before reading any of the body.
-        check_token(request, writes.token)
         media_type = read_media_type(request)
         key, as_is, waivers = read_idempotency_key(request), read_as_is(request), read_waive(request)
         await acquire(slots)
         try:
             body = await read_body(request, writes.limits)
             if not as_is and (key is None or writes.submissions.state(key) is None):
-                refuse_token(body, writes.token)
+                refuse_token(body, call.secrets)
             batch = read_batch(body, media_type, writes.submissions.rules)
+            authorize_batch(call, batch, key, writes.issuers)
             receipt = await writes.submissions.submit(replace(batch, as_is=as_is, waivers=waivers), key=key)
         finally:
             slots.release()
-        if not receipt.repeated:
-            writes.metrics.accepted.inc(receipt.count)
-        value = {"submission": receipt.submission, "count": receipt.count, "repeated": receipt.repeated}
-        return _json(value, status=202, headers={"location": f"/v1/submissions/{receipt.submission}"})
+        return _acknowledge(receipt, writes, call)
 
     async def follow(request: Request) -> Response:
         submission = request.path_params["submission"]
@@ -174,16 +171,31 @@ def node_routes(writes: NodeServices, reader: PublishedLog) -> list[Route]:
 
     async def metrics(_request: Request) -> Response:
         await writes.refresh()
+        writes.access.update_metrics()
         return Response(writes.metrics.text(), headers={"content-type": METRICS_CONTENT_TYPE})
 
     return [
-        Route("/v1/submissions", submit, methods=["POST"]),
+        writes.access.route("POST", "/v1/submissions", "submit", submit),
         Route("/v1/submissions/{submission}", follow),
         Route("/v1/submissions/{submission}/bundles/{position}", prove),
         Route("/v1/status", status),
         Route("/ready", ready),
         Route("/metrics", metrics),
     ]
+
+
+def _acknowledge(receipt: Acknowledgement, writes: NodeServices, call: Call) -> Response:
+    """Count and audit an accepted submission, and return its 202 response."""
+    if not receipt.repeated:
+        writes.metrics.accepted.inc(receipt.count)
+    value: dict[str, object] = {
+        "submission": receipt.submission,
+        "count": receipt.count,
+        "repeated": receipt.repeated,
+    }
+    is_secret = any(secret in receipt.submission.encode() for secret in call.secrets)  # a token used as the key
+    call.record |= value | {"submission": None} if is_secret else value
+    return _json(value, status=202, headers={"location": f"/v1/submissions/{receipt.submission}"})
 
 
 def _state(submissions: SubmissionService, submission: str) -> SubmissionState:

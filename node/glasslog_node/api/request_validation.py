@@ -1,9 +1,9 @@
-"""Validate a request's token, media type, query parameters and body size before doing any work."""
+"""Validate a request's media type, query parameters and body size before doing any work."""
 
 from __future__ import annotations
 
-import hmac
 import re
+from collections.abc import Iterable
 from contextlib import aclosing
 from dataclasses import dataclass
 
@@ -38,18 +38,6 @@ class BodyLimits:
     seconds_max: float
 
 
-def check_token(request: Request, token: str) -> None:
-    """Check the request's bearer token (RFC 6750) in constant time.
-
-    Raises:
-        RequestError: HTTP-02 (401).
-    """
-    scheme, _, given = request.headers.get("authorization", "").partition(" ")
-    offered = given.strip().encode("utf-8", "replace")
-    if scheme.lower() != "bearer" or not hmac.compare_digest(offered, token.encode()):
-        raise RequestError("HTTP-02", "the bearer token is missing or wrong", status=401)
-
-
 def read_media_type(request: Request) -> str:
     """Return the body's media type: ``JSON``, ``NDJSON``, ``CBOR``, ``COSE`` or ``SEALED``.
 
@@ -81,13 +69,13 @@ def read_idempotency_key(request: Request) -> str | None:
     return key
 
 
-def refuse_token(body: bytes, token: str) -> None:
-    """Reject a body that contains the node's bearer token, a secret that only the node can recognise (V15).
+def refuse_token(body: bytes, secrets: Iterable[bytes]) -> None:
+    """Reject a body that contains the caller's token or the default one, which only the node can recognise (V15).
 
     Raises:
         HeldBackError: GATE-05.
     """
-    if token.encode() in body:
+    if any(secret in body for secret in secrets):
         raise PresubmissionError(GateError([Fault("GATE-05", "", "it contains this node's bearer token")]))
 
 

@@ -22,11 +22,11 @@ from glasslog.errors import DecodeError
 from glasslog.scitt.receipt_keys import encode_key_set
 from glasslog.scitt.transparent_statement import TRANSPARENT_BYTES_MAX, TransparentStatement, check_claims
 from glasslog_host.errors import RequestError
+from glasslog_node.api.access import Call
 from glasslog_node.api.error_responses import PUBLIC, RETRY_SECONDS
 from glasslog_node.api.private_routes import BODIES_AT_ONCE, NodeServices
 from glasslog_node.api.request_validation import (
     BodyLimits,
-    check_token,
     read_as_is,
     read_body,
     read_media_type,
@@ -34,6 +34,7 @@ from glasslog_node.api.request_validation import (
     read_waive,
     refuse_token,
 )
+from glasslog_node.api.submission_policy import authorize_batch
 from glasslog_node.scitt.receipt_service import (
     Registration,
     TransparencyService,
@@ -118,10 +119,8 @@ def scitt_write_routes(
     slots = trio.CapacityLimiter(BODIES_AT_ONCE)
     limits = BodyLimits(min(writes.limits.bytes_max, TRANSPARENT_BYTES_MAX), writes.limits.seconds_max)
 
-    async def register(request: Request) -> Response:
-        if not policy.is_open:
-            check_token(request, writes.token)
-        elif "origin" in request.headers:  # web pages must not use the unauthenticated route
+    async def register(request: Request, call: Call) -> Response:
+        if policy.is_open and "origin" in request.headers:  # web pages must not use the unauthenticated route
             raise RequestError("HTTP-02", "requests from web pages are refused", "use a SCITT client", status=401)
         if read_media_type(request) != COSE:
             raise RequestError("HTTP-05", "the body is not COSE", f"send {COSE}", status=415)
@@ -132,11 +131,13 @@ def scitt_write_routes(
             if policy.issuers is not None:
                 policy.issuers.check(leaf)
             digest = sha256(leaf).digest()
+            call.record["submission"] = submission_key(digest)
             registration = await service.find(digest)
             if registration is None:
                 if not as_is:
-                    refuse_token(leaf, writes.token)
+                    refuse_token(leaf, call.secrets)
                 batch = replace(read_cose_batch(leaf), as_is=as_is, waivers=waivers)
+                authorize_batch(call, batch)
                 acknowledgement = await writes.submissions.submit(batch, key=submission_key(digest))
                 writes.metrics.accepted.inc(
                     0 if acknowledgement.repeated else 1
@@ -154,7 +155,7 @@ def scitt_write_routes(
             return _pending_response(303, locate_pending(digest))
         return _receipt(201, prove_inclusion(log, await service.sign(size), registration.index), registration.index)
 
-    return [Route("/entries", register, methods=["POST"])]
+    return [writes.access.route("POST", "/entries", "submit", register, is_open=policy.is_open)]
 
 
 def read_statement(body: bytes) -> bytes:

@@ -342,6 +342,8 @@ listen = {_quote(settings.listen or _listen_everywhere(cards[name].address))}
 {explorer}[http]
 bind = {_quote(settings.bind)}
 token_file = "token"
+token_scopes = ["submit"]
+admin_bind = "unix:admin.sock"
 """
 
 

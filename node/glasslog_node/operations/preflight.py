@@ -23,10 +23,11 @@ from glasslog.tiles import TILE_WIDTH
 from glasslog_explorer.page import read_copies
 from glasslog_host.errors import OperatingError, StoreError, refuse
 from glasslog_host.genesis_file import NetworkGenesis, load_genesis
-from glasslog_host.key_files import Purpose, key_path, read_token
+from glasslog_host.key_files import Purpose, key_path
 from glasslog_host.node_address import UNIX_PREFIX, split_address
 from glasslog_host.shell_commands import format_command
 from glasslog_node.api.app import open_listener
+from glasslog_node.api.token_store import load_tokens
 from glasslog_node.config import NodeConfig
 from glasslog_node.network import libp2p_imports
 from glasslog_node.network.link import DEFAULT_TIMEOUTS, Timeouts
@@ -124,8 +125,9 @@ def _check_governance_key(path: Path, config: NodeConfig) -> str:
 
 
 def _check_token(config: NodeConfig) -> str:
-    read_token(config.token_path)
-    return "readable only by its owner"
+    tokens = load_tokens(config.http)
+    default = "the default token is disabled" if tokens.default is None else "readable only by its owner"
+    return f"{default}; {len(tokens.named)} named" if tokens.named else default
 
 
 def _check_copies(path: Path) -> str:
@@ -135,6 +137,8 @@ def _check_copies(path: Path) -> str:
 def _check_ports(config: NodeConfig, *, runs: bool) -> list[CheckResult]:
     """Briefly bind all of the node's addresses at once, because they may conflict with each other."""
     binds = {"network.listen": config.network.listen, "http.bind": config.http.bind}
+    if config.http.admin_bind is not None:
+        binds["http.admin_bind"] = config.http.admin_bind
     if runs:
         return [CheckResult(what, f"{bind} is in use by this running node") for what, bind in binds.items()]
     with ExitStack() as stack:

@@ -123,6 +123,19 @@ class Metrics:
         self.refused = Counter(
             "glasslog_refused_requests", "HTTP requests rejected, by error code", ["code"], registry=registry
         )
+        self.denied = Counter(
+            "glasslog_denied_requests", "Requests that access control denied", ["token", "code"], registry=registry
+        )
+        self.audit_lost = Counter(
+            "glasslog_audit_lost_records", "Audit records dropped because the buffer was full", registry=registry
+        )
+        self.tokens_loaded = Gauge("glasslog_tokens_loaded", "1 if every token file is valid", registry=registry)
+        self.token_expiry = Gauge(
+            "glasslog_token_expiry_timestamp_seconds",
+            "Unix time at which a token expires",
+            ["token"],
+            registry=registry,
+        )
         self.blocks = Counter("glasslog_sealed_blocks", "Blocks closed by this node", registry=registry)
         self.misbehaved = Counter(
             "glasslog_peer_faults",

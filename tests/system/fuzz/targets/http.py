@@ -35,6 +35,7 @@ from glasslog_node.submission.request_body_parser import (
 from glasslog_node.submission.service import Acknowledgement, LogRange, SubmissionService, SubmissionState
 from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.spool import Stage
+from node.api_world import fixed_access
 from system.fuzz import specimens
 from system.fuzz.mutators import mutate_bytes, mutate_cbor, mutate_json
 from system.fuzz.target import Target, accepted, fields, texts
@@ -155,7 +156,9 @@ class _Node:
 
 @cache
 def make_app() -> Any:
-    writes = NodeServices(_Desk("lab"), _Node().status, Metrics(), TOKEN, BodyLimits(65_536, 5.0), 1.0, lambda: 0)
+    writes = NodeServices(
+        _Desk("lab"), _Node().status, Metrics(), fixed_access(TOKEN), BodyLimits(65_536, 5.0), 1.0, lambda: 0
+    )
     return trio.run(_build_app, writes)
 
 

@@ -1,0 +1,69 @@
+"""Decide whether a caller may submit a batch. Neither ``as_is`` nor a waiver affects this."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import cast
+
+from glasslog.cose import SIGNED_START, parse_signed_statement
+from glasslog.errors import ProtocolError
+from glasslog.lenient_cbor import decode_wellformed
+from glasslog_host.admin_socket import MEMBER_ONLY
+from glasslog_host.errors import RequestError
+from glasslog_node.api.access import Call
+from glasslog_node.scitt.trusted_issuers import Issuers
+from glasslog_node.submission.request_body_parser import Batch
+
+# The idempotency keys of the node's own declarations: whoever used one first would block that declaration.
+_RESERVED_KEY = re.compile(r"validator-rules-[0-9a-f]{16}-\d+|search-index-[0-9a-f]{32}|receipt-[0-9a-f]{48}")
+
+
+def authorize_batch(call: Call, batch: Batch, key: str | None = None, issuers: Issuers | None = None) -> None:
+    """Check a batch against the caller's scopes, and note member-only types in its audit record.
+
+    Raises:
+        RequestError: ACCESS-04 (403), it needs the scope ``member``; SCITT-07 (400), an issuer is not trusted.
+    """
+    found = dict(_find_member_only(batch))
+    if found:
+        call.record["types"] = sorted(set(found.values()))
+    if "member" in call.scopes:
+        return
+    lacks = f"needs the scope member, which the token {call.record['token']} lacks"
+    if found:
+        position = min(found)
+        fact = f"attestation {position}: the type {found[position]} {lacks}"
+        raise RequestError("ACCESS-04", fact, status=403, members={"statement": position})
+    if key is not None and _RESERVED_KEY.fullmatch(key):
+        raise RequestError("ACCESS-04", f"this idempotency key {lacks}", "use another key", status=403)
+    if issuers is not None:
+        for item in batch.statements:
+            if item.startswith(SIGNED_START):
+                issuers.check(item)
+
+
+def _find_member_only(batch: Batch) -> Iterator[tuple[int, str]]:
+    """Yield the position and name of each member-only attestation, decoding only items that could be one.
+
+    A Signed Statement is always a batch of its own, because the other parsers reject CBOR tags.
+    """
+    is_signed = batch.statements[0].startswith(SIGNED_START)
+    if not is_signed and not MEMBER_ONLY.search(b"".join(batch.statements)):
+        return
+    for position, item in enumerate(batch.exactly()):
+        if is_signed or MEMBER_ONLY.search(item):
+            stated = _read_type((parse_signed_statement(item).payload or b"") if is_signed else item)
+            if match := MEMBER_ONLY.fullmatch(stated.encode("utf-8", "replace")):
+                yield position, match[1].decode()
+
+
+def _read_type(data: bytes) -> str:
+    """Return the predicate type of a statement in CBOR or JSON; an empty string for anything else."""
+    for decode in (decode_wellformed, json.loads):
+        with suppress(ProtocolError, ValueError, RecursionError):
+            if isinstance(value := decode(data), dict):
+                return str(cast("dict[object, object]", value).get("predicateType"))
+    return ""
