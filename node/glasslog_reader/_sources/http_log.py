@@ -55,7 +55,7 @@ class LogAddress(TlogSource):
         try:
             self.prefetch(first or ())
             if self.checkpoint() is None:
-                raise OperatingError("SOURCE-03", f"{self.label} has no published checkpoint", _NEXT)  # noqa: TRY301 - closes
+                raise OperatingError("SOURCE-03", f"{self.label} has no published checkpoint", _NEXT)  # noqa: TRY301 - the handler below closes the connections
         except BaseException:
             self.close()
             raise
