@@ -132,6 +132,7 @@ def test_impossible_unix_path_is_refused(bind: str) -> None:
         ({"network": {"peers": {"a": "h:1", "b": "h:1"}}}, "network.peers.b"),
         ({"network": {"listen": "127.0.0.1:8001"}}, "http.bind"),
         ({"http": {"public_bind": "127.0.0.1:8001"}}, "http.public_bind"),
+        ({"http": {"probe_bind": "127.0.0.1:8001"}}, "http.probe_bind"),
         ({"timers": {"view_ms_max": 100}}, "timers.view_ms_max"),
     ],
 )
