@@ -2,16 +2,19 @@
 
 A unit is about 50 microseconds of CPU time, for a message and its response. The limits are generous: an honest member
 stays far below them even in a network of forty, and a flooding one gets about a seventh of a core. Excess messages are
-dropped undecoded, which is safe because requests and consensus messages are resent (A7, A9, A18).
+dropped unprocessed, which is safe because requests and consensus messages are resent (A7, A9, A18).
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from glasslog.consensus.effects import Effect, Send
 from glasslog.consensus.messages import BlockRequest, ChainRequest, RunRequest
+from glasslog.consensus.wire import decode_message
+from glasslog.errors import ProtocolError
 from glasslog.limits import REQUEST_BLOCKS_MAX
 
 UNITS_PER_SECOND = 3_000
@@ -39,6 +42,8 @@ _COSTS: dict[int, tuple[int, int]] = {
     17: (4, 66),
     19: (40, 1_024),
 }
+_BLOCK_REQUEST, _BLOCK_REQUEST_BYTES_MAX = 6, 128
+_BLOCK_REQUEST_UNITS = 8  # for one block; each further block costs one more
 _UNKNOWN = (20, 1_024)
 _ANSWERS = (5, 9, 17)  # responses: block bodies, runs and chains
 ASKED_MAX = 1_024  # outstanding responses per peer that are free of charge: sixteen block requests
@@ -46,7 +51,12 @@ _ARRAY = 4  # CBOR's major type
 
 
 def cost_of(data: bytes) -> int:
-    """Return a message's cost in rate-limit units, from its type and length alone."""
+    """Return a message's cost in rate-limit units, from its type and length, or the number of blocks it requests."""
+    if _type_of(data) == _BLOCK_REQUEST and len(data) <= _BLOCK_REQUEST_BYTES_MAX:
+        with suppress(ProtocolError):  # catching up with many authors takes many short requests (A22)
+            request = decode_message(data)
+            assert isinstance(request, BlockRequest)
+            return min(_BLOCK_REQUEST_UNITS + max(request.last_seq - request.first_seq, 0), REQUEST_BLOCKS_MAX)
     base, step = _COSTS.get(_type_of(data), _UNKNOWN)
     return base + len(data) // step
 

@@ -83,6 +83,7 @@ class BlockDownload:
         self._failed_at: dict[str, int] = {}
         self._leaf_bytes = INITIAL_LEAF_BYTES
         self._leaves_seen = 0
+        self._run_bytes = 0  # of the last requested run, which shares the link with the blocks
 
     @property
     def is_active(self) -> bool:
@@ -171,19 +172,23 @@ class BlockDownload:
         sound = [peer for peer in peers if not self.has_failed(peer)]
         return sound or sorted(peers, key=self._failed_at.__getitem__)[:1]
 
-    def patience(self, peer: str, size: float) -> int:
-        """Return the time, in ms, that a peer gets for a response of this size, which waits behind its blocks."""
+    def expect_run(self, peer: str, size: int) -> int:
+        """Record a run request, and return the time, in ms, that the peer gets: the run waits behind its blocks."""
+        self._run_bytes = size
         queued = sum(range_.leaves for range_ in self._open if range_.peer == peer) * self._leaf_bytes
         rate = self._sources[peer].rate if peer in self._sources else INITIAL_RATE
-        return self._duration(queued / rate + size / max(rate, INITIAL_RATE))
+        return self._duration(queued / rate + size / max(rate, INITIAL_RATE / 8))
 
     def _duration(self, expected_ms: float) -> int:
         return self._r.config.timing.fetch_retry + int(min(SLACK * expected_ms, PATIENCE_MS_MAX))
 
     def _deadline(self, range_: _Range, best_rate: float) -> int:
-        """Return when a request is late. The peer cannot move this by trickling, and faster peers bring it forward."""
-        size = range_.leaves_ahead * max(range_.asked_leaf_bytes, self._leaf_bytes)
-        return range_.asked_at + self._duration(size / max(range_.asked_rate, best_rate / 2))
+        """Return when a request is late. A falling rate extends this only if the other peers are as slow."""
+        size = range_.leaves_ahead * max(range_.asked_leaf_bytes, self._leaf_bytes) + self._run_bytes
+        rate = range_.asked_rate
+        if range_.peer is not None and len(self._sources) > 1:
+            rate = min(rate, self._sources[range_.peer].rate)
+        return range_.asked_at + self._duration(size / max(rate, best_rate / 2))
 
     # --- requests ---------------------------------------------------------------------------------
 
@@ -195,8 +200,8 @@ class BlockDownload:
         for range_ in self._open:
             if range_.peer is not None and r.now.mono >= self._deadline(range_, best_rate):
                 self.fail(range_.peer)
-        while (range_ := self._next_range()) is not None and (peer := self._free_peer(range_.height)) is not None:
-            self._request(range_, peer)
+        while (oldest := self._next_range()) is not None and (peer := self._free_peer(oldest.height)) is not None:
+            self._request(oldest, peer)
         for range_ in self._open:
             if range_.peer is not None:
                 r.wake_at(max(self._deadline(range_, best_rate), r.now.mono + 1))

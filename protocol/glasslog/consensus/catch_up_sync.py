@@ -236,7 +236,7 @@ class SyncClient:
         known = max(self._known, r.branches.last_final.height)
         status = r.peers.statuses.get(peer)
         heights = 1 if status is None else min(max(status.height - known, 1), RUN_HEIGHTS_MAX)
-        self._asked = _RunInFlight(peer, r.now.mono, r.now.mono + download.patience(peer, heights * PROPOSAL_BYTES))
+        self._asked = _RunInFlight(peer, r.now.mono, r.now.mono + download.expect_run(peer, heights * PROPOSAL_BYTES))
         r.send(peer, RunRequest(known + 1))
 
     @property

@@ -77,6 +77,14 @@ def test_replica_that_catches_up_may_ask_fast() -> None:
         assert say(allowances, asks, float(now)) == 0, now
 
 
+def test_short_block_requests_for_many_authors_cost_less_than_full_ones() -> None:
+    allowances = PeerRateLimiter()
+    asks: list[Message] = [BlockRequest(f"lab-{number}.example", 5, 8, bytes(32)) for number in range(250)]
+    for now in range(30):
+        assert say(allowances, asks, float(now)) == 0, now
+    assert cost_of(encode_message(BlockRequest("lab.example", 1, 1 << 60, bytes(32)))) == REQUEST_BLOCKS_MAX
+
+
 def test_answers_that_were_asked_for_are_never_dropped_and_others_are() -> None:
     allowances = PeerRateLimiter()
     body = BlockBody(bytes(300), bytes(1 << 16))

@@ -161,7 +161,7 @@ def test_no_timer_paces_small_heights_and_old_checkpoints_are_not_cosigned():
 
 @pytest.mark.parametrize(
     ("module", "limit", "value", "most"),
-    [(block_download, "AHEAD_BYTES_MAX", 50_000, 320), (catch_up_sync, "HEIGHTS_AHEAD_MAX", 300, 600)],
+    [(block_download, "AHEAD_BYTES_MAX", 50_000, 320), (catch_up_sync, "HEIGHTS_AHEAD_MAX", 200, 256)],
 )
 def test_a_gap_stops_the_download_at_its_limits(module, limit, value, most):
     assert CatchUp(SMALL, 6_250, "trickles").run().most_pending > most
