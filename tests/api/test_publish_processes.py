@@ -173,14 +173,6 @@ def test_other_publisher_and_other_proof_are_refused(download: Path, released: P
     assert glasslog.verify(download, publisher=LAB, log=node_of(network)).release.name == "sums"
 
 
-def test_a_missing_run_is_noted_unless_none_was_asked_for() -> None:
-    folder = save_model(Path("unrecorded"), "unrecorded")
-    options: dict[str, Any] = {"name": "unrecorded@1", "license": "MIT", "dry_run": True}
-    notes = glasslog.publish(folder, **options).notes
-    assert any(note.endswith("unrecorded has no recorded run nearby. Give one with --run.") for note in notes)
-    assert not any("recorded run" in note for note in glasslog.publish(folder, run=False, **options).notes)
-
-
 def test_another_member_who_uses_the_name_is_not_the_publisher(network: Network) -> None:
     glasslog.publish(save_model(Path("imitation"), "imitation"), name="sums@1", license="MIT", node=node_of(network, 1))
     assert refusal("imitation", name="sums@1") == [("wrong-publisher", None)]

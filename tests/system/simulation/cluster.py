@@ -9,6 +9,7 @@ from __future__ import annotations
 import heapq
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 from hashlib import sha256
 from random import Random
@@ -116,7 +117,8 @@ class Cluster:
 
     def _make_node(self, name: str, make_replica: MakeReplica) -> Node:
         pen = self.oracle.dates.pen(signer(member_of(name), "vote"), lambda: WALL_AT_START + self.now)
-        return Node(name, self.network, self.notes, self.swarm.timing, fresh_disk(self.network), make_replica, pen)
+        timing = replace(self.swarm.timing, far_behind=self.swarm.far_behind)
+        return Node(name, self.network, self.notes, timing, fresh_disk(self.network), make_replica, pen)
 
     # --- time -------------------------------------------------------------------------------------
 

@@ -75,6 +75,7 @@ class Swarm:
     hesitation: int = 10_000  # people take up to this to close or to apply
     aimed: float = 0.0  # of a fault right after a node closed, crossed or first voted in an epoch
     wary: bool = False  # honest validators look for own votes that their disks lack, as nodes do (A20, A21)
+    far_behind: int = Timing().far_behind  # heights (A22); smaller in some seeds, because simulated logs are short
     quorum_judged: int = 0  # certificates are judged by this quorum instead; only a planted fault changes it
     timing: Timing = field(default_factory=Timing)
 
@@ -153,7 +154,7 @@ def draw(validators: int, seed: int, *, lost: bool = False) -> Swarm:
         observer=rng.random() < 0.3,
         wary=rng.random() < 0.7,
         busy=rng.choice((0, 0, 3, 30)),
-        timing=Timing(far_behind=rng.choice((1, 2, Timing().far_behind, Timing().far_behind))),  # runs are short (A22)
+        far_behind=rng.choice((1, 2, Swarm.far_behind, Swarm.far_behind)),
     )
 
 
@@ -215,7 +216,7 @@ def draw_behind(validators: int, seed: int) -> Swarm:
         tail=2,
         tail_gap=8_000,
         wary=swarm.wary,
-        timing=swarm.timing,
+        far_behind=swarm.far_behind,
     )
 
 
