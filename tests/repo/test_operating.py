@@ -12,6 +12,7 @@ import node_reference
 import pytest
 
 from glasslog_node.config import parse_config
+from glasslog_node.config import NamedToken
 from glasslog_store.witness_config import WitnessSettings
 from support.manual import read_page
 from support.paths import SPECS
@@ -33,6 +34,8 @@ def list_settings() -> dict[str, tuple[Any, str]]:
             found[name if section == "." else f"{section}.{name}"] = default, bounds
     for name, field in WitnessSettings.model_fields.items():
         found[f"witnessing.witnesses.NAME.{name}"] = ... if field.is_required() else field.default, ""
+    for name, field in NamedToken.model_fields.items():
+        found[f"http.tokens.N.{name}"] = ... if field.is_required() else field.default, ""
     return found
 
 
