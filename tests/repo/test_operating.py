@@ -11,8 +11,7 @@ from typing import Any
 import node_reference
 import pytest
 
-from glasslog_node.config import parse_config
-from glasslog_node.config import NamedToken
+from glasslog_node.config import NamedToken, parse_config
 from glasslog_store.witness_config import WitnessSettings
 from support.manual import read_page
 from support.paths import SPECS
