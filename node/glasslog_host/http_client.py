@@ -160,7 +160,8 @@ def _find_route(scheme: str, host: str) -> _Route:
     if not proxy or is_local_host(name) or proxy_bypass(name) or proxy_bypass(host):
         return _Route(scheme, host)
     user, _, place = proxy.split("://", 1)[-1].rpartition("@")
-    login = {"Proxy-Authorization": f"Basic {b64encode(unquote(user).encode()).decode()}"} if user else {}
+    has_login = all(user.partition(":"))
+    login = {"Proxy-Authorization": f"Basic {b64encode(unquote(user).encode()).decode()}"} if has_login else {}
     return _Route(scheme, host, unquote(place.partition("/")[0]), proxy.startswith("https://"), login)
 
 
@@ -346,6 +347,9 @@ class ConnectionPool:
                 url, hops = urljoin(url, quote(location, punctuation, "latin-1")), hops + 1
                 if not location or hops > _REDIRECTS_MAX or not url.startswith(("http://", "https://")):
                     raise NoResponseError(f"the server's redirect could not be followed ({answer.status})", proxy)
+                if urlsplit(url)[:2] != urlsplit(answer.url)[:2]:  # a token is for one server
+                    kept = {name: value for name, value in request.headers.items() if name.lower() != "authorization"}
+                    request = request._replace(headers=kept)
         except (OSError, ValueError, http.client.HTTPException) as error:
             raise _explain(error, request.ends, proxy) from error
 
@@ -380,7 +384,9 @@ class ConnectionPool:
         if route.scheme == "http" and not route.is_proxy_tls:
             return _Watched(route.proxy or route.host, timeout=SILENCE_SECONDS)
         with self._lock:
-            self._tls = self._tls or ssl.create_default_context()  # loading the authorities is slow
+            if self._tls is None:
+                self._tls = ssl.create_default_context()  # loading the authorities is slow
+                self._tls.set_alpn_protocols(["http/1.1"])
         connection = _WatchedTls(route.proxy or route.host, timeout=SILENCE_SECONDS, context=self._tls)
         if route.proxy and route.scheme == "https":
             connection.set_tunnel(route.host, headers=dict(route.login))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 from collections.abc import Callable, Generator, Mapping
 from contextlib import AbstractContextManager, contextmanager, suppress
@@ -9,6 +10,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from http.server import BaseHTTPRequestHandler, SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from ssl import SSLContext, SSLError
+from typing import Any
 
 PAGE = b"<!doctype html><title>Sign in to continue</title><p>Your institute asks who you are."
 
@@ -54,14 +57,24 @@ def serve(script: Script) -> Generator[tuple[str, list[str]]]:
         yield address, asked
 
 
+class _Server(ThreadingHTTPServer):
+    request_queue_size = 128  # a reader opens many connections at once, and an overflow delays or resets some
+
+    def handle_error(self, request: Any, client_address: Any) -> None:
+        """Ignore a client that hangs up, as a reader does on its prefetches: the traceback would reach its stderr."""
+        if not isinstance(sys.exception(), ConnectionError | SSLError):
+            super().handle_error(request, client_address)
+
+
 @contextmanager
-def run_server(handler: Callable[..., BaseHTTPRequestHandler]) -> Generator[str]:
+def run_server(handler: Callable[..., BaseHTTPRequestHandler], tls: SSLContext | None = None) -> Generator[str]:
     """Give the address of a server that answers by this handler."""
-    server = ThreadingHTTPServer(("127.0.0.1", 0), handler)
-    server.daemon_threads = True
+    server = _Server(("127.0.0.1", 0), handler)
+    if tls is not None:
+        server.socket = tls.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
     threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
     try:
-        yield f"http://127.0.0.1:{server.server_port}"
+        yield f"{'http' if tls is None else 'https'}://127.0.0.1:{server.server_port}"
     finally:
         server.shutdown()
         server.server_close()

@@ -165,7 +165,7 @@ def test_next_run_asks_for_what_is_new_alone_and_old_partial_files_go(tmp_path: 
 def test_killed_run_leaves_no_checkpoint_and_the_next_goes_on(tmp_path: Path, site: Site) -> None:
     """What it left is verified again and not asked for again (P4)."""
     mirror = tmp_path / "mirror"
-    site.handler.hold_after = 8  # the checkpoint, two tiles of the edge, four bundles asked for ahead, a tile
+    site.handler.hold_after = 8  # of the ten requests needed; prefetching starts after the first bundle is written
     command = [*COMMAND, "mirror", "sync", site.url, str(mirror)]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
         assert site.handler.stalled.wait(60)

@@ -10,7 +10,7 @@ from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
-from threading import Lock
+from threading import Event, Lock
 
 import pytest
 
@@ -40,7 +40,8 @@ class Traffic:
 @contextmanager
 def serve(folder: Path, *, delay: float = 0.0, limit: int = 99, failing: str = "") -> Generator[Traffic]:
     """Serve a folder, also as a proxy. Requests beyond ``limit`` at once get 429, and the path ``failing`` gets 500."""
-    seen, lock = Traffic(), Lock()
+    seen, lock, has_refused = Traffic(), Lock(), Event()
+    held = [entries_path(index) for index in range(2, 2 + limit)] if limit < BUNDLES else []
 
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
@@ -56,6 +57,10 @@ def serve(folder: Path, *, delay: float = 0.0, limit: int = 99, failing: str = "
                 seen.paths.append(name)
                 seen.active += 1
                 depth, is_refused = seen.round_trips + 1, seen.active > limit
+            if is_refused:
+                has_refused.set()
+            elif name in held:  # the first prefetches fill the limit, however slowly their threads start
+                has_refused.wait(60)
             time.sleep(0 if is_refused else delay)
             status = 429 if is_refused else 500 if name == failing else 200 if (folder / name).is_file() else 404
             body = (folder / name).read_bytes() if status == 200 else b""
