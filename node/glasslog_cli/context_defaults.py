@@ -155,6 +155,7 @@ DEFAULTS: Mapping[str, Decisions] = {
     "model lineage": _READING,
     "log report": {"target": LOG.when(unless=_NOT_FOR_REPORT), "policy": POLICY.when(unless=_NOT_FOR_REPORT)},
     "node status": {"config": CONFIG.when(unless=("url",)), "url": URL.when(unless=("config",))},
+    "node ready": {"config": CONFIG},
     "node backup": {"config": CONFIG},
     "log mirror export": {"replica": LOG, "policy": POLICY},
     "log mirror sync": {

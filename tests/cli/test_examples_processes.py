@@ -40,6 +40,7 @@ PARSED_ONLY = {
     "node serve-public ": "a server",
     "bench audit ": "a long benchmark",
     "bench load ": "a long benchmark",
+    "bench wan ": "a long benchmark that needs root",
     "bench compare --against ": "a long benchmark",
     "bench fingerprint ": "a long benchmark",
     "bench watermark ": "a long benchmark",
