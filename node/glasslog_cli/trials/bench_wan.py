@@ -108,7 +108,7 @@ def command(  # noqa: PLR0913 - one parameter for each option
     chosen = scenarios or list(Scenario)
     program, hosts = _find_other(against, on or [], chosen)
     check_namespaces()
-    signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))  # so that the data is removed too
+    signal.signal(signal.SIGTERM, lambda _number, _frame: signal.raise_signal(signal.SIGINT))  # to clean up
     rows: list[dict[str, object]] = []
     with _open_cache(keep) as cache:
         setup = Setup(cache, mbit, loss, size, seconds, timeout, program, hosts, _print_progress)

@@ -50,6 +50,9 @@ class MixedFleet(Fleet):
     async def start(self, node: Node) -> trio.Process:
         command = [*self.inside(node), sys.executable, "-m", "glasslog_node", "node", "run", "--with-parent"]
         sources = self._sources_of.get(node.name, self.sources)
+        if not (sources / "node" / "glasslog_node" / "api" / "access.py").exists():  # a release that rejects these keys
+            lines = node.config_path.read_text().splitlines(keepends=True)
+            node.config_path.write_text("".join(x for x in lines if not x.startswith(("token_scopes", "admin_bind"))))
         environment = {**os.environ, "PYTHONUNBUFFERED": "1", "PYTHONPATH": _python_path(sources)}
         library = faketime()
         if library is not None and (node.folder / CLOCK_FILE).exists():
