@@ -19,7 +19,7 @@ from glasslog.limits import LEAF_BYTES_MAX
 from glasslog.rule_versions import FIRST, KNOWN, Rules
 
 TAG = 18
-SIGNED_START = b"\xd2"  # that tag, with which a signed statement begins
+SIGNED_START: bytes = b"\xd2"  # that tag, with which a signed statement begins
 SIGNATURE_BYTES = 64
 HEADER_TYPE = "application/vnd.glasslog.block+cbor"
 

@@ -67,6 +67,7 @@ def compiled_core(cache: Path) -> Path:
 
 def _compile(folder: Path) -> None:
     shutil.copytree(CORE, folder, ignore=_CACHES)
+    (folder / "glasslog" / "__init__.py").write_text("")  # its exports would make mypyc check the whole node too
     shutil.copytree(TESTS / "system/simulation", folder / "system/simulation", ignore=_CACHES)
     modules = [str(path.relative_to(folder)) for what in COMPILED for path in sorted(folder.glob(what))]
     program = Path(sys.executable).with_name("mypyc")
