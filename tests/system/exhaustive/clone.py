@@ -65,7 +65,7 @@ def _copy_slots(value: Any, memo: dict[int, Any]) -> Any:
 
 def _choose(kind: type) -> Copier:
     frozen = is_dataclass(kind) and kind.__dataclass_params__.frozen  # type: ignore[attr-defined]  # every dataclass has it
-    if frozen or issubclass(kind, Enum):
+    if frozen or issubclass(kind, Enum | tuple):
         return _share
     assert kind.__module__.startswith(("glasslog.", "system.simulation.", "system.exhaustive.")), f"how to copy {kind}?"
     return _copy_slots if "__slots__" in vars(kind) else _copy_object
