@@ -95,36 +95,28 @@ def build_transition_height(
     return TransitionHeight(proposal, leaves, after, tiles, last_final)
 
 
+def _block_headers(message: Message) -> tuple[bytes, ...]:
+    if isinstance(message, BlockBody):
+        return (message.header,)
+    return message.headers if isinstance(message, Announcement) else ()
+
+
 def is_authored(message: Message, members: Membership, verify: Verify) -> bool:
     """Return whether every block that a message refers to is by a valid author of this membership's epoch."""
-    match message:
-        case Have(refs):
-            return all(members.author_key(ref.author) is not None for ref in refs)
-        case BlockBody(header):
-            headers: tuple[bytes, ...] = (header,)
-        case Announcement(headers):
-            pass
-        case _:
-            return False
+    if isinstance(message, Have):
+        return all(members.author_key(ref.author) is not None for ref in message.refs)
     try:
-        for leaf in headers:
+        for leaf in _block_headers(message):
             members.read_header(leaf, verify)
     except ProtocolError:
         return False
-    return True
+    return isinstance(message, BlockBody | Announcement)
 
 
 def is_of_later_epoch(message: Message, epoch: int) -> bool:
     """Return whether a message has a block header that names a later epoch, whose authors' keys are not known yet."""
-    match message:
-        case BlockBody(header):
-            headers: tuple[bytes, ...] = (header,)
-        case Announcement(headers):
-            pass
-        case _:
-            return False
     try:
-        return any((decode_header_leaf(leaf)[0].epoch or 1) > epoch for leaf in headers)
+        return any((decode_header_leaf(leaf)[0].epoch or 1) > epoch for leaf in _block_headers(message))
     except ProtocolError:
         return False
 
