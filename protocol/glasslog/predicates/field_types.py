@@ -80,6 +80,7 @@ STEPS = "glasslogStepsV1"  # root over a segment's step records
 HEAD = "glasslogHeadV1"  # head of a run's step chain
 STATEMENT = "glasslogStatementV1"  # SHA-256 of a statement's canonical CBOR: the statement's id
 SEALED = "glasslogSealedV1"  # the commitment of a sealed entry (specs/protocol/log.md, L5)
+PUBLISHER = "glasslogPublisherV1"  # a publisher ID: the SHA-256 of the publisher's root key
 
 # Allowed digest lengths in bytes: in-toto's fixed-length algorithms (DigestSet v1.1), some others, and glasslog's.
 DIGEST_BYTES: Mapping[str, tuple[int, ...]] = {
@@ -90,7 +91,7 @@ DIGEST_BYTES: Mapping[str, tuple[int, ...]] = {
     **dict.fromkeys(("sha1", "ripemd160"), (20,)),
     **dict.fromkeys(("gitCommit", "gitTree", "gitBlob", "gitTag"), (20, 32)),
     "blake2b": (32, 48, 64), "blake2b_256": (32,), "blake2b_384": (48,), "md5": (16,),
-    **dict.fromkeys((TENSORS, RECORDS, ORDER, STEPS, HEAD, STATEMENT, SEALED), (32,)),
+    **dict.fromkeys((TENSORS, RECORDS, ORDER, STEPS, HEAD, STATEMENT, SEALED, PUBLISHER), (32,)),
 }  # fmt: skip
 
 

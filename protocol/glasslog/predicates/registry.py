@@ -44,6 +44,10 @@ _PLACES = {
     "finding:v2": "examiner_results.GradedFinding",
     "imprint:v1": "fingerprint.WeightFingerprint",
     "search-index:v1": "network_members.SearchIndex",
+    "publisher:v1": "publishers.Admission",
+    "publisher-keys:v1": "publishers.KeySet",
+    "relayed:v1": "publishers.Envelope",
+    "sealed:v1": "publishers.Sealed",
 }
 _PLACE_BY_TYPE = {TYPE_PREFIX + name: place for name, place in _PLACES.items()}
 

@@ -1,0 +1,1 @@
+"""Publishers: authors who sign their own attestations, which a member relays (specs/protocol/publishers.md)."""
