@@ -3,6 +3,7 @@
 The threshold is committed in a sealed entry. A public attestation, ``predicate.sealed = {commitment, openBy}``,
 announces it, so that anybody can count the thresholds that were never revealed. The reveal is the threshold in the
 clear, with one more evidence descriptor, ``{digest: {glasslogSealedV1}, annotations: {number, salt}}``.
+A publisher's commitment binds its ID and no entry number, so its reveal has no ``number`` (publishers.md, I9).
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from glasslog.errors import DecodeError, ProtocolError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.evaluation import EvaluationBar, SealedBar
 from glasslog.predicates.field_types import SEALED, Commitment
+from glasslog.publishers.statements import commit_as_publisher
 from glasslog.sealing.commitments import compute_commitment, statement_root
 from glasslog.statement import Statement, check_statement, encode_statement
 
@@ -38,16 +40,25 @@ def announce_threshold(commitment: bytes, *, name: str, open_by: str) -> Stateme
     return threshold.statement(Subject(name, digest))
 
 
-def reveal_threshold(threshold: Statement, *, genesis_hash: bytes, author: str, number: int, salt: bytes) -> Statement:
+def reveal_threshold(
+    threshold: Statement, *, genesis_hash: bytes, author: str, number: int, salt: bytes, publisher: bytes | None = None
+) -> Statement:
     """Return the attestation that reveals the threshold committed in the author's sealed entry ``number``.
+
+    For a publisher's commitment, its ID ``publisher`` takes the place of ``author`` and ``number``.
 
     Raises:
         DecodeError: SEAL-14 if the statement is not a threshold; STMT-nn.
     """
     if threshold.get("predicateType") != THRESHOLD_TYPE:
         raise DecodeError("SEAL-14", "the attestation is not an evaluation threshold")
-    commitment = compute_commitment(genesis_hash, author, number, salt, statement_root(encode_statement(threshold)))
-    opens: Map = {"digest": {SEALED: commitment}, "annotations": {"number": number, "salt": salt.hex()}}
+    root = statement_root(encode_statement(threshold))
+    annotations: Map = {"number": number, "salt": salt.hex()} if publisher is None else {"salt": salt.hex()}
+    if publisher is None:
+        commitment = compute_commitment(genesis_hash, author, number, salt, root)
+    else:
+        commitment = commit_as_publisher(genesis_hash, publisher, salt, root)
+    opens: Map = {"digest": {SEALED: commitment}, "annotations": annotations}
     predicate = _map(threshold.get("predicate"))
     evidence = predicate.get("evidence", [])
     known = list(evidence) if isinstance(evidence, list) else []
@@ -66,12 +77,16 @@ class ThresholdState(Enum):
 
 
 class LoggedAttestation(NamedTuple):
-    """A public attestation with its leaf index, its author and its checkpoint's day (UTC, ``YYYY-MM-DD``)."""
+    """A public attestation with its leaf index, its author and its checkpoint's day (UTC, ``YYYY-MM-DD``).
+
+    ``publisher`` is the ID of the publisher to whom it is credited; None for a member's.
+    """
 
     leaf: int
     author: str
     day: str
     statement: Statement
+    publisher: bytes | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,17 +144,23 @@ def _opened(entry: LoggedAttestation, genesis_hash: bytes) -> list[bytes]:
         descriptor = _map(item)
         stated, annotations = _digest(descriptor), _map(descriptor.get("annotations"))
         number, salt = annotations.get("number"), annotations.get("salt")
-        if len(stated) != 32 or type(number) is not int or not isinstance(salt, str) or not isinstance(evidence, list):
+        if len(stated) != 32 or not isinstance(salt, str) or not isinstance(evidence, list):
             continue
         rest = [*evidence[:place], *evidence[place + 1 :]]
         plain = {name: value for name, value in predicate.items() if name != "evidence"}
         threshold: Statement = {**entry.statement, "predicate": {**plain, "evidence": rest} if rest else plain}
         try:
-            root = statement_root(encode_statement(threshold))
-            if stated == compute_commitment(genesis_hash, entry.author, number, bytes.fromhex(salt), root):
-                found.append(stated)
+            content = bytes.fromhex(salt), statement_root(encode_statement(threshold))
+            if entry.publisher is not None:
+                is_opened = stated == commit_as_publisher(genesis_hash, entry.publisher, *content)
+            else:
+                is_opened = type(number) is int and stated == compute_commitment(
+                    genesis_hash, entry.author, number, *content
+                )
         except (ProtocolError, ValueError):
             continue
+        if is_opened:
+            found.append(stated)
     return found
 
 

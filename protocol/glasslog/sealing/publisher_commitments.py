@@ -1,0 +1,48 @@
+"""A publisher's commitments: ``sealed`` attestations, bound to its ID (specs/protocol/publishers.md, I9)."""
+
+from __future__ import annotations
+
+from glasslog.errors import ProofError
+from glasslog.merkle import HASH_BYTES
+from glasslog.predicates.base import read_subjects
+from glasslog.predicates.field_types import SEALED
+from glasslog.predicates.publishers import Sealed
+from glasslog.publishers.statements import commit_as_publisher, make_sealed
+from glasslog.sealing.commitments import decode_item
+from glasslog.statement import Statement
+
+SEALED_TYPE = Sealed.type_uri()
+
+
+def attest_item(item: bytes, genesis_hash: bytes, publisher: bytes) -> Statement:
+    """Return the attestation that a publisher sends in place of a sealed item, whose salt the sponsor must not see.
+
+    Raises:
+        DecodeError: SEAL-01 if the item is malformed.
+    """
+    return make_sealed(commit_as_publisher(genesis_hash, publisher, *decode_item(item)))
+
+
+def read_commitment(statement: Statement | None) -> bytes | None:
+    """Return the commitment in a publisher's ``sealed`` attestation; None for any other statement.
+
+    An attestation with several subjects commits to nothing, because hidden attempts are counted by entry.
+    """
+    if statement is None or statement["predicateType"] != SEALED_TYPE:
+        return None
+    subject, *more = read_subjects(statement)
+    commitment = subject.digest.get(SEALED)
+    return commitment if not more and isinstance(commitment, bytes) and len(commitment) == HASH_BYTES else None
+
+
+def check_commitment(statement: Statement, genesis_hash: bytes, publisher: bytes, salt: bytes, root: bytes) -> None:
+    """Check a revealed salt and content root against the attestation in an envelope that ``publisher`` signed.
+
+    Raises:
+        ProofError: BUNDLE-08 if the attestation is not a commitment, or is one to other content or by another ID.
+    """
+    commitment = read_commitment(statement)
+    if commitment is None:
+        raise ProofError("BUNDLE-08", "an opening was given for an entry that is not sealed")
+    if commitment != commit_as_publisher(genesis_hash, publisher, salt, root):
+        raise ProofError("BUNDLE-08", "the opening does not match the entry's commitment")
