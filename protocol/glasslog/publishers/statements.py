@@ -144,9 +144,14 @@ def check_relayable(inner: Statement) -> bytes:
     if len(data) > INNER_BYTES_MAX:
         fact = f"the attestation has {len(data):,} bytes, and an envelope carries at most {INNER_BYTES_MAX:,}"
         raise DecodeError("ENVELOPE-01", fact, "split the attestation")
-    if match := _NOT_RELAYED.fullmatch(str(inner["predicateType"])):
-        raise AdmissionError("ENVELOPE-02", f"only a member can attest the type {match[1]}")
+    check_publisher_type(inner)
     return sha256(data).digest()
+
+
+def check_publisher_type(statement: Statement) -> None:
+    """Raise AdmissionError ENVELOPE-02 if only members may attest a statement's type (I5)."""
+    if match := _NOT_RELAYED.fullmatch(str(statement["predicateType"])):
+        raise AdmissionError("ENVELOPE-02", f"only a member can attest the type {match[1]}")
 
 
 def commit_as_publisher(genesis_hash: bytes, publisher: bytes, salt: bytes, content_root: bytes) -> bytes:
