@@ -24,6 +24,10 @@ STATED_ELSEWHERE = {
     "coins": "glasslog coins new",
     "coins-secret": "glasslog coins new",
     "finding-v2": "the commands that test write it",
+    "publisher": "glasslog publisher admit",
+    "publisher-keys": "glasslog publisher new and keys",
+    "relayed": "the client of a publisher wraps each attestation",
+    "sealed": "glasslog vault seal, for a publisher",
 }
 
 
