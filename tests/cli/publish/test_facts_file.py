@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.publishers import Envelope, KeySet
 from glasslog.predicates.registry import PREDICATES, read_statement
 from glasslog.predicates.schema import list_members
 from glasslog.statement import from_json
@@ -27,7 +28,8 @@ from support.example_counts import few
 
 SUBJECT = "m=sha256:" + "ab" * 32
 MEMBER = re.compile(r"^(?:# )?([A-Za-z0-9]+ = .*)$", re.MULTILINE)
-each_predicate = pytest.mark.parametrize("predicate", PREDICATES, ids=lambda one: one.label())
+WRITABLE = [one for one in PREDICATES if one not in (KeySet, Envelope)]  # a facts file cannot supply their signatures
+each_predicate = pytest.mark.parametrize("predicate", WRITABLE, ids=lambda one: one.label())
 
 
 def attest(predicate: type[Predicate], *arguments: str | Path, ok: bool = True) -> str:
