@@ -62,6 +62,7 @@ class Context(NamedTuple):
     log: str | None = None
     policy: str | None = None
     token_file: str | None = None
+    publisher: str | None = None  # the folder of the publisher as which submissions to ``node`` are signed
 
 
 class Contexts:
@@ -145,6 +146,14 @@ def resolve_token_file(given: Given, node: Setting | None) -> Setting | None:
     if context.token_file is None or not is_same_node(node.value, context.node):
         return None
     return Setting(context.token_file, f"context {name}")
+
+
+def resolve_publisher(node: str) -> Path | None:
+    """Return the selected context's publisher folder, if ``node`` is its node. Errors as ``resolve_node``."""
+    if not node.startswith(URL_PREFIXES) or (selected := find_selected()) is None:
+        return None
+    context = selected[1]
+    return Path(context.publisher) if context.publisher is not None and is_same_node(node, context.node) else None
 
 
 def find_node_log(node: str) -> str | None:
@@ -334,7 +343,7 @@ def _parse_context(name: str, stored: object) -> Context:
         raise _damaged(f"has the invalid context {quote(name)}")
     settings: dict[str, str] = {}
     for key, value in cast("dict[str, object]", stored).items():
-        if key not in VARIABLES:
+        if key not in Context._fields:
             raise _damaged(f"has the unknown field {quote(key)} in context {name}")
         prefixes = {"node": (*URL_PREFIXES, f"{UNIX_PREFIX}/"), "log": URL_PREFIXES}.get(key, ())
         if not isinstance(value, str) or "\0" in value or not (value.startswith(prefixes) or Path(value).is_absolute()):

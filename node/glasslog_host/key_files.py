@@ -55,6 +55,8 @@ class Purpose(Enum):
     EXAMINER_MLDSA44 = "examiner-mldsa44"
     RECEIPT_ES256 = "receipt-es256"
     RECEIPT_ED25519 = "receipt-ed25519"
+    PUBLISHER_ROOT = "publisher-root"
+    PUBLISHER_SIGNING = "publisher-signing"
 
 
 @dataclass(frozen=True, slots=True)

@@ -56,6 +56,8 @@ class ClientError(OperatingError):
 class NodeConnection:
     """An HTTP connection to a node's API that retries temporary failures."""
 
+    STATUS_PATH = "/v1/status"
+
     def __init__(
         self,
         address: NodeAddress,
@@ -94,13 +96,29 @@ class NodeConnection:
 
     def knows(self, key: str) -> bool:
         """Return whether the node has a submission with this key; raise ClientError if it cannot say."""
+        return self.state(key) is not None
+
+    def state(self, key: str, wait_seconds: int = 0) -> Mapping[str, Any] | None:
+        """Return a submission's state, waiting this long for its publication; None if the node does not know it."""
+        return self._fetch_state(f"/v1/submissions/{key}", wait_seconds)
+
+    def _fetch_state(self, path: str, wait_seconds: int) -> Mapping[str, Any] | None:
         try:
-            self._request_json("GET", f"/v1/submissions/{key}")
+            return self._poll(path, wait_seconds) if wait_seconds else self.fetch_json(path)
         except ClientError as error:
             if error.status != 404:  # only 404 proves absence
                 raise
-            return False
-        return True
+            return None
+
+    def _poll(self, path: str, seconds: int) -> Mapping[str, Any]:
+        return self._request_json("GET", f"{path}?wait=published&timeout={seconds}", timeout=seconds + 10)
+
+    def identify(self) -> tuple[str, bytes | None, bytes | None]:
+        """Return the name under which submissions are logged, and a publisher's ID and genesis hash."""
+        name = self.fetch_json(self.STATUS_PATH).get("name")
+        if not isinstance(name, str):
+            raise ClientError("CLIENT-02", "the node's status has no member name", status=200)
+        return name, None, None
 
     def post(self, item: Waiting, *, as_is: bool) -> None:
         """Send a submission and return once the node has durably stored it."""
@@ -122,22 +140,25 @@ class NodeConnection:
     def fetch_rules_version(self) -> int:
         """Return the log's rules version. Nodes too old to report it use the first version."""
         try:
-            version = self._request_json("GET", "/v1/status").get("rules")
+            version = self.fetch_json(self.STATUS_PATH).get("rules")
         except ClientError:
             return FIRST.version
         return version if isinstance(version, int) else FIRST.version
 
     def wait_published(self, key: str, poll_seconds: int) -> Mapping[str, Any]:
         """Poll until the submission is published, and return its status."""
-        path = f"/v1/submissions/{key}?wait=published&timeout={poll_seconds}"
         while True:
-            state = self._request_json("GET", path, timeout=poll_seconds + 10)
+            state = self._poll(f"/v1/submissions/{key}", poll_seconds)
             if state.get("state") == "published":
                 return state
 
     def fetch(self, path: str) -> bytes:
         """Return the raw response body."""
         return self._attempts(self._request, "GET", path).content
+
+    def fetch_json(self, path: str) -> Mapping[str, Any]:
+        """Return the response's JSON object."""
+        return self._request_json("GET", path)
 
     def _request_json(self, method: str, path: str, **options: Any) -> Mapping[str, Any]:  # noqa: ANN401 - passed to httpx
         response = self._attempts(self._request, method, path, **options)

@@ -12,6 +12,8 @@ spool, an unreachable node is an error.
 
 The pre-submission check runs before anything is spooled or sent (V11). ``waive=[ID]`` accepts the
 finding with the ID shown in the error; ``as_is=True`` skips the check.
+
+A publisher's client takes the same attestations. It signs them and sends them to its sponsor's relay (I16).
 """
 
 from __future__ import annotations
@@ -29,6 +31,7 @@ from glasslog.gate.rejections_and_waivers import LISTED_MAX, Fault, GateError, W
 from glasslog.gate.submission_check import GATE
 from glasslog.rule_versions import FIRST, Rules
 from glasslog.statement import Statement, encode_statement
+from glasslog_host.contexts import resolve_publisher
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._node_address import NodeAddress, find_node, format_node_command
@@ -68,6 +71,7 @@ class Receipt:
         checkpoint: The size of the checkpoint that published the submission.
         node: The address of the node that accepted the submission.
         spool: The spool folder, if no node has accepted the submission yet.
+        publisher: The name under which a publisher signed the submission; None for a member.
     """
 
     submission: str
@@ -77,6 +81,7 @@ class Receipt:
     checkpoint: int | None = None
     node: str | None = field(default=None, compare=False)
     spool: Path | None = field(default=None, compare=False)
+    publisher: str | None = field(default=None, compare=False)
 
     @property
     def taken(self) -> bool:
@@ -94,6 +99,9 @@ class Receipt:
     def prove(self, position: int) -> str:
         """Return the shell command that fetches the proof of the attestation at zero-based ``position``."""
         entry = f"{self.submission}/{position}"
+        if self.publisher is not None:  # the sponsor does not know a publisher's idempotency keys
+            index = self.index(position)
+            return format_command("log", "prove", self.ids[position] if index is None else index, "-o", "bundle")
         if self.node is None:
             return format_node_command("log", "prove", entry, "-o", "bundle")
         return format_command("log", "prove", entry, "-o", "bundle", node=self.node)
@@ -148,8 +156,9 @@ class Client:
         patience: float = PATIENCE_SECONDS,
         transport: httpx.BaseTransport | None = None,
         sleep: Callable[[float], None] | None = None,
+        publisher: Path | None = None,
     ) -> None:
-        """Create a client. At least one of ``node`` and ``spool`` is required.
+        """Create a client. At least one of ``node``, ``spool`` and ``publisher`` is required.
 
         Args:
             node: ``http(s)://HOST:PORT``, ``unix:PATH`` or the path of the node's configuration file.
@@ -158,16 +167,28 @@ class Client:
             patience: Seconds to keep retrying an unavailable node.
             transport: A replacement HTTP transport, for tests.
             sleep: A replacement for ``time.sleep``, for tests.
+            publisher: The folder of the publisher that signs; ``node`` then defaults to its sponsor. Without a token,
+                the default is the selected context's publisher, if ``node`` is that context's node.
 
         Raises:
             OperatingError: CLIENT-03 if the node is missing or invalid; CLIENT-06 if the token is unusable.
         """
-        if node is None and spool is None:
+        if node is None and spool is None and publisher is None:
             raise OperatingError("CLIENT-03", "neither a node nor a spool was given", "add --node or --spool")
         self.spool = None if spool is None else Spool(spool)
         self._node: NodeConnection | None = None
-        if node is not None:
-            address = find_node(node, token_file) if isinstance(node, str) else node
+        self._publisher: str | None = None
+        address = find_node(node, token_file) if isinstance(node, str) else node
+        if publisher is None and address is not None and address.token is None:
+            publisher = resolve_publisher(address.url)
+        if publisher is not None:
+            from glasslog_lab._publisher.relay import RelayConnection  # members need neither keys nor SQLite
+
+            self._node = RelayConnection(
+                publisher, None if address is None else address.url, patience, transport, sleep
+            )
+            self._publisher = self._node.publisher.name
+        elif address is not None:
             self._node = NodeConnection(address, patience, transport, sleep)
 
     def __enter__(self) -> Self:
@@ -294,6 +315,20 @@ class Client:
         """
         return self._await(key, ()) if self._require_node().knows(key) else None
 
+    def state(self, key: str, wait_seconds: int = 0) -> Mapping[str, Any] | None:
+        """Return a submission's state as the node reports it, or None if the idempotency key is unknown.
+
+        Waits up to ``wait_seconds`` for the state ``published``. Raises as ``follow``.
+        """
+        return self._require_node().state(key, wait_seconds)
+
+    def identity(self) -> tuple[str, bytes | None, bytes | None]:
+        """Return the author's current name, then a publisher's ID and genesis hash, which are None for a member.
+
+        Raises as ``follow``. A publisher's client needs no request for this.
+        """
+        return self._require_node().identify()
+
     def _require_node(self) -> NodeConnection:
         if self._node is None:
             raise OperatingError("CLIENT-03", "no node was given", "add --node")
@@ -416,7 +451,7 @@ class Client:
             if self.spool is not None and error.is_for_good:
                 self.spool.refuse(item, error)
             raise
-        receipt = Receipt(item.key, item.ids, "taken", node=self._node.name)
+        receipt = Receipt(item.key, item.ids, "taken", node=self._node.name, publisher=self._publisher)
         if self.spool is not None:
             self.spool.settle(item, receipt.describe())
         return receipt
@@ -424,6 +459,7 @@ class Client:
     def _await(self, key: str, ids: tuple[str, ...]) -> Receipt:
         assert self._node is not None, "the caller checks for a node"
         receipt = _read_receipt(key, ids, self._node.wait_published(key, POLL_SECONDS), self._node.name)
+        receipt = replace(receipt, publisher=self._publisher)
         if self.spool is not None:
             self.spool.publish(key, receipt.describe())
         return receipt
