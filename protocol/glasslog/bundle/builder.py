@@ -9,7 +9,7 @@ from typing import Protocol
 
 from glasslog import merkle
 from glasslog.block import decode_header_leaf
-from glasslog.bundle.encoding import Bundle, DateProof, PlacedLeaf
+from glasslog.bundle.encoding import Bundle, DateProof, PlacedLeaf, PublisherBundle, entry_bundle
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import ENDING_START, HeightEnd, LeafKind, MembershipLeaf, decode_leaf, leaf_kind
 from glasslog.errors import ProofError
@@ -106,6 +106,19 @@ def make_dated_bundle(reader: DatedReader, index: int, opening: Opening | None =
         ProofError: As ``make_bundle``.
     """
     return DatedBundles(reader).make(index, opening)
+
+
+def make_publisher_bundle(reader: LedgerReader, envelope: bytes, key_set_index: int, admission_index: int) -> bytes:
+    """Extend an envelope's bundle, dated or not, with its key set and admission under the same checkpoint (I12).
+
+    The two indexes are those of the envelope's ``Credit``.
+
+    Raises:
+        ProofError: BUNDLE-09, this copy lacks one of the entries.
+    """
+    proved = Bundle.decode(envelope)
+    builder = _BundleBuilder(reader, proved.checkpoint, read_epoch_history(reader, _size_of(proved.checkpoint)))
+    return PublisherBundle(proved, builder.bundle(key_set_index, None), builder.bundle(admission_index, None)).encode()
 
 
 class DatedBundles:
@@ -271,9 +284,11 @@ def _find_founder(reader: LedgerReader, author: str, size: int) -> int:
 def export_tlog_proof(data: bytes) -> bytes:
     """Export a bundle's entry as a plain C2SP tlog-proof, marked as carrying no author signature.
 
+    The entry of a publisher bundle is its envelope.
+
     Raises:
         DecodeError: BUNDLE-01 or BUNDLE-07.
     """
-    bundle = Bundle.decode(data)
+    bundle = entry_bundle(data)
     path = tuple(merkle.split_path(bundle.entry_path))
     return TlogProof(bundle.index, path, bundle.checkpoint, TLOG_PROOF_NOTICE).format()

@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from hashlib import sha256
 
 from glasslog import codec
 from glasslog.block import decode_header_leaf
-from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, Bundle
+from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, PUBLISHER_HEAD, entry_bundle, with_opening
 from glasslog.bundle.verifier import Verified, verify_bundle
 from glasslog.codec import ArrayReader
-from glasslog.entry import LeafKind, SealedEntry, decode_leaf, leaf_kind
+from glasslog.entry import SealedEntry, StatementEntry, decode_leaf
 from glasslog.errors import DecodeError, ProofError, ProtocolError
 from glasslog.policy import Policy
 from glasslog.predicates import network_members as predicate
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import Commitment
+from glasslog.publishers.statements import VerifiedEnvelope, verify_publisher_entry
 from glasslog.sealing.commitments import Opening, compute_commitment
 from glasslog.sealing.disclosure_encryption import ENVELOPE_BYTES_MAX, Envelope
 from glasslog.sealing.openings import (
@@ -26,7 +27,8 @@ from glasslog.sealing.openings import (
     encode_openings,
     read_openings,
 )
-from glasslog.statement import Statement
+from glasslog.sealing.publisher_commitments import check_commitment
+from glasslog.statement import Statement, decode_statement
 
 DISCLOSURE_DOMAIN = "glasslog/disclosed/v1"
 DISCLOSURE_PURPOSE = "disclosure"
@@ -38,15 +40,23 @@ def check_openings(bundle: bytes, openings: Sequence[Opening]) -> RevealedConten
     Raises:
         ProtocolError: BUNDLE-nn for a malformed bundle; BUNDLE-08 if the entry is not sealed or differs; SEAL-05.
     """
-    decoded = Bundle.decode(bundle)
+    decoded = entry_bundle(bundle)
     try:
-        if leaf_kind(decoded.entry) is not LeafKind.SEALED:
-            raise ProofError("BUNDLE-08", "an opening was given for an entry that is not sealed")
         entry, header = decode_leaf(decoded.entry), decode_header_leaf(decoded.header)[0]
     except DecodeError as error:
         raise DecodeError("BUNDLE-01", f"not a bundle: {error.fact}") from error
+    if isinstance(entry, StatementEntry) and bundle.startswith(PUBLISHER_HEAD):
+        envelope = verify_publisher_entry(decode_statement(entry.statement), header.genesis_hash)
+        if isinstance(envelope, VerifiedEnvelope):
+            opened = read_openings(openings)
+            check_commitment(
+                envelope.statement, header.genesis_hash, envelope.publisher, opened.salt, opened.content_root
+            )
+            return opened
+    if not isinstance(entry, SealedEntry):
+        raise ProofError("BUNDLE-08", "an opening was given for an entry that is not sealed")
     opened = read_openings(openings)
-    if not isinstance(entry, SealedEntry) or entry.commitment != compute_commitment(
+    if entry.commitment != compute_commitment(
         header.genesis_hash, entry.author, entry.seq, opened.salt, opened.content_root
     ):
         raise ProofError("BUNDLE-08", "the opening does not match the entry's commitment")
@@ -69,7 +79,7 @@ def open_bundle(bundle: bytes, opening: Opening) -> bytes:
         ProtocolError: as ``check_openings``.
     """
     check_openings(bundle, [opening])
-    return replace(Bundle.decode(bundle), opening=opening).encode()
+    return with_opening(bundle, opening)
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +115,7 @@ class Disclosure:
         Raises:
             ProtocolError: as ``verify_bundle`` and ``check_openings``.
         """
-        bare = replace(Bundle.decode(self.bundle), opening=None).encode()
+        bare = with_opening(self.bundle, None)
         verified = verify_bundle(bare, policy)
         return verified, check_openings(bare, self.openings)
 

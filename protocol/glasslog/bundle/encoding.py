@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from glasslog import codec
 from glasslog.codec import ArrayReader, Value
@@ -13,6 +13,8 @@ from glasslog.signed_note import NOTE_BYTES_MAX
 
 BUNDLE_DOMAIN = "glasslog/bundle/v1"
 DATED_DOMAIN = "glasslog/bundle/v2"
+PUBLISHER_DOMAIN = "glasslog/publisher-bundle/v1"
+PUBLISHER_HEAD = b"\x84" + codec.encode(PUBLISHER_DOMAIN)  # a CBOR array of four items, the first being the domain
 BUNDLE_HEADS = (b"\x88", b"\x89")  # the two versions' first bytes, unlike those of JSON or a signed checkpoint
 BUNDLE_BYTES_MAX = NOTE_BYTES_MAX + (8 + VALIDATORS_MAX) * LEAF_BYTES_MAX
 
@@ -85,8 +87,11 @@ class Bundle:
         """Decode a bundle, without verifying it.
 
         Raises:
-            DecodeError: BUNDLE-01 if it is not a canonically encoded bundle; BUNDLE-07 if it needs newer software.
+            DecodeError: BUNDLE-01 if it is not a canonically encoded bundle; BUNDLE-07 if it needs newer software;
+                BUNDLE-12 for a publisher bundle, which ``decode_bundle`` reads.
         """
+        if data.startswith(PUBLISHER_HEAD):
+            raise DecodeError("BUNDLE-12", "it is a publisher's bundle, and only a member's can be used here")
         try:
             return _read_bundle(ArrayReader.parse(data, "bundle", size_max=BUNDLE_BYTES_MAX))
         except DecodeError as error:
@@ -95,8 +100,72 @@ class Bundle:
             raise DecodeError("BUNDLE-01", f"not a bundle, or a damaged one: {error}") from error
 
 
+@dataclass(frozen=True, slots=True)
+class PublisherBundle:
+    """The proof of a publisher's attestation: three bundles under one checkpoint (specs/protocol/publishers.md, I12).
+
+    The envelope's bundle may have a date, and the opening of the publisher's commitment.
+    """
+
+    envelope: Bundle
+    key_set: Bundle
+    admission: Bundle
+
+    @property
+    def parts(self) -> tuple[Bundle, Bundle, Bundle]:
+        """The three bundles, in the order of the encoding."""
+        return self.envelope, self.key_set, self.admission
+
+    def encode(self) -> bytes:
+        """Return the canonical bytes."""
+        return codec.encode([PUBLISHER_DOMAIN, *(part.encode() for part in self.parts)])
+
+    @classmethod
+    def decode(cls, data: bytes) -> PublisherBundle:
+        """Decode a publisher bundle, without verifying it.
+
+        Raises:
+            DecodeError: BUNDLE-01 or BUNDLE-07, as for a member's bundle.
+        """
+        try:
+            reader = ArrayReader.parse(data, "publisher bundle", size_max=BUNDLE_BYTES_MAX, domain=PUBLISHER_DOMAIN)
+            parts = [reader.bytes(name, most=BUNDLE_BYTES_MAX) for name in ("envelope", "key set", "admission")]
+            reader.end()
+        except DecodeError as error:
+            raise DecodeError("BUNDLE-01", f"not a publisher bundle, or a damaged one: {error}") from error
+        if any(part.startswith(PUBLISHER_HEAD) for part in parts):
+            raise DecodeError("BUNDLE-01", "a publisher bundle cannot contain another one")
+        return cls(*map(Bundle.decode, parts))
+
+
+def decode_bundle(data: bytes) -> Bundle | PublisherBundle:
+    """Decode a member's or a publisher's bundle, without verifying it. Raises as ``PublisherBundle.decode``."""
+    return PublisherBundle.decode(data) if data.startswith(PUBLISHER_HEAD) else Bundle.decode(data)
+
+
+def entry_bundle(data: bytes) -> Bundle:
+    """Decode a member's bundle, or the envelope's part of a publisher's. Raises as ``PublisherBundle.decode``."""
+    decoded = decode_bundle(data)
+    return decoded if isinstance(decoded, Bundle) else decoded.envelope
+
+
+def with_opening(data: bytes, opening: Opening | None) -> bytes:
+    """Return a member's or a publisher's bundle with another opening, unchecked. Raises as ``decode_bundle``."""
+    decoded = decode_bundle(data)
+    if isinstance(decoded, Bundle):
+        return replace(decoded, opening=opening).encode()
+    return replace(decoded, envelope=replace(decoded.envelope, opening=opening)).encode()
+
+
+def is_bundle(data: bytes) -> bool:
+    """Return whether a file begins like a member's or a publisher's bundle. Its first 32 bytes are enough."""
+    return data.startswith((*BUNDLE_HEADS, PUBLISHER_HEAD))
+
+
 def is_dated(data: bytes) -> bool:
-    """Return whether a file begins like a bundle of version 2."""
+    """Return whether a file begins like a bundle of version 2, or is a publisher bundle with a date."""
+    if data.startswith(PUBLISHER_HEAD):
+        return entry_bundle(data).date is not None
     return data.startswith(BUNDLE_HEADS[1] + codec.encode(DATED_DOMAIN))
 
 

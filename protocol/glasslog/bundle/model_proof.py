@@ -6,11 +6,12 @@ only if a verified attestation has its digest.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from hashlib import sha256
 
 from glasslog import codec
-from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, Bundle
+from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, Bundle, decode_bundle
 from glasslog.codec import ArrayReader
 from glasslog.errors import DecodeError, MissingError
 from glasslog.signed_note import NOTE_BYTES_MAX
@@ -31,7 +32,8 @@ class ModelProof:
 
     Attributes:
         release: The id of the release attestation.
-        bundles: One for each attestation of the lineage, all against the same checkpoint.
+        bundles: One for each attestation of the lineage, and for each key set and admission that its envelopes
+            need (I12), all against the same checkpoint.
         tensors: The model's tensor list (K11); empty if it has none.
         attachments: The file manifest and the recipes, which attestations cite by SHA-256.
     """
@@ -69,6 +71,14 @@ class ModelProof:
         if domain.startswith(_FAMILY):
             raise MissingError("VERIFY-10", f"the proof's format is {domain!r}, but this glasslog reads only {DOMAIN}")
         raise DecodeError("VERIFY-09", f"it is not a model proof: its format is {domain!r}")
+
+
+def merge_bundles(bundles: Iterable[bytes]) -> tuple[Bundle, ...]:
+    """Return the parts of members' and publishers' bundles, once each and in log order, for a proof file."""
+    by_index: dict[int, Bundle] = {}
+    for decoded in map(decode_bundle, bundles):
+        by_index.update({part.index: part for part in ((decoded,) if isinstance(decoded, Bundle) else decoded.parts)})
+    return tuple(by_index[index] for index in sorted(by_index))
 
 
 def _read(reader: ArrayReader) -> ModelProof:

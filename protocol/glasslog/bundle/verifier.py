@@ -8,12 +8,13 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Generator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from hashlib import sha256
+from typing import TYPE_CHECKING
 
 from glasslog import merkle
 from glasslog.block import Header, verify_header
-from glasslog.bundle.encoding import Bundle, DateProof, PlacedLeaf
+from glasslog.bundle.encoding import Bundle, DateProof, PlacedLeaf, PublisherBundle, decode_bundle
 from glasslog.checkpoint import Checkpoint
 from glasslog.codec import Value
 from glasslog.cose import find_rules, is_newer
@@ -35,13 +36,19 @@ from glasslog.identity import verify_ed25519
 from glasslog.membership import Membership, read_members
 from glasslog.merkle import HASH_BYTES, hash_leaf, split_path
 from glasslog.policy import Bft, Policy
-from glasslog.predicates.base import read_subjects
+from glasslog.predicates.base import TYPE_PREFIX, read_subjects, statement_id
 from glasslog.rule_versions import FIRST_TERM, NEWEST, EpochRules
-from glasslog.sealing.commitments import StatementOpening, compute_commitment, open_field, statement_root
+from glasslog.sealing.commitments import Opening, StatementOpening, compute_commitment, open_field, statement_root
 from glasslog.sentences import say
 from glasslog.signed_note import Note
 from glasslog.statement import Statement, decode_statement
 from glasslog.timestamps import Date, Voting, read_clock_declarer
+
+if TYPE_CHECKING:
+    from glasslog.publishers.registry import Credit
+
+# Spelt here so that verifying members' bundles does not import the publishers' modules.
+_PUBLISHER_TYPES = tuple(f"{TYPE_PREFIX}{name}:v1" for name in ("relayed", "publisher-keys", "publisher"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +74,10 @@ class Verified:
     ``voting`` is the validator set of that time, if it differs from the trust policy's. ``author_time`` (ms) is
     self-reported by the author. ``no_later_than`` (seconds) is the latest of the f+1 earliest cosignature times, and so
     is no earlier than an honest validator's clock.
+
+    For a publisher's attestation, ``author``, ``kind`` and ``statement`` are the publisher's, ``credit`` has its name,
+    ID and key, and ``envelope`` is the envelope's ID. ``leaf``, ``number``, ``block`` and ``author_time`` remain the
+    sponsor's, and ``author_jurisdiction`` is empty. A proof cannot show that the key was not revoked (I12).
     """
 
     origin: str
@@ -92,6 +103,8 @@ class Verified:
     date: Date | None = None
     ending: PlacedLeaf | None = None
     voting: Voting | None = None
+    credit: Credit | None = None
+    envelope: bytes | None = None
 
     def sentence(self, no_later_than: str) -> str:
         """Describe what the bundle proves and what it does not.
@@ -153,9 +166,12 @@ def verify_bundle(data: bytes, policy: Policy) -> Verified:
 
     Raises:
         ProtocolError: NOTE-nn, CHECKPOINT-nn or POLICY-nn about the checkpoint; BUNDLE-01 to BUNDLE-08 about the
-            rest, each with what is wrong.
+            rest, each with what is wrong. For a publisher bundle also BUNDLE-11, ENVELOPE-nn or PRED-nn.
     """
-    return verify_bundles([Bundle.decode(data)], policy)[0]
+    decoded = decode_bundle(data)
+    if isinstance(decoded, PublisherBundle):
+        return _verify_publisher_bundle(decoded, policy)
+    return verify_bundles([decoded], policy)[0]
 
 
 def verify_bundles(bundles: Sequence[Bundle], policy: Policy) -> list[Verified]:
@@ -163,6 +179,64 @@ def verify_bundles(bundles: Sequence[Bundle], policy: Policy) -> list[Verified]:
     bft = policy.bft()
     notes = {note: _check_checkpoint(note, policy, bft) for note in {bundle.checkpoint for bundle in bundles}}
     return [_check_bundle(bundle, bft, *notes[bundle.checkpoint]) for bundle in bundles]
+
+
+def credit_publishers(proved: Sequence[Verified]) -> tuple[list[Verified], dict[int, int]]:
+    """Credit the envelopes among one checkpoint's entries, using only the key sets and admissions among them (I12).
+
+    Returns:
+        The attestations in log order, without key sets and admissions; and for the log index of each envelope that one
+        of the key sets disowns, the log index of that key set.
+
+    Raises:
+        ProtocolError: ENVELOPE-nn or PRED-nn, an envelope, key set or admission does not count.
+    """
+    ordered = sorted({verified.index: verified for verified in proved}.values(), key=lambda verified: verified.index)
+    if not any(_public_type(verified) in _PUBLISHER_TYPES for verified in ordered):
+        return ordered, {}
+    from glasslog.publishers.registry import Registry
+    from glasslog.publishers.statements import VerifiedEnvelope, verify_publisher_entry
+
+    registry, attestations = Registry(checks_sequence=False), list[Verified]()
+    for verified in ordered:
+        outer = verified.statement if verified.kind is LeafKind.STATEMENT else None
+        if outer is None or (entry := verify_publisher_entry(outer, verified.genesis_hash)) is None:
+            attestations.append(verified)
+        elif (credit := registry.apply(verified.index, verified.author, entry)) and isinstance(entry, VerifiedEnvelope):
+            credited = replace(verified, author=credit.author, author_jurisdiction="", statement=entry.statement)
+            attestations.append(replace(credited, credit=credit, envelope=statement_id(outer)))
+    by_index = {verified.index: verified.credit for verified in attestations if verified.credit is not None}
+    disowned = {index: registry.disowned_at(credit.publisher, credit.key, index) for index, credit in by_index.items()}
+    return attestations, {index: at for index, at in disowned.items() if at is not None}
+
+
+def _public_type(verified: Verified) -> object:
+    """Return the type of a public attestation. A revealed one has none: log readers never saw it."""
+    is_public = verified.kind is LeafKind.STATEMENT
+    return verified.statement["predicateType"] if is_public and verified.statement is not None else None
+
+
+def _verify_publisher_bundle(bundle: PublisherBundle, policy: Policy) -> Verified:
+    from glasslog.publishers.statements import check_publisher_type
+    from glasslog.sealing.publisher_commitments import check_commitment, read_commitment
+
+    if len({part.checkpoint for part in bundle.parts}) != 1:
+        raise ProofError("BUNDLE-11", "the envelope, key set and admission are not proved under one checkpoint")
+    parts = verify_bundles([replace(bundle.envelope, opening=None), bundle.key_set, bundle.admission], policy)
+    for part, expected, what in zip(parts, _PUBLISHER_TYPES, ("an envelope", "a key set", "an admission"), strict=True):
+        if _public_type(part) != expected:
+            raise ProofError("BUNDLE-11", f"leaf {part.index} is not {what}")
+    (verified,), _ = credit_publishers(parts)
+    if verified.credit is None or verified.statement is None:
+        raise ProofError("BUNDLE-11", f"leaf {verified.index} is not an envelope")
+    if (opening := bundle.envelope.opening) is None:
+        is_sealed = read_commitment(verified.statement) is not None
+        return replace(verified, kind=LeafKind.SEALED, statement=None) if is_sealed else verified
+    content, statement, field = _read_opening(opening)
+    check_commitment(verified.statement, verified.genesis_hash, verified.credit.publisher, opening.salt, content)
+    if statement is not None:
+        check_publisher_type(statement)
+    return replace(verified, kind=LeafKind.SEALED, statement=statement, field=field)
 
 
 def _check_bundle(bundle: Bundle, bft: Bft, checkpoint: Checkpoint, finalizers: tuple[Finalizer, ...]) -> Verified:
@@ -333,17 +407,20 @@ def _check_content(
         return decode_statement(entry.statement) if isinstance(entry, StatementEntry) else None, None
     if kind is not LeafKind.SEALED:
         raise ProofError("BUNDLE-08", "an opening was given for an entry that is not sealed")
-    statement: Statement | None = None
-    field: tuple[str, Value] | None = None
-    with _about("BUNDLE-08", "the opening"):
-        if isinstance(opening, StatementOpening):
-            content, statement = statement_root(opening.statement), decode_statement(opening.statement)
-        else:
-            content, field = open_field(opening)
+    content, statement, field = _read_opening(opening)
     committed = compute_commitment(header.genesis_hash, header.author, number, opening.salt, content)
     if committed != bundle.entry[-HASH_BYTES:]:
         raise ProofError("BUNDLE-08", "the opening does not match the entry's commitment")
     return statement, field
+
+
+def _read_opening(opening: Opening) -> tuple[bytes, Statement | None, tuple[str, Value] | None]:
+    """Return an opening's content root, and the statement or the field that it reveals."""
+    with _about("BUNDLE-08", "the opening"):
+        if isinstance(opening, StatementOpening):
+            return statement_root(opening.statement), decode_statement(opening.statement), None
+        content, field = open_field(opening)
+        return content, None, field
 
 
 # --- the date -------------------------------------------------------------------------------------

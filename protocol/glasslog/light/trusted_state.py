@@ -15,7 +15,7 @@ from hashlib import sha256
 from glasslog import codec, merkle
 from glasslog.audit.fork_proof import Fork
 from glasslog.bundle.builder import LedgerReader
-from glasslog.bundle.encoding import Bundle
+from glasslog.bundle.encoding import entry_bundle
 from glasslog.bundle.verifier import Verified, read_policy, verify_bundle
 from glasslog.checkpoint import Checkpoint
 from glasslog.codec import ArrayReader, Value
@@ -290,7 +290,7 @@ class TrustedLog:
                 LIGHT-07 or LIGHT-11 if *log* does not link the checkpoints; LIGHT-08 for an unknown epoch.
         """
         try:
-            bundle = Bundle.decode(data)
+            bundle = entry_bundle(data)
             size = Checkpoint.parse(Note.parse(bundle.checkpoint).text).size
         except ProtocolError as error:
             raise _refuse_bundle(error) from error
