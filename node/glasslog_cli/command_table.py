@@ -118,6 +118,16 @@ COMMANDS: Words = {
             ),
         },
     ),
+    "publisher": (
+        "Publish through a sponsor, without a node.",
+        {
+            "new": ("Create a publisher's keys and its admission request.", ".publisher_commands:new"),
+            "status": ("Check your names, keys and attestations in the log.", ".publisher_commands:status"),
+            "keys": ("List, add, rotate or revoke your signing keys.", ".publisher_commands:keys"),
+            "import": ("Set up another machine or a CI job with its key.", ".publisher_commands:import_key"),
+            "join": ("Move to another sponsor, keeping your ID and history.", ".publisher_commands:join"),
+        },
+    ),
     "verify": ("Verify a model, or any proof.", ".verify.any_proof:command"),
     "audit": ("Verify a whole copy of the log.", ".verify.audit:command"),
     "replay": ("Re-run part of a training run.", ".publish.training_run:replay"),
