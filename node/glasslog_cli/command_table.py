@@ -391,7 +391,7 @@ COMMANDS: Words = {
 }
 SECTIONS = {
     "Get started": ("demo", "context"),
-    "Publish": ("record", "publish", "attest", "vault"),
+    "Publish": ("record", "publish", "attest", "vault", "publisher"),
     "Verify": ("verify", "audit", "replay"),
     "Investigate": ("model", "dataset", "watermark", "log"),
     "Operate": ("node", "network"),
