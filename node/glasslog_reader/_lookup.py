@@ -10,19 +10,22 @@ Example::
 from __future__ import annotations
 
 import time
-from collections.abc import Generator, Iterable
+from collections.abc import Generator, Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
+from dataclasses import replace
 from functools import cached_property
+from hashlib import sha256
 from pathlib import Path
 from string import ascii_lowercase, ascii_uppercase
 from typing import TYPE_CHECKING, TypeAlias
 
-from glasslog.bundle.builder import DatedBundles
+from glasslog.bundle.builder import DatedBundles, make_publisher_bundle
 from glasslog.errors import DecodeError
 from glasslog.light.epoch_transitions import read_ending
 from glasslog.predicates.base import Predicate
+from glasslog.publishers.statements import ENVELOPE_TYPE, sponsor_of
 from glasslog.search_index.attested_index_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexHead
-from glasslog.search_index.search_keys import list_words
+from glasslog.search_index.search_keys import Role, list_words
 from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog.timestamps import format_timestamp
 from glasslog_host.errors import OperatingError, as_operating, refuse
@@ -30,6 +33,7 @@ from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
 from glasslog_host.shell_commands import format_command
 from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._searching.attested_index import AttestedIndex, IndexFiles, ReadFile, prefetch_start
+from glasslog_reader._searching.publisher_history import PublisherRecord, Publishers
 from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Entry, Query
 from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 from glasslog_reader._sources import Upstream, open_source
@@ -40,7 +44,7 @@ from glasslog_reader.light._client import verify_checkpoint
 if TYPE_CHECKING:
     from glasslog_host.http_client import ConnectionPool
 
-__all__ = ["Entry", "Lookup", "open_lookup"]
+__all__ = ["Entry", "Lookup", "PublisherRecord", "open_lookup"]
 
 Types: TypeAlias = Iterable[type[Predicate] | str]
 
@@ -55,6 +59,7 @@ class Lookup:
     """Searches one checkpoint of a log. Made by ``open_lookup``; not thread-safe.
 
     Every result is complete for that checkpoint and proved against it; otherwise an ``OperatingError`` is raised.
+    The exception is a search across all publishers, which is limited and then adds a sentence to ``omitted`` (I15).
 
     Attributes:
         size: The checkpoint's number of entries.
@@ -62,7 +67,7 @@ class Lookup:
         note: The signed checkpoint.
         trusted: The epochs from the trust policy's to the present one, and the verified head; None without a policy.
         source: The log's files.
-        omitted: What ``lineage`` left out of other members' attestations because there were too many, in sentences.
+        omitted: What searches left out of other authors' attestations because there were too many, in sentences.
     """
 
     def __init__(self, opened: _OpenedLog, policy: Path | None) -> None:
@@ -79,6 +84,13 @@ class Lookup:
         self._index = AttestedIndex(self._log, files, validators)
         self._log.may_close = self._index.may_close
         self._bundles = DatedBundles(self._log)
+        self._raw = _RawSearch(self._log, self._index, opened, policy)
+        self._publishers = Publishers(self._raw, lambda: self.genesis_hash)
+
+    @cached_property
+    def genesis_hash(self) -> bytes:
+        """The hash of the log's first leaf, which identifies the network in publishers' signatures."""
+        return sha256(self._log.entry(0) or b"").digest()
 
     @cached_property
     def time_ms(self) -> int:
@@ -113,10 +125,10 @@ class Lookup:
         author: str | None = None,
         subjects_only: bool = False,
     ) -> list[Entry]:
-        """Return the attestations that have one of these digests, in log order.
+        """Return the attestations that have one of these digests, ordered and limited as by ``search``.
 
-        A digest matches an attestation's id, a subject or, unless ``subjects_only``, any digest in its predicate,
-        under any algorithm name. ``types`` are predicate classes or type URIs.
+        A digest matches an attestation's id, its envelope's id, a subject or, unless ``subjects_only``, any digest
+        in its predicate, under any algorithm name. ``types`` are predicate classes or type URIs.
 
         Raises:
             OperatingError: LOOKUP-01 to LOOKUP-03, the result would be incomplete; SOURCE-nn, the log cannot be read.
@@ -146,36 +158,57 @@ class Lookup:
         return found.entries
 
     def search(self, query: Query) -> list[Entry]:
-        """Return every attestation that matches a query, in log order. Errors as ``find``."""
+        """Return the attestations that match a query: members' in log order, then publishers' in log order.
+
+        The result is complete for all members, and for the publisher that is the query's author. Of other envelopes,
+        credited or rejected, it has only the earliest; ``omitted`` says if there may be more. Errors as ``find``.
+        """
         named, unindexed = self.plan(query)
-        if len(named) > BUNDLES_MAX:
-            fact = f"the search matches {len(named):,} entry bundles of {self.origin}, more than {BUNDLES_MAX:,}"
-            refuse("LOOKUP-03", fact)
-        return self.read(query, named | unindexed)
+        self._raw.require_few(named)
+        found = self.read(query, named | unindexed)
+        if query.author is None:
+            outer = query.for_envelopes()
+        elif self._is_member(query.author) and (not query.types or ENVELOPE_TYPE in query.types):
+            outer = replace(query, types=frozenset([ENVELOPE_TYPE]))  # those that were rejected
+        else:
+            return found
+        return found + self._sample(query, outer)
+
+    def find_envelopes(self, ids: Iterable[bytes]) -> list[Entry]:
+        """Return the entries whose envelopes have these ids, credited or rejected. Errors as ``find``."""
+        query = Query(frozenset(ids), frozenset([Role.ID]), types=frozenset([ENVELOPE_TYPE]))
+        return [self._publishers.credit(entry) for entry in self._raw.find(query)] if query.digests else []
+
+    def entry(self, index: int) -> Entry | None:
+        """Return the attestation at a log index, credited; None if there is none. Errors as ``find``."""
+        entry = Entry.parse(index, self._log.entry(index) or b"")
+        return None if entry is None else self._publishers.credit(entry)
+
+    def publisher(self, name_or_id: str | bytes) -> PublisherRecord | None:
+        """Return a publisher's record; None if the name was never admitted or the ID is unknown. Errors as ``find``.
+
+        It reads all of the publisher's envelopes, so that its registry has each key's next number.
+        """
+        return self._publishers.record(name_or_id if isinstance(name_or_id, str) else name_or_id.hex())
 
     def plan(self, query: Query) -> tuple[set[int], set[int]]:
-        """Return the entry bundles that the search index lists for a query, and those that are not indexed."""
-        named, unindexed = self._index.search(query)
-        count = sum(tile_width(self.size, 0, number) for number in unindexed)
-        if count > UNINDEXED_MAX and self._opened.connections is not None:
-            label, causes = self.source.label, "; ".join(list(dict.fromkeys(self._index.problems))[:3])
-            fact = f"{count:,} of the {self.size:,} entries at {label} have no usable search index"
-            step = "use a node or mirror that serves an index (a node needs explorer.index = true), or "
-            if label.startswith(UNIX_PREFIX):
-                step += "give the node's data folder as the log"
-            else:
-                copy = format_command("log", "mirror", "sync", label, "log-copy", site=True, policy=self._policy)
-                step += f"download the log with `{copy}` and give log-copy as the log"
-            refuse("LOOKUP-01", f"{fact} ({causes or 'the index is behind the log'})", step)
-        return named, unindexed
+        """Return the entry bundles that the search index lists for ``read``, and those that are not indexed."""
+        if (publisher := self._publishers.resolve(query.author)) is not None:
+            return self._raw.plan(query.for_envelopes(publisher))
+        if query.types == {ENVELOPE_TYPE} or sponsor_of(query.author or ""):
+            return set(), set()
+        return self._raw.plan(replace(query, types=query.types - {ENVELOPE_TYPE}))
 
     def read(self, query: Query, bundles: Iterable[int]) -> list[Entry]:
-        """Return the attestations in these entry bundles that match a query."""
-        found = self._log.read_bundles(sorted(bundles), query.may_match)
-        return [entry for number, leaves in found for entry in query.select(number * TILE_WIDTH, leaves)]
+        """Return the matches in these entry bundles: those of the query's publisher, or else members' own."""
+        if (publisher := self._publishers.resolve(query.author)) is not None:
+            return self._publishers.read(query, publisher, bundles)
+        return [entry for entry in self._raw.select(query, bundles) if entry.type != ENVELOPE_TYPE]
 
-    def bundle(self, index: int) -> bytes:
+    def bundle(self, index: int, *, as_logged: bool = False) -> bytes:
         """Return the dated proof bundle of an entry, under this lookup's checkpoint.
+
+        For a credited envelope this is a publisher bundle (I12), or with ``as_logged`` the sponsor's ordinary one.
 
         Raises:
             OperatingError: BUNDLE-09, there is no author's entry at this index; or as ``find``.
@@ -183,12 +216,68 @@ class Lookup:
         if index < 0:
             refuse("BUNDLE-09", f"{index} is not a log index")
         with as_operating():
-            return self._bundles.make(index)
+            data = self._bundles.make(index)
+            if as_logged or (entry := self.entry(index)) is None or (credit := entry.credit) is None:
+                return data
+            return make_publisher_bundle(self._log, data, credit.key_set_index, credit.admission_index)
+
+    def _is_member(self, author: str) -> bool:
+        return sponsor_of(author) is None and self._publishers.resolve(author) is None
+
+    def _sample(self, query: Query, outer: Query) -> list[Entry]:
+        found, is_complete = self._publishers.sample(query, outer)
+        about = f" for {min(query.digests).hex()[:16]}" if len(query.digests) == 1 else ""
+        sentence = f"the search{about} reached its limit on publishers' entries; some may be left out"
+        if not is_complete and sentence not in self.omitted:
+            self.omitted.append(sentence)
+        return found
 
     def time_of(self, index: int) -> int:
         """Return the time of the height that contains an entry, in milliseconds since 1970."""
         with as_operating():
             return read_ending(self._log.ending_of(index)).time
+
+
+class _RawSearch:
+    """Searches that see an envelope as the index does: as its sponsor's entry."""
+
+    def __init__(self, log: ProvedLog, index: AttestedIndex, opened: _OpenedLog, policy: Path | None) -> None:
+        self._log, self._index, self._opened, self._policy = log, index, opened, policy
+
+    def plan(self, query: Query) -> tuple[set[int], set[int]]:
+        """Return the entry bundles that the search index lists for a query, and those that are not indexed."""
+        (named, unindexed), size = self._index.search(query), self._log.checkpoint.size
+        count = sum(tile_width(size, 0, number) for number in unindexed)
+        if count > UNINDEXED_MAX and self._opened.connections is not None:
+            label, causes = self._opened.source.label, "; ".join(list(dict.fromkeys(self._index.problems))[:3])
+            fact = f"{count:,} of the {size:,} entries at {label} have no usable search index"
+            step = "use a node or mirror that serves an index (a node needs explorer.index = true), or "
+            refuse("LOOKUP-01", f"{fact} ({causes or 'the index is behind the log'})", step + self._suggest_copy())
+        return named, unindexed
+
+    def require_few(self, named: set[int]) -> None:
+        if len(named) > BUNDLES_MAX:
+            origin = self._log.checkpoint.origin
+            refuse(
+                "LOOKUP-03", f"the search matches {len(named):,} entry bundles of {origin}, more than {BUNDLES_MAX:,}"
+            )
+
+    def select(self, query: Query, bundles: Iterable[int]) -> Iterator[Entry]:
+        for number, leaves in self._log.read_bundles(sorted(bundles), query.may_match):
+            yield from query.select(number * TILE_WIDTH, leaves)
+
+    def find(self, query: Query, within: range | None = None) -> Iterator[Entry]:
+        named, unindexed = ({at for at in found if within is None or at in within} for found in self.plan(query))
+        if len(named) > BUNDLES_MAX and self._opened.connections is not None:
+            fact = f"checking a publisher takes {len(named):,} entry bundles, more than {BUNDLES_MAX:,}"
+            refuse("LOOKUP-03", fact, self._suggest_copy())
+        return self.select(query, named | unindexed)
+
+    def _suggest_copy(self) -> str:
+        if (label := self._opened.source.label).startswith(UNIX_PREFIX):
+            return "give the node's data folder as the log"
+        copy = format_command("log", "mirror", "sync", label, "log-copy", site=True, policy=self._policy)
+        return f"download the log with `{copy}` and give log-copy as the log"
 
 
 def _list_uris(types: Types | None) -> frozenset[str]:

@@ -13,6 +13,7 @@ from glasslog.errors import ProtocolError
 from glasslog.merkle import hash_leaf
 from glasslog.policy import Bft
 from glasslog.predicates.network_members import SearchIndex
+from glasslog.publishers.statements import ENVELOPE_TYPE
 from glasslog.search_index.attested_index_lists import (
     HEAD_PATH,
     IndexAttestation,
@@ -40,6 +41,7 @@ from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 ReadFile: TypeAlias = Callable[[str, int], bytes | None]
 """A function from a path and a size limit to the file's bytes, or None if there is no such file."""
 
+_ENVELOPE_TAG = make_key(Role.TYPE, ENVELOPE_TYPE.encode())[:TYPE_BYTES]
 _WORDS_MAX = 4
 _SHARDS_AHEAD = 32
 _SHARDS_PER_BUNDLE = 16  # an entry bundle is at least as large as this many ordinary shards
@@ -112,6 +114,8 @@ class AttestedIndex:
     def search(self, query: Query) -> tuple[set[int], set[int]]:
         """Return the entry bundles that may contain matches, and those that the index says nothing about.
 
+        Envelopes are listed only if the query has their type, so that publishers add nothing to a member's search.
+
         Raises:
             OperatingError: LOOKUP-02, a shard does not lead to its range's root.
         """
@@ -171,7 +175,7 @@ class AttestedIndex:
             if shard is None:
                 return None
             for row in shard.get(key[1:], ()):
-                if row.role in term.roles and (not tags or row.type_tag in tags):
+                if row.role in term.roles and (row.type_tag in tags if tags else row.type_tag != _ENVELOPE_TAG):
                     found |= row.bundles
         return found
 
@@ -251,7 +255,9 @@ def _shard_path(span: Range, key: bytes) -> str:
 def _list_terms(query: Query) -> Sequence[_Term]:
     """Return a query's search terms, which must all match; first the one whose shards later queries can reuse."""
     terms: list[_Term] = []
-    if query.author is not None:
+    if query.publisher is not None:
+        terms.append(_Term.of([query.publisher], Role.MENTION))
+    elif query.author is not None:
         terms.append(_Term.of([query.author.encode()], Role.AUTHOR))
     elif query.types and not 0 < len(query.digests) <= len(query.types):
         terms.append(_Term.of(map(str.encode, query.types), Role.TYPE))

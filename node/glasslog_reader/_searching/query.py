@@ -9,10 +9,14 @@ from hashlib import sha256
 from typing import cast
 
 from glasslog import codec
+from glasslog.codec import Value
 from glasslog.entry import STATEMENT_START
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.field_types import PUBLISHER, STATEMENT
 from glasslog.predicates.registry import read_statement
+from glasslog.publishers.registry import Credit
+from glasslog.publishers.statements import ENVELOPE_TYPE, ID_BYTES, unwrap
 from glasslog.search_index.search_keys import Role, list_searchable, list_words, read_entry
 from glasslog.statement import Statement
 
@@ -22,13 +26,22 @@ SUBJECT_ROLES = frozenset((Role.SUBJECT, Role.ID))
 
 @dataclass(frozen=True)
 class Entry:
-    """An attestation in the log. ``id`` is the SHA-256 of its statement, and ``leaf`` is what the tree hashes."""
+    """An attestation in the log. ``id`` is the SHA-256 of its statement, and ``leaf`` is what the tree hashes.
+
+    For a credited envelope, ``author``, ``id`` and ``statement`` are the publisher's (I8), ``envelope`` is the
+    envelope's own ID, and ``disowned_at`` is the log index of the key set that disowns it, if any. A rejected envelope
+    stays its sponsor's entry, and ``rejection`` has the error code and the reason.
+    """
 
     index: int
     author: str
     id: bytes
     statement: Statement = field(repr=False, compare=False)
     leaf: bytes = field(repr=False)
+    credit: Credit | None = None
+    envelope: bytes | None = None
+    disowned_at: int | None = None
+    rejection: str | None = None
 
     @classmethod
     def parse(cls, index: int, leaf: bytes) -> Entry | None:
@@ -44,6 +57,18 @@ class Entry:
         """The statement's ``predicateType``."""
         return str(self.statement["predicateType"])
 
+    @property
+    def ids(self) -> tuple[bytes, ...]:
+        """The IDs by which the attestation can be cited: its own, and its envelope's."""
+        return (self.id,) if self.envelope is None else (self.id, self.envelope)
+
+    @property
+    def claimed_publisher(self) -> bytes | None:
+        """The unverified publisher ID in an envelope, key set or admission; None if it is malformed."""
+        if self.type == ENVELOPE_TYPE:
+            return _read_id(self.statement, "predicate", "publisher", "digest", PUBLISHER)
+        return _read_id(cast("list[Value]", self.statement["subject"])[0], "digest", PUBLISHER)
+
     @cached_property
     def predicate(self) -> Predicate | None:
         """The typed predicate; None if its type is not one of glasslog's or it does not match its declaration."""
@@ -53,11 +78,19 @@ class Entry:
             return None
 
 
+def _read_id(value: Value, *path: str) -> bytes | None:
+    for name in path:
+        value = value.get(name) if isinstance(value, dict) else None
+    return value if isinstance(value, bytes) and len(value) == ID_BYTES else None
+
+
 @dataclass(frozen=True)
 class Query:
     """Matches attestations with any of ``digests`` in one of ``roles``, all ``words``, any of ``types`` and ``author``.
 
-    A condition that is empty or None matches everything.
+    A condition that is empty or None matches everything. ``author`` is a member's name, or a publisher's name or
+    hexadecimal ID. The last two fields serve searches for envelopes: ``publisher`` is the ID that they must claim, and
+    ``text`` is bytes that their leaves must contain.
     """
 
     digests: frozenset[bytes] = frozenset()
@@ -65,20 +98,44 @@ class Query:
     words: frozenset[str] = frozenset()
     types: frozenset[str] = frozenset()
     author: str | None = None
+    publisher: bytes | None = None
+    text: bytes = b""
+
+    def for_envelopes(self, publisher: bytes | None = None) -> Query:
+        """Return the query for the envelopes, of one publisher or of all, that can carry a match.
+
+        The index has an envelope's inner ID as a mention, and neither its inner type nor its inner predicate's name.
+        """
+        roles = self.roles | {Role.MENTION} if Role.ID in self.roles else self.roles
+        return Query(self.digests, roles, types=frozenset([ENVELOPE_TYPE]), publisher=publisher, text=publisher or b"")
+
+    def may_match_inside(self, envelope: Entry) -> bool:
+        """Return whether an envelope's attestation would match if it were credited. Nothing is verified."""
+        inner_id = _read_id(envelope.statement, "predicate", "statement", "digest", STATEMENT)
+        if inner_id is None or "predicateType" not in (inner := unwrap(envelope.statement)):
+            return False
+        return self.matches(Entry(envelope.index, envelope.author, inner_id, inner, b"", envelope=envelope.id))
 
     def select(self, first: int, leaves: Sequence[bytes]) -> Iterator[Entry]:
         """Yield the matching entries among consecutive leaves, the first of which has log index ``first``."""
         start = STATEMENT_START + (b"" if self.author is None else codec.encode(self.author))
         for index, leaf in enumerate(leaves, first):
-            if leaf.startswith(start) and self._may_have_type(leaf) and self._may_have_digest(leaf):
+            if (
+                leaf.startswith(start)
+                and self.text in leaf
+                and self._may_have_type(leaf)
+                and self._may_have_digest(leaf)
+            ):
                 entry = Entry.parse(index, leaf)
-                if entry is not None and self._matches(entry):
+                if entry is not None and self.matches(entry):
                     yield entry
 
     def may_match(self, bundle: bytes) -> bool:
         """Return whether an entry bundle can contain a match, from its bytes alone."""
         is_by_content = bool(self.digests) and Role.ID not in self.roles  # an id is not in the bytes
-        return self._may_have_type(bundle) and (not is_by_content or self._contains_digest(bundle))
+        return (
+            self.text in bundle and self._may_have_type(bundle) and (not is_by_content or self._contains_digest(bundle))
+        )
 
     def _may_have_type(self, data: bytes) -> bool:
         return not self.types or any(map(data.__contains__, self._type_bytes))
@@ -101,10 +158,13 @@ class Query:
         _, length, at = codec.read_head(leaf, 2)
         return sha256(leaf[codec.read_head(leaf, at + length)[2] :]).digest() in self.digests
 
-    def _matches(self, entry: Entry) -> bool:
+    def matches(self, entry: Entry) -> bool:
+        """Return whether an entry meets every condition except ``author`` and ``text``."""
+        if self.publisher is not None and entry.claimed_publisher != self.publisher:
+            return False
         if self.types and entry.type not in self.types:
             return False
-        values = [(Role.ID, entry.id), *list_searchable(entry.statement)]
+        values = [*((Role.ID, each) for each in entry.ids), *list_searchable(entry.statement)]
         if self.digests and not any(role in self.roles and value in self.digests for role, value in values):
             return False
         names = [value for _, value in values if isinstance(value, str)]
