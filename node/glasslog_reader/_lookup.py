@@ -9,7 +9,9 @@ Example::
 
 from __future__ import annotations
 
+import re
 import time
+from collections import defaultdict
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import replace
@@ -23,6 +25,7 @@ from glasslog.bundle.builder import DatedBundles, make_publisher_bundle
 from glasslog.errors import DecodeError
 from glasslog.light.epoch_transitions import read_ending
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.field_types import PUBLISHER
 from glasslog.publishers.statements import ENVELOPE_TYPE, sponsor_of
 from glasslog.search_index.attested_index_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexHead
 from glasslog.search_index.search_keys import Role, list_words
@@ -52,6 +55,11 @@ UNINDEXED_MAX = 1 << 17  # entries of a remote log that are read where the index
 BUNDLES_MAX = 4_096  # entry bundles that the index may name for one search
 WAIT_SECONDS = 30.0
 _POLL_SECONDS = 0.1
+# Every publisher ID and every label in a name, as canonical CBOR. Matches may overlap, so none can hide another.
+_PUBLISHER_TEXTS = (
+    re.compile(PUBLISHER.encode() + rb"(?=\x58\x20(.{32}))", re.DOTALL),
+    re.compile(rb"\x64name(?=(?:[\x60-\x77]|\x78.)([a-z0-9.-]+@))", re.DOTALL),
+)
 _LOWER_CASE = str.maketrans(ascii_uppercase, ascii_lowercase)
 
 
@@ -166,6 +174,8 @@ class Lookup:
         named, unindexed = self.plan(query)
         self._raw.require_few(named)
         found = self.read(query, named | unindexed)
+        if query.members_only:
+            return found
         if query.author is None:
             outer = query.for_envelopes()
         elif self._is_member(query.author) and (not query.types or ENVELOPE_TYPE in query.types):
@@ -180,7 +190,10 @@ class Lookup:
         return [self._publishers.credit(entry) for entry in self._raw.find(query)] if query.digests else []
 
     def entry(self, index: int) -> Entry | None:
-        """Return the attestation at a log index, credited; None if there is none. Errors as ``find``."""
+        """Return the attestation at a log index; None if there is none. Errors as ``find``.
+
+        Unlike a search, this also marks a rejected admission or key set.
+        """
         entry = Entry.parse(index, self._log.entry(index) or b"")
         return None if entry is None else self._publishers.credit(entry)
 
@@ -243,6 +256,8 @@ class _RawSearch:
 
     def __init__(self, log: ProvedLog, index: AttestedIndex, opened: _OpenedLog, policy: Path | None) -> None:
         self._log, self._index, self._opened, self._policy = log, index, opened, policy
+        self._scanned: set[int] = set()
+        self._places: dict[bytes, list[int]] = defaultdict(list)  # the scanned bundles with each ID and label
 
     def plan(self, query: Query) -> tuple[set[int], set[int]]:
         """Return the entry bundles that the search index lists for a query, and those that are not indexed."""
@@ -271,7 +286,16 @@ class _RawSearch:
         if len(named) > BUNDLES_MAX and self._opened.connections is not None:
             fact = f"checking a publisher takes {len(named):,} entry bundles, more than {BUNDLES_MAX:,}"
             refuse("LOOKUP-03", fact, self._suggest_copy())
-        return self.select(query, named | unindexed)
+        return self.select(query, named | (self._scan(unindexed, query.text) if query.text else unindexed))
+
+    def _scan(self, bundles: set[int], text: bytes) -> set[int]:
+        """Return the entry bundles that have a publisher's ID or label. Each is scanned once for all publishers."""
+        for number, leaves in self._log.read_bundles(sorted(bundles - self._scanned)):
+            data = b"".join(leaves)
+            for found in {each for pattern in _PUBLISHER_TEXTS for each in pattern.findall(data)}:
+                self._places[found].append(number)
+            self._scanned.add(number)
+        return bundles.intersection(self._places.get(text, ()))
 
     def _suggest_copy(self) -> str:
         if (label := self._opened.source.label).startswith(UNIX_PREFIX):

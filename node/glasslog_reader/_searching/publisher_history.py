@@ -6,24 +6,25 @@ import re
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
-from functools import cache
-from typing import Protocol, cast
+from functools import cache, lru_cache
+from typing import Protocol, TypeAlias, cast
 
 from glasslog.codec import Map
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import read_subjects
 from glasslog.predicates.publishers import KeySet, is_publisher_name
-from glasslog.publishers.registry import Registry
+from glasslog.publishers.registry import Credit, Registry
 from glasslog.publishers.statements import (
     ADMISSION_TYPE,
     ENVELOPE_TYPE,
     KEY_SET_TYPE,
-    VerifiedEnvelope,
+    OUTER_TYPES,
     sponsor_of,
     verify_publisher_entry,
 )
 from glasslog.search_index.search_keys import Role, list_words
 from glasslog.tiles import TILE_WIDTH
+from glasslog_host.errors import refuse
 from glasslog_reader._searching.query import Entry, Query
 
 # The limits of one search across all publishers
@@ -31,6 +32,9 @@ STRANGERS_BUNDLES_MAX = 32
 STRANGERS_ENTRIES_MAX = 32
 STRANGERS_HISTORY_MAX = 64  # entry bundles with these publishers' earlier envelopes
 
+_Outcome: TypeAlias = Credit | str | None  # an envelope's credit, or the reason to reject an entry
+
+_CACHED = 4_096  # publishers and names
 _END = 1 << 64  # beyond every log index
 _HEX_ID = re.compile("[0-9a-fA-F]{64}")
 _SUBJECT = frozenset([Role.SUBJECT])
@@ -71,26 +75,14 @@ class PublisherRecord:
     registry: Registry
 
 
-def apply_entry(registry: Registry, entry: Entry, genesis_hash: bytes) -> Entry:
-    """Apply the next entry to a registry, and return it credited, rejected or unchanged."""
-    try:
-        parsed = verify_publisher_entry(entry.statement, genesis_hash)
-        credit = None if parsed is None else registry.apply(entry.index, entry.author, parsed)
-    except ProtocolError as error:
-        return replace(entry, rejection=f"{error.code}: {error.fact}")
-    if credit is None or not isinstance(parsed, VerifiedEnvelope):
-        return entry
-    return Entry(entry.index, credit.author, parsed.id, parsed.statement, entry.leaf, credit, entry.id)
-
-
 class Publishers:
     """The publishers of one checkpoint. Each one's history is read when it is first needed, and only that far."""
 
     def __init__(self, log: RawSearcher, genesis_hash: Callable[[], bytes]) -> None:
         self.log = log
         self.genesis_hash = cache(genesis_hash)
-        self.admissions = cache(self._find_admissions)
-        self._history = cache(self._open_history)
+        self.admissions = lru_cache(_CACHED)(self._find_admissions)
+        self._history = lru_cache(_CACHED)(self._open_history)
 
     def resolve(self, author: str | None) -> bytes | None:
         """Return the ID of the publisher with this name or hexadecimal ID; None if no key set confirms it."""
@@ -107,12 +99,17 @@ class Publishers:
         return record if record is not None and (record.admissions or record.key_sets) else None
 
     def credit(self, entry: Entry) -> Entry:
-        """Return an envelope as its publisher's attestation, or marked as rejected; any other entry unchanged."""
-        if entry.type != ENVELOPE_TYPE:
+        """Return an envelope as its publisher's attestation, and mark an entry that the acceptance rule rejects."""
+        if entry.type not in OUTER_TYPES:
             return entry
-        if (publisher := entry.claimed_publisher) is None:
-            return apply_entry(Registry(), entry, self.genesis_hash())  # which gives the reason
-        return self._history(publisher).credit(entry)
+        publisher = entry.claimed_publisher
+        if publisher is None or (entry.type == ADMISSION_TYPE and sponsor_of(_read_name(entry)) != entry.author):
+            return _mark(Registry(), [entry], self.genesis_hash())[0]  # rejected, whatever came before it
+        if entry.type == ENVELOPE_TYPE:
+            return self._history(publisher).credit(entry)
+        others = self._history(publisher).key_sets if entry.type == KEY_SET_TYPE else self.admissions(_read_name(entry))
+        earlier = (other for other in others if other.index < entry.index)
+        return _mark(Registry(), [*earlier, entry], self.genesis_hash())[-1]
 
     def read(self, query: Query, publisher: bytes, bundles: Iterable[int]) -> list[Entry]:
         """Return one publisher's matching attestations in these entry bundles."""
@@ -148,16 +145,16 @@ class Publishers:
     def _look_up(self, name_or_id: str) -> bytes | None:
         if sponsor_of(name_or_id) is None:
             return bytes.fromhex(name_or_id) if _HEX_ID.fullmatch(name_or_id) else None
-        registry = Registry()
-        for entry in self.admissions(name_or_id):
-            apply_entry(registry, entry, self.genesis_hash())
-        return None if (record := registry.name(name_or_id)) is None else record.publisher
+        return next((entry.claimed_publisher for entry in self.admissions(name_or_id) if not entry.rejection), None)
 
-    def _find_admissions(self, name: str) -> list[Entry]:
+    def _find_admissions(self, name: str) -> tuple[Entry, ...]:
         """Return a sponsor's admissions of a name, for any ID. The index has only the name's words."""
-        words = frozenset(list_words(name.partition("@")[0]))
-        query = Query(words=words, types=frozenset([ADMISSION_TYPE]), author=sponsor_of(name), text=name.encode())
-        return [entry for entry in self.log.find(query) if _read_name(entry) == name]
+        if not is_publisher_name(name):
+            return ()
+        label, _, sponsor = name.partition("@")
+        words, types = frozenset(list_words(label)), frozenset([ADMISSION_TYPE])
+        found = self.log.find(Query(words=words, types=types, author=sponsor, text=f"{label}@".encode()))
+        return _mark(Registry(), (entry for entry in found if _read_name(entry) == name), self.genesis_hash())
 
     def _open_history(self, publisher: bytes) -> _History:
         return _History(self, publisher)
@@ -172,60 +169,72 @@ class _History:
     def __init__(self, publishers: Publishers, publisher: bytes) -> None:
         self._publishers, self._id, self._genesis_hash = publishers, publisher, publishers.genesis_hash()
         self._registry = Registry()
-        self._applied: dict[int, Entry] = {}
+        self._outcomes: dict[int, _Outcome] = {}  # of the envelopes so far
         self._next_bundle = 0
-        self._admissions: dict[str, deque[Entry]] = {}
-        logged = [entry for entry in self._find_about(KEY_SET_TYPE) if entry.claimed_publisher == publisher]
-        self._waiting_key_sets = deque(logged)
         self._latest = Registry()  # of all key sets, because a later one can disown an envelope
-        self._key_sets = tuple(apply_entry(self._latest, entry, self._genesis_hash) for entry in logged)
-        counted = (entry.predicate for entry in self._key_sets if entry.rejection is None)
+        self.key_sets = _mark(self._latest, self._find_about(KEY_SET_TYPE), self._genesis_hash)
+        counted = [entry.predicate for entry in self.key_sets if entry.rejection is None]
         self.listed_names = {name for key_set in counted if isinstance(key_set, KeySet) for name in key_set.names}
+        self._waiting_key_sets = deque(self.key_sets)
+        self._waiting_admissions: dict[str, deque[Entry]] = {}
 
     def credit(self, envelope: Entry) -> Entry:
         self._replay(envelope.index // TILE_WIDTH + 1)
-        entry = self._applied[envelope.index]
-        if entry.credit is None:
-            return entry
-        return replace(entry, disowned_at=self._latest.disowned_at(self._id, entry.credit.key, entry.index))
+        if (outcome := self._outcomes.get(envelope.index)) is None:
+            refuse("LOOKUP-02", f"the search index omits the envelope at log index {envelope.index}")
+        if isinstance(outcome, str):
+            return replace(envelope, rejection=outcome)
+        return envelope.credited(outcome, self._latest.disowned_at(self._id, outcome.key, envelope.index))
 
     def finish(self) -> PublisherRecord:
         self._replay(_END)
         self._apply(self._waiting_key_sets, _END)
-        claimed = {entry.index: entry for entry in self._find_about(ADMISSION_TYPE)}
-        for name in {*self.listed_names, *map(_read_name, claimed.values())}:
+        admissions = {entry.index: self._publishers.credit(entry) for entry in self._find_about(ADMISSION_TYPE)}
+        for name in {*self.listed_names, *map(_read_name, admissions.values())}:
             self._apply_admissions(name, _END)
-        applied = {at: entry for at, entry in self._applied.items() if entry.type == ADMISSION_TYPE}
-        for at in claimed.keys() - applied.keys():  # not by the name's sponsor
-            applied[at] = apply_entry(Registry(), claimed[at], self._genesis_hash)
+            admissions |= {entry.index: entry for entry in self._publishers.admissions(name)}
         bound = ((self._registry.name(name), name) for name in self.listed_names)
         own = sorted((record.first_index, name) for record, name in bound if record and record.publisher == self._id)
-        admissions = tuple(applied[at] for at in sorted(applied))
-        return PublisherRecord(self._id, tuple(name for _, name in own), admissions, self._key_sets, self._registry)
+        ordered = tuple(admissions[index] for index in sorted(admissions))
+        return PublisherRecord(self._id, tuple(name for _, name in own), ordered, self.key_sets, self._registry)
 
     def _find_about(self, kind: str) -> Iterator[Entry]:
-        return self._publishers.log.find(Query(frozenset([self._id]), _SUBJECT, types=frozenset([kind])))
+        query = Query(frozenset([self._id]), _SUBJECT, types=frozenset([kind]), text=self._id)
+        return (entry for entry in self._publishers.log.find(query) if entry.claimed_publisher == self._id)
 
     def _replay(self, end: int) -> None:
         """Apply the envelopes in the entry bundles below ``end``. After an error, the next call continues."""
         if end <= self._next_bundle:
             return
         for entry in self._publishers.log.find(Query().for_envelopes(self._id), range(self._next_bundle, end)):
-            if entry.index not in self._applied:
+            if entry.index not in self._outcomes:
                 self._apply(self._waiting_key_sets, entry.index)
                 self._apply_admissions(str(cast("Map", entry.statement["predicate"]).get("name")), entry.index)
-                self._applied[entry.index] = apply_entry(self._registry, entry, self._genesis_hash)
+                self._outcomes[entry.index] = _apply(self._registry, entry, self._genesis_hash)
         self._next_bundle = end
 
     def _apply_admissions(self, name: str, end: int) -> None:
-        if name not in self._admissions:
-            self._admissions[name] = deque(self._publishers.admissions(name) if is_publisher_name(name) else ())
-        self._apply(self._admissions[name], end)
+        if name not in self._waiting_admissions:
+            self._waiting_admissions[name] = deque(self._publishers.admissions(name))
+        self._apply(self._waiting_admissions[name], end)
 
     def _apply(self, waiting: deque[Entry], end: int) -> None:
         while waiting and waiting[0].index < end:
-            entry = waiting.popleft()
-            self._applied[entry.index] = apply_entry(self._registry, entry, self._genesis_hash)
+            _apply(self._registry, waiting.popleft(), self._genesis_hash)
+
+
+def _apply(registry: Registry, entry: Entry, genesis_hash: bytes) -> _Outcome:
+    try:
+        parsed = verify_publisher_entry(entry.statement, genesis_hash)
+        return None if parsed is None else registry.apply(entry.index, entry.author, parsed)
+    except ProtocolError as error:
+        return f"{error.code}: {error.fact}"
+
+
+def _mark(registry: Registry, entries: Iterable[Entry], genesis_hash: bytes) -> tuple[Entry, ...]:
+    """Apply entries to a registry, and return them with the rejected ones marked."""
+    outcomes = ((entry, _apply(registry, entry, genesis_hash)) for entry in entries)
+    return tuple(replace(entry, rejection=why) if isinstance(why, str) else entry for entry, why in outcomes)
 
 
 def _read_name(admission: Entry) -> str:

@@ -12,7 +12,7 @@ from glasslog import codec
 from glasslog.codec import Value
 from glasslog.entry import STATEMENT_START
 from glasslog.errors import DecodeError
-from glasslog.predicates.base import Predicate
+from glasslog.predicates.base import Predicate, statement_id
 from glasslog.predicates.field_types import PUBLISHER, STATEMENT
 from glasslog.predicates.registry import read_statement
 from glasslog.publishers.registry import Credit
@@ -52,6 +52,11 @@ class Entry:
             case _:
                 return None
 
+    def credited(self, credit: Credit, disowned_at: int | None = None) -> Entry:
+        """Return the publisher's attestation in this envelope, which the acceptance rule has given this credit."""
+        inner = unwrap(self.statement)
+        return Entry(self.index, credit.author, statement_id(inner), inner, self.leaf, credit, self.id, disowned_at)
+
     @property
     def type(self) -> str:
         """The statement's ``predicateType``."""
@@ -89,8 +94,8 @@ class Query:
     """Matches attestations with any of ``digests`` in one of ``roles``, all ``words``, any of ``types`` and ``author``.
 
     A condition that is empty or None matches everything. ``author`` is a member's name, or a publisher's name or
-    hexadecimal ID. The last two fields serve searches for envelopes: ``publisher`` is the ID that they must claim, and
-    ``text`` is bytes that their leaves must contain.
+    hexadecimal ID, and ``members_only`` leaves out all envelopes. The last two fields serve the replay of a publisher's
+    history: ``publisher`` is the ID that envelopes must claim, and ``text`` is an ID or a label that leaves must have.
     """
 
     digests: frozenset[bytes] = frozenset()
@@ -98,6 +103,7 @@ class Query:
     words: frozenset[str] = frozenset()
     types: frozenset[str] = frozenset()
     author: str | None = None
+    members_only: bool = False
     publisher: bytes | None = None
     text: bytes = b""
 

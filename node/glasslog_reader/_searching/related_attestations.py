@@ -54,6 +54,10 @@ class Searcher(Protocol):
         """Return the entries in the given entry bundles that match a query."""
         ...
 
+    def find_envelopes(self, ids: Iterable[bytes]) -> list[Entry]:
+        """Return the entries whose envelopes have these ids."""
+        ...
+
 
 @dataclass(frozen=True, slots=True)
 class RelatedEntries:
