@@ -14,6 +14,7 @@ from glasslog.gate.credential_patterns import names_secret
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.evaluation import EvaluationBar, SealedBar
 from glasslog.predicates.field_types import Period, Resource, is_date, is_lei
+from glasslog.predicates.publishers import KeySet, is_publisher_name
 from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.schema import (
     BoolKind,
@@ -68,6 +69,8 @@ def of_text(kind: TextKind) -> st.SearchStrategy[str]:
         return st.text("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ", min_size=18, max_size=18).map(leis)
     if kind.accepts is is_date:
         return dates
+    if kind.accepts is is_publisher_name:
+        return st.from_regex(r"[a-z0-9]([a-z0-9.-]{0,4}[a-z])?@[a-z]{2}\.example", fullmatch=True)
     if kind.accepts is not None:
         return st.builds("{}T{:02}:{:02}:{:02}Z".format, dates, *(st.integers(0, most) for most in (23, 59, 59)))
     if kind.pattern is None:
@@ -96,6 +99,11 @@ def _make_records(record: type[Any]) -> st.SearchStrategy[Any]:
         arguments[member.field] = value if member.required else st.just(empty) | value
     if record is EvaluationBar:
         return bars(arguments)
+    if record is KeySet:
+        arguments["names"] = arguments["names"].filter(bool)
+        return st.builds(KeySet, **{**arguments, "keys": st.just(())}) | st.builds(
+            KeySet, **{**arguments, "disowned": st.just(())}
+        )
     if record is Resource:
         arguments["name"] = of_kind(next(one.kind for one in list_members(record) if one.field == "name"))
     return st.builds(record, **arguments)

@@ -112,7 +112,7 @@ class Envelope(Predicate):
     publisher: Commitment = member("The publisher ID (glasslogPublisherV1).")
     key: PublicKey = member("The signing key.")
     seq: Count = member("The number of earlier attestations by this publisher and key.")
-    statement: Commitment = member("The ID of the publisher's attestation (glasslogStatementV1).")
+    statement_: Commitment = member("The ID of the publisher's attestation (glasslogStatementV1).")  # not the method
     predicate_type: Uri = member("The type of the publisher's attestation.")
     predicate: Annotated[dict[str, object], ObjectKind()] | None = member("Its predicate.", default=None)
     signature: Signature = member("The key's signature over the network, name, ID, number and attestation ID.")

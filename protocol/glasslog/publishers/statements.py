@@ -124,7 +124,7 @@ def sign_envelope(
     identifier = check_relayable(inner)
     envelope = Envelope(
         name=name, publisher=Commitment(digest={PUBLISHER: publisher}), key=encode_key(key.public), seq=seq,
-        statement=Commitment(digest={STATEMENT: identifier}), predicate_type=str(inner["predicateType"]),
+        statement_=Commitment(digest={STATEMENT: identifier}), predicate_type=str(inner["predicateType"]),
         predicate=cast("dict[str, object] | None", inner.get("predicate")),
         signature=encode_key(key.sign(_envelope_message(genesis_hash, name, publisher, seq, identifier))),
     )  # fmt: skip
@@ -192,7 +192,7 @@ def unwrap(envelope: Statement) -> Statement:
 def _verify_envelope(statement: Statement, envelope: Envelope, genesis_hash: bytes) -> VerifiedEnvelope:
     inner, key = unwrap(statement), b64decode(envelope.key)
     identifier, publisher = check_relayable(inner), _read_id(envelope.publisher.digest.get(PUBLISHER))
-    if envelope.statement.digest.get(STATEMENT) != identifier:
+    if envelope.statement_.digest.get(STATEMENT) != identifier:
         raise SignatureError("ENVELOPE-03", "the attestation in the envelope differs from the one that was signed")
     message = _envelope_message(genesis_hash, envelope.name, publisher, envelope.seq, identifier)
     if not verify_ed25519(key, message, b64decode(envelope.signature)):

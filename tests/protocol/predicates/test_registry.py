@@ -53,6 +53,7 @@ def test_every_predicate_the_issue_of_a_lab_needs_is_there() -> None:
         "evaluation", "release", "content-summary", "replay", "finding", "withdrawal", "audit-report",
         "compromise-notice", "disclosure", "receipt-key", "validator-rules", "import-record",
         "beacon", "coins-plan", "coins", "coins-secret", "finding-v2", "imprint", "search-index",
+        "publisher", "publisher-keys", "relayed", "sealed",
     }  # fmt: skip
     assert len(BY_TYPE) == len(PREDICATES)
     for kind in PREDICATES:
