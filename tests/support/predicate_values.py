@@ -100,7 +100,7 @@ def _make_records(record: type[Any]) -> st.SearchStrategy[Any]:
     if record is EvaluationBar:
         return bars(arguments)
     if record is KeySet:
-        arguments["names"] = arguments["names"].filter(bool)
+        arguments["names"] = arguments["names"].filter(lambda names: names != ())
         return st.builds(KeySet, **{**arguments, "keys": st.just(())}) | st.builds(
             KeySet, **{**arguments, "disowned": st.just(())}
         )

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from grammars import rule_name, to_cddl, to_json_schema
-from hypothesis import HealthCheck, given, settings
+from hypothesis import HealthCheck, assume, given, settings
 from hypothesis import strategies as st
 
 from glasslog.codec import Map, Value
@@ -90,6 +90,7 @@ def test_what_a_grammar_refuses_a_reader_refuses(said: Predicate, data: st.DataO
     statement = said.statement(ONE)
     predicate = statement["predicate"]
     assert isinstance(predicate, dict)
+    assume(predicate)  # a publisher's commitment has no fields
     path = data.draw(st.sampled_from([path for path in list_paths(predicate) if path]))
     spoilt = {**statement, "predicate": spoil(predicate, path, data.draw(st.sampled_from(SPOILT)))}
     try:
