@@ -15,6 +15,7 @@ from glasslog.errors import ProtocolError
 from glasslog_host.errors import RequestError, refuse
 from glasslog_host.file_io import cannot_write, write_atomically
 from glasslog_host.shell_commands import format_command
+from glasslog_reader._publisher_bundles import PublisherBundles
 from glasslog_reader._sources import open_source
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._trust_files import load_policy
@@ -25,19 +26,23 @@ _ID = re.compile("[0-9a-f]{64}")
 def make_from_log(log: str, entry: str, *, dated: bool = True) -> bytes:
     """Build an entry's proof bundle from a copy of the log. With ``dated`` it also proves the entry's date.
 
+    A publisher's attestation gets a publisher bundle, and can be named by its own id or its envelope's.
+
     Raises:
         RequestError: PROVE-01 if there is no such entry, or it is not published yet.
         OperatingError: The log cannot be read.
     """
     author, _, number = entry.rpartition("/")
-    with open_source(log) as source:
-        reader = SourceReader(source)
+    with open_source(log) as source, PublisherBundles(log, reader := SourceReader(source)) as publishers:
         if entry.isdecimal():
             index: int | None = int(entry)
         elif author and number.isdecimal():
             index = reader.search(author=author, number=int(number))
         elif _ID.fullmatch(entry):
             index = reader.search(statement=bytes.fromhex(entry))
+            if index is None:
+                found = publishers.lookup.find([wanted := bytes.fromhex(entry)], subjects_only=True)
+                index = next((relayed.index for relayed in found if relayed.id == wanted), None)
         else:
             step = "give a log index, an attestation's id (64 hexadecimal digits), or AUTHOR/NUMBER"
             raise RequestError("PROVE-01", f"{entry} is not a reference to a log entry", step, status=0)
@@ -45,7 +50,7 @@ def make_from_log(log: str, entry: str, *, dated: bool = True) -> bytes:
             fact = f"{entry} is not among the {source.size} leaves of {log}"
             raise RequestError("PROVE-01", fact, status=0)
         try:
-            return (make_dated_bundle if dated else make_bundle)(reader, index)
+            return publishers.extend(index, (make_dated_bundle if dated else make_bundle)(reader, index))
         except ProtocolError as error:
             step = (
                 f"give an author's entry below the published size, or audit the log: {format_command('audit', log=log)}"
@@ -95,9 +100,8 @@ def write_proofs(log: str, policy: Path | None, indices: Iterable[int], folder: 
         folder.mkdir(parents=True, exist_ok=True)
     except OSError as error:
         raise cannot_write(folder, error) from error
-    with open_source(log) as source:
-        reader = SourceReader(source)
-        paths = {index: folder / _name_proof(reader, index) for index in indices}
+    with open_source(log) as source, PublisherBundles(log, reader := SourceReader(source)) as publishers:
+        paths = {index: folder / _name_proof(reader, publishers, index) for index in indices}
         existing = {index for index, path in paths.items() if os.path.lexists(path)}
         for index in [
             *sorted(existing),
@@ -105,7 +109,7 @@ def write_proofs(log: str, policy: Path | None, indices: Iterable[int], folder: 
         ]:  # compare all existing files before writing any
             path = paths[index]
             try:
-                bundle = make_dated_bundle(reader, index)
+                bundle = publishers.extend(index, make_dated_bundle(reader, index))
                 verify_bundle(bundle, trusted)
             except ProtocolError as error:
                 proofs[index] = Proof(None, f"{error.fact} ({error.code})")
@@ -126,8 +130,10 @@ def _has_contents(path: Path, data: bytes) -> bool:
         return file.read(len(data) + 1) == data
 
 
-def _name_proof(reader: SourceReader, index: int) -> str:
+def _name_proof(reader: SourceReader, publishers: PublisherBundles, index: int) -> str:
     """Return a bundle's file name, from the entry's log index and author."""
+    if (credit := publishers.credit(index)) is not None:
+        return f"{index:09}-{credit.name}.bundle"
     place = reader.locate(index)
     header = None if place is None else reader.entry(place.first_index + place.leaves - 1)
     author = (

@@ -6,7 +6,7 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from pathlib import Path
 
-from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, BUNDLE_HEADS, Bundle
+from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, entry_bundle, is_bundle
 from glasslog.bundle.model_proof import PROOF_HEAD, ModelProof
 from glasslog.bundle.verifier import read_policy
 from glasslog.checkpoint import Checkpoint
@@ -64,8 +64,8 @@ def read_note_file(path: Path) -> bytes:
     """
     data = read_small(path, max(BUNDLE_BYTES_MAX, PROOF_BYTES_MAX))
     try:
-        if data.startswith(BUNDLE_HEADS):
-            return Bundle.decode(data).checkpoint
+        if is_bundle(data):
+            return entry_bundle(data).checkpoint
         if data.startswith(PROOF_HEAD):
             return ModelProof.decode(data).bundles[0].checkpoint
         if data.startswith(FIRST_LINE.encode()):

@@ -6,11 +6,12 @@ import json
 import os
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, NoReturn
 
-from glasslog.bundle.encoding import Bundle
+from glasslog.bundle.encoding import entry_bundle
 from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_NAME, ModelProof
 from glasslog.bundle.verifier import verify_bundles
 from glasslog.entry import MembershipLeaf, StatementEntry, decode_leaf
@@ -20,6 +21,7 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.publishers.statements import ADMISSION_TYPE, ENVELOPE_TYPE, KEY_SET_TYPE
 from glasslog.statement import to_json
 from glasslog.timestamps import format_timestamp
 from glasslog_api.arguments import OneOrMany, OnProgress, StrPath, ignore_progress, list_values, translate_errors
@@ -32,6 +34,14 @@ from glasslog_api.logged_releases import (
     select,
 )
 from glasslog_api.verify.model_files import DOWNLOAD_AGAIN, ModelFiles
+from glasslog_api.verify.publishers import (
+    check_disowned,
+    credit_entries,
+    explain_rejections,
+    is_by,
+    is_publisher_id,
+    name_author,
+)
 from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, VerifiedModel
 from glasslog_host.contexts import Setting, describe_policy, find_selected, resolve_explicit, resolve_policy
@@ -45,12 +55,14 @@ from glasslog_reader._trust_files import load_policy
 if TYPE_CHECKING:
     from glasslog_reader._lookup import Lookup
 
+_RELEASE_TYPES = (Model.type_uri(), Release.type_uri())
 
-@dataclass(frozen=True, slots=True)
+
+@dataclass(frozen=True)
 class _Evidence:
     """Log entries verified against one checkpoint, and the releases among them that may match the model, best first."""
 
-    entries: Sequence[Entry]
+    found: Sequence[Entry]
     candidates: Sequence[LoggedRelease]
     origin: str
     size: int
@@ -58,6 +70,11 @@ class _Evidence:
     proof: ModelProof | None
     notes: Sequence[str] = ()
     compromised: frozenset[int] = field(default=frozenset())  # log indices that a leaked key may have signed
+
+    @cached_property
+    def entries(self) -> list[Entry]:
+        """The entries that count: all but those that their publishers disown."""
+        return [entry for entry in self.found if entry.disowned_at is None]
 
 
 def verify(  # noqa: PLR0913  keyword arguments, one for each option of the command
@@ -69,11 +86,12 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
 ) -> VerifiedModel:  # fmt: skip
     """Verify that a model is, file for file, what a publisher released.
 
-    Without a log this works offline, from the model's ``glasslog.proof``, and cannot see withdrawals.
+    Without a log this works offline, from the model's ``glasslog.proof``, and cannot see withdrawals or revoked keys.
 
     Args:
         model: A folder, a file, a Hugging Face cache snapshot, ``hf://ORG/NAME[@REVISION]`` or an object-store URL.
-        publisher: The member who must have released it, such as ``lab-1.example``.
+        publisher: Who must have released it: a member, such as ``lab-1.example``, or a sponsored publisher, by its
+            full name (``acme@de.example``) or, more safely, by its ID. A sponsor's name never matches its publishers.
         policy: The trust policy. Default: ``GLASSLOG_POLICY``, then the context's. It may not be in the model's folder.
         log: A node, a mirror or a copy of the log, which is searched for the release and for withdrawals. Default:
             ``GLASSLOG_LOG``, then a log that was saved in the context.
@@ -121,21 +139,39 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
         raise
     except OperatingError as error:
         raise VerificationError(UNDETERMINED, [Reason.from_error(error)], trust_policy=used) from error
-    claims, contested = released.list_claims(evidence.entries)
+    weighed = [entry for entry in evidence.entries if entry.credit is None or entry.author == released.entry.author]
+    claims, contested = released.list_claims(weighed)  # other publishers cannot contest a release (I11)
     return VerifiedModel(
         path=location.path or location.text, release=released.summarize(evidence.entries),
         files=None if weights_only else len(files.entries), origin=evidence.origin, log_size=evidence.size,
         as_of=format_timestamp(evidence.time_ms), withdrawals_checked=log is not None, trust_policy=used,
-        notes=(*evidence.notes, *redone, *released.note_withdrawn_inputs(evidence.entries)),
+        revocation_checked=None if released.entry.credit is None else log is not None,
+        notes=(*evidence.notes, *redone, *_note_withdrawn(released, evidence)),
         claims=claims, contested=contested, statements=_describe_entries(evidence),
     )  # fmt: skip
+
+
+def _note_withdrawn(released: LoggedRelease, evidence: _Evidence) -> Iterator[str]:
+    yield from released.note_withdrawn_inputs(evidence.entries)
+    own = (entry for entry in evidence.found if entry.author == released.entry.author)
+    if indices := [entry.index for entry in own if entry.disowned_at is not None]:
+        yield f"The publisher disowns {len(indices):,} of the related entries, from log index {indices[0]} on."
 
 
 def _describe_entries(evidence: _Evidence) -> tuple[dict[str, object], ...]:
     return tuple(
         {"author": entry.author, "log_index": entry.index, "statement": json.loads(to_json(entry.statement))}
+        | ({} if entry.credit is None else {"publisher": entry.credit.publisher.hex()})
         for entry in evidence.entries
+        if entry.type not in (KEY_SET_TYPE, ADMISSION_TYPE)
     )
+
+
+def _list_candidates(entries: Sequence[Entry]) -> list[LoggedRelease]:
+    """Return the releases in log order, after those that count only with disowned entries and so will be refused."""
+    counted = list_releases([entry for entry in entries if entry.disowned_at is None])
+    indices = {released.entry.index for released in counted}
+    return [released for released in list_releases(entries) if released.entry.index not in indices] + counted
 
 
 def proof_name(location: Location) -> str:
@@ -203,14 +239,15 @@ def _open_proof(location: Location, given: StrPath | None, policy: Path, publish
             step = "do not load it; if the network was reconfigured since, verify with --log ADDRESS"
             _reject("untrusted-checkpoint", fact, step)
         _reject("invalid-proof", f"{where} does not verify: {error.fact} ({error.code})", DOWNLOAD_AGAIN)
-    parsed = {bundle.index: Entry.parse(bundle.index, bundle.leaf) for bundle in bundles}
-    entries = [entry for _, entry in sorted(parsed.items()) if entry is not None]
-    releases = [released for released in list_releases(entries) if released.entry.id == proof.release]
+    entries = credit_entries(bundles)
+    releases = [released for released in _list_candidates(entries) if released.entry.id == proof.release]
+    own = [released for released in releases if is_by(released.entry, publisher)]
+    if not own and (rejected := list(explain_rejections(entries, publisher, _RELEASE_TYPES))):
+        raise VerificationError(REFUSED, rejected)
     if not releases:
         _reject("invalid-proof", f"{where} lacks the release or the model attestation that it names", DOWNLOAD_AGAIN)
-    own = [released for released in releases if released.entry.author == publisher]
     if not own:
-        fact = f"the proof shows a release by {releases[0].entry.author}, not by {publisher}"
+        fact = f"the proof shows a release by {name_author(releases[0].entry)}, not by {publisher}"
         _reject("wrong-publisher", fact, f"do not load it; get the model and its proof from {publisher}")
     first = bundles[0]
     return _Evidence(entries, own[::-1], first.origin, first.size, 1_000 * first.no_later_than, proof)
@@ -237,17 +274,20 @@ def _search_log(files: ModelFiles, given: StrPath | None, log: str, policy: Path
             named = lookup.find_named(demands.name, types=[Model], author=publisher)
             ids = [entry.id for entry, model in select(named, Model) if model.name == demands.name]
             entries += _find_releases(lookup, publisher, ids)
-        candidates = list_releases(_merge(entries))
+        candidates = _list_candidates(_merge(entries))
         if not candidates:
             _reject_unreleased(lookup, files, publisher, entries, proof)
         candidates.sort(key=lambda released: (released.entry.id in cited, released.entry.index), reverse=True)
         root = root if any(released.root == root for released in candidates) else candidates[0].root
         candidates = [released for released in candidates if released.root == root]
         if root is not None:
-            entries += lookup.lineage(root, author=publisher, segments=demands.needs_run)
+            entries += lookup.lineage(root, author=candidates[0].entry.author, segments=demands.needs_run)
         ids = [entry.id for released in candidates for entry in (released.entry, released.model_entry)]
         entries += lookup.find([*ids, *filter(None, [root])], types=[Withdrawal], author=publisher)
-        compromised = frozenset(_list_compromised(lookup, candidates))
+        if "replay" in demands.required and (credit := candidates[0].entry.credit) is not None:
+            record = lookup.publisher(credit.publisher)  # its key sets name all of its sponsors
+            entries += () if record is None else record.key_sets
+        compromised = frozenset(_list_compromised(lookup, candidates, publisher))
         if lookup.trusted is not None and lookup.trusted.head is not None and lookup.trusted.head.caution:
             notes.append(lookup.trusted.head.caution)
         notes += [f"{sentence[0].upper()}{sentence[1:]}." for sentence in lookup.omitted]
@@ -291,8 +331,12 @@ def _reject_unreleased(
             step = f"do not load it; ask {publisher} to publish the model with `glasslog publish`"
             _reject("not-released", f"{fact} of its own to compare the files with", step)
     digests = [*filter(None, [root]), *([] if proof is None else [proof.release])]
-    authors = sorted({entry.author for entry in lookup.find(digests, types=[Release], subjects_only=True)})
-    if others := [author for author in authors if author != publisher]:
+    envelopes = lookup.find(digests, types=[ENVELOPE_TYPE], subjects_only=True) if _is_sponsored(publisher) else []
+    if rejected := list(explain_rejections(envelopes, publisher, _RELEASE_TYPES)):
+        raise VerificationError(REFUSED, rejected)
+    found = lookup.find(digests, types=[Release], subjects_only=True)
+    authors = {(entry.credit is not None, name_author(entry)) for entry in found if not is_by(entry, publisher)}
+    if others := [author for _, author in sorted(authors)]:  # members first
         fact = f"the log shows a release by {', '.join(others[:5])}, not by {publisher}"
         _reject("wrong-publisher", fact, f"do not load it; get the model from {publisher}")
     fact = f"{publisher} has released no model with these weights in {lookup.origin}, up to size {lookup.size:,}"
@@ -301,16 +345,25 @@ def _reject_unreleased(
     _reject("not-released", fact, "do not load it; check the publisher's name, and download the model again")
 
 
-def _list_compromised(lookup: Lookup, candidates: Sequence[LoggedRelease]) -> Iterator[int]:
-    """Yield the log indices of releases signed with a key that the publisher reported as compromised (V8)."""
-    for entry in (released.entry for released in candidates):
-        member, leaf = decode_leaf(Bundle.decode(lookup.bundle(entry.index)).member), decode_leaf(entry.leaf)
+def _is_sponsored(publisher: str) -> bool:
+    return "@" in publisher or is_publisher_id(publisher)
+
+
+def _list_compromised(lookup: Lookup, candidates: Sequence[LoggedRelease], publisher: str) -> Iterator[int]:
+    """Yield the log indices of releases that rest on a key that a member reported as compromised (V8).
+
+    A sponsored publisher's release rests on its sponsor's key only through its name, so not if the ID is required.
+    """
+    for entry in () if is_publisher_id(publisher) else (released.entry for released in candidates):
+        index = entry.index if entry.credit is None else entry.credit.admission_index
+        bundle = entry_bundle(lookup.bundle(index))
+        member, leaf = decode_leaf(bundle.member), decode_leaf(bundle.entry)
         assert isinstance(member, MembershipLeaf), "the lookup proved it"
         assert isinstance(leaf, StatementEntry), "the lookup proved it"
         key = sha256(member.member.author_key or b"").digest()
-        for _, notice in select(lookup.find([key], types=[CompromiseNotice], author=entry.author), CompromiseNotice):
+        for _, notice in select(lookup.find([key], types=[CompromiseNotice], author=leaf.author), CompromiseNotice):
             is_about_key = notice.use == "blocks" and read_digest(notice.key, "sha256") == key
-            if is_about_key and notice.covers(leaf.seq, format_timestamp(lookup.time_of(entry.index))):
+            if is_about_key and notice.covers(leaf.seq, format_timestamp(lookup.time_of(index))):
                 yield entry.index
 
 
@@ -353,12 +406,16 @@ def _list_objections(
     released: LoggedRelease, evidence: _Evidence, further: Sequence[tuple[Entry, Withdrawal]]
 ) -> Iterator[Reason]:
     publisher = released.entry.author
+    yield from check_disowned(released.entry, released.model_entry)
     for entry, withdrawal in dict([*released.list_withdrawals(evidence.entries), *further]).items():
         fact = (
             f"{publisher} withdrew it as of {withdrawal.since} (log index {entry.index}), reason: {withdrawal.reason}"
         )
         fact += "" if withdrawal.description is None else f", {quote(withdrawal.description)}"
         yield Reason("withdrawn", fact, "do not load it; ask the publisher for a replacement")
-    if released.entry.index in evidence.compromised:
+    if released.entry.index in evidence.compromised and (credit := released.entry.credit) is not None:
+        fact = f"the sponsor reports that the key which admitted {credit.name} may have been compromised at the time"
+        yield Reason("key-compromised", fact, "get the publisher's ID from the publisher, and give it as --publisher")
+    elif released.entry.index in evidence.compromised:
         fact = f"{publisher} reports that the key which signed this release may have been compromised at the time"
         yield Reason("key-compromised", fact, "do not load it; ask the publisher to release it again")

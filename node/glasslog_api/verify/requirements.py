@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from glasslog.predicates.examiner_results import Replay
 from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog_api.logged_releases import LoggedRelease, find_withdrawals, list_subject_digests, read_digest, select
+from glasslog_api.verify.publishers import is_publisher_id, list_sponsors
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
@@ -40,7 +41,7 @@ class Requirements:
             OperatingError: VERIFY-06.
         """
         if not publisher:
-            step = "add --publisher with the member's name, such as lab-1.example"
+            step = "add --publisher with a member's name, such as lab-1.example, or a publisher's name or ID"
             refuse("VERIFY-06", "no publisher was given, and the model's own files cannot be trusted to name it", step)
         required = frozenset(word.strip() for words in require for word in words.split(","))
         if unknown := sorted(required.difference(REQUIREMENTS)):
@@ -48,6 +49,7 @@ class Requirements:
         short, version = (None, None) if name is None else split_name(name)
         if "" in (short, version):
             refuse("VERIFY-06", f"{quote(name)} is not NAME or NAME@VERSION", "correct --name")
+        publisher = publisher.lower() if is_publisher_id(publisher.lower()) else publisher
         return cls(publisher, short, version, tuple(map(_check_license, licenses)), required)
 
     @property
@@ -116,18 +118,24 @@ def _check_run(released: LoggedRelease, entries: Sequence[Entry]) -> str | None:
 
 
 def _check_replay(released: LoggedRelease, entries: Sequence[Entry]) -> str | None:
-    """Return why the replay requirement is unmet; None if another member successfully replayed each training run."""
-    runs = released.list_runs(entries)
+    """Return why the replay requirement is unmet; None if another member successfully replayed each training run.
+
+    Anybody can become a publisher, so other publishers' replays count neither way. A sponsor is not independent (I11).
+    """
+    runs, author = released.list_runs(entries), released.entry.author
+    sponsors = list_sponsors(released.entry, entries)
     for run_entry, run in runs:
         heads = list_subject_digests(run_entry, HEAD)
         replays = [
             (entry.author, {replay.outcome, *(segment.outcome for segment in replay.sampled)})
             for entry, replay in select(entries, Replay)
+            if entry.credit is None or entry.author == author
             if read_digest(replay.run, HEAD) in heads and replay.sampled and not find_withdrawals(entry, entries)
         ]
-        if diverged := [author for author, outcomes in replays if "diverged" in outcomes]:
+        if diverged := [name for name, outcomes in replays if "diverged" in outcomes]:
             return f"{diverged[0]} replayed run {quote(run.name)} and got a different result"
-        matching = {author for author, outcomes in replays if outcomes <= {"exact", "within-tolerance"}}
-        if not matching - {released.entry.author}:
-            return f"no member other than the publisher attests a matching replay of run {quote(run.name)}"
+        matching = {name for name, outcomes in replays if outcomes <= {"exact", "within-tolerance"}}
+        if not matching - {author, *sponsors}:
+            excluded = "the publisher's sponsors" if sponsors else "the publisher"
+            return f"no member other than {excluded} attests a matching replay of run {quote(run.name)}"
     return None if runs else "there is no run that could have been replayed"

@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from glasslog_host.errors import OperatingError
+
+if TYPE_CHECKING:
+    from glasslog_reader._searching.query import Entry
 
 REFUSED, UNDETERMINED = 1, 2
 _REASONS_IN_MESSAGE = 5
@@ -44,7 +47,7 @@ class ReleaseFacts:
     """A publisher's claims about a release. The log proves who attested it and when, not that it is true.
 
     Attributes:
-        publisher: The member who signed the release.
+        publisher: Who signed the release: a member, or a sponsored publisher, whose name is ``label@sponsor``.
         name: The model's name.
         version: The release's version.
         purl: Its package URL.
@@ -56,6 +59,10 @@ class ReleaseFacts:
         datasets: The datasets that its runs declare.
         runs: Its recorded training runs.
         evaluations: The results that the release cites.
+        publisher_id: A sponsored publisher's ID, in hexadecimal. This and the next three are None for a member.
+        published_as: The name under which it signed this release; after a change of sponsor, not its first name.
+        sponsor: The member who relayed the release, without vouching for its content.
+        envelope: The id of the release's envelope, by which other authors cite it.
     """
 
     publisher: str
@@ -70,6 +77,18 @@ class ReleaseFacts:
     datasets: tuple[str, ...] = ()
     runs: tuple[str, ...] = ()
     evaluations: tuple[str, ...] = ()
+    publisher_id: str | None = None
+    published_as: str | None = None
+    sponsor: str | None = None
+    envelope: str | None = None
+
+
+def describe_credit(entry: Entry) -> dict[str, Any]:
+    """Return the fields of ``ReleaseFacts`` that only a sponsored publisher's release has."""
+    if (credit := entry.credit) is None or entry.envelope is None:
+        return {}
+    names = {"published_as": credit.name, "sponsor": credit.name.partition("@")[2]}
+    return {"publisher_id": credit.publisher.hex(), **names, "envelope": entry.envelope.hex()}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -104,6 +123,8 @@ class VerifiedModel:
         log_size: The size of the checkpoint that the verdict rests on.
         as_of: When that checkpoint was cosigned (RFC 3339). Nothing later is known.
         withdrawals_checked: Whether the log was searched for withdrawals. A proof file cannot rule them out.
+        revocation_checked: Whether the log shows that a sponsored publisher's key and name were valid, and that it
+            has not disowned the release. A proof file cannot show that. None for a member's release.
         trust_policy: The path, source and SHA-256 of the trust policy.
         notes: What else a user should know, such as a withdrawn dataset.
         claims: If other authors are known to have logged the same weights, all claims in log order.
@@ -119,6 +140,7 @@ class VerifiedModel:
     as_of: str
     withdrawals_checked: bool
     trust_policy: dict[str, Any] | None
+    revocation_checked: bool | None = None
     notes: tuple[str, ...] = ()
     claims: tuple[WeightsClaim, ...] = ()
     contested: bool = False

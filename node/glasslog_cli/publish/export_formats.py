@@ -100,7 +100,7 @@ def _gather_inputs(
     inputs: list[Path], log: str | None, policy: Path | None
 ) -> tuple[list[Statement], list[LoggedStatement]]:
     """Return all input statements, and separately those that were read from a log or a bundle."""
-    from glasslog.bundle.encoding import BUNDLE_HEADS
+    from glasslog.bundle.encoding import is_bundle
     from glasslog_api.proof_bundles import make_from_log
     from glasslog_lab._formats.verified_attestations import read_logged, read_trust_policy
 
@@ -112,7 +112,7 @@ def _gather_inputs(
         elif not path.exists() and (named := read_file(str(path))) is not None:
             statements += named
             continue
-        elif (data := read_small(path, FILE_BYTES_MAX))[:1] not in BUNDLE_HEADS:
+        elif not is_bundle(data := read_small(path, FILE_BYTES_MAX)):
             statements += parse_statements(data, path)
             continue
         logged.append(read_logged(data, str(path), trusted or read_trust_policy(policy)))

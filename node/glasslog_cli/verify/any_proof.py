@@ -47,11 +47,14 @@ class _ModelOptions:
     """The options that apply only to a model, named like the arguments of ``glasslog.verify``."""
 
     publisher: Annotated[
-        str | None, typer.Option(help="The member who must have released the model. Required for a model.")
+        str | None,
+        typer.Option(
+            metavar="NAME|ID", help="The member or publisher who must have released the model. Required for a model."
+        ),
     ] = None
     log: Annotated[
         str | None,
-        typer.Option(metavar="PATH|URL", help="Look up the release in this log, which also checks for withdrawals."),
+        typer.Option(metavar="PATH|URL", help="Look it up in this log, which also shows withdrawals and revoked keys."),
     ] = None
     offline: Annotated[
         bool, typer.Option("--offline", help="Use only the proof file, even if the context has a log.")
@@ -155,6 +158,8 @@ def command(  # noqa: PLR0913  one parameter for each option
         Path(file), policy, keys, statement, root, content, key or (), record or (), record_options, json
     )
     options = {name: value for name, value in asdict(model_options).items() if value not in (None, False, [], ())}
+    if options.keys() == {"log"} and _is_publisher_bundle(file):
+        _verify_file(file, replace(given, log=model_options.log))
     if not (options.keys() - {"offline"} or _is_model(file)):
         _verify_file(file, given)
     from glasslog_cli.verify.model import verify_model
@@ -192,6 +197,16 @@ def _is_model(word: str) -> bool:
     if os.path.isfile(word):  # noqa: PTH113  raises nothing
         return word.endswith(_WEIGHTS_SUFFIXES) and os.path.isfile(f"{word}.proof")  # noqa: PTH113  as above
     return (os.path.isdir(word) and not _is_journal(word)) or "://" in word  # noqa: PTH112  as above
+
+
+def _is_publisher_bundle(word: str) -> bool:
+    """Return whether the argument is a publisher bundle, the only proof file that can be checked with ``--log``."""
+    from glasslog.bundle.encoding import PUBLISHER_HEAD
+
+    if os.path.isfile(word) and not _is_model(word):  # noqa: PTH113  raises nothing
+        with suppress(OSError), Path(word).open("rb") as file:
+            return file.read(len(PUBLISHER_HEAD)) == PUBLISHER_HEAD
+    return False
 
 
 def _is_journal(word: str) -> bool:
@@ -251,6 +266,7 @@ class _ProofInput:
     json: bool
     data: bytes = b""
     what: str = ""
+    log: str | None = None
 
     def list_record_options(self) -> list[str]:
         """Return the given arguments that apply only to a record proof."""
@@ -390,7 +406,7 @@ def _refuse_report_bundle(given: _ProofInput) -> None:
 
 def _refuse_model_proof(given: _ProofInput) -> None:
     step = format_command("verify", given.file.parent, publisher="PUBLISHER", policy=given.policy)
-    given.need(None, f"verify the model's folder, where PUBLISHER is the member who released it: {step}")
+    given.need(None, f"verify the model's folder, where PUBLISHER is the member or publisher who released it: {step}")
 
 
 def _refuse_page(given: _ProofInput) -> None:
@@ -470,7 +486,13 @@ def _verify_bundle(given: _ProofInput) -> Outcome:
     from glasslog_reader._trust_files import read_policy_file
 
     verified = verify_bundle(given.data, read_policy(read_policy_file(given.trusted)))
-    return bundle_to_json(verified), describe_bundle(verified)
+    if is_checked := given.log is not None:
+        from glasslog_api.verify.publishers import check_in_log
+
+        check_in_log(verified, given.log, given.trusted)
+    return bundle_to_json(verified, revocation_checked=is_checked), describe_bundle(
+        verified, revocation_checked=is_checked
+    )
 
 
 def _starts_with_label(name: bytes) -> re.Pattern[bytes]:
@@ -508,6 +530,7 @@ _FILE_TYPES = (
     _FileType(re.compile(rb"PK\x03\x04"), "a report's bundle", "", _refuse_report_bundle),
     _FileType(re.compile(rb"c2sp\.org/tlog-proof@v1"), "a C2SP tlog-proof", "policy content", _verify_tlog_proof),
     _FileType(_starts_with_label(b"bundle"), "a bundle", "policy", _verify_bundle),
+    _FileType(_starts_with_label(b"publisher-bundle"), "a publisher bundle", "policy", _verify_bundle),
     _FileType(_contains_label("glasslog/text-"), "an answer about a text", "statement content", _verify_answer),
     _FileType(re.compile(rb"[!-~].*?\n\n\xe2\x80\x94 ", re.DOTALL), "a signed checkpoint", "policy", _verify_note),
     _FileType(re.compile(b""), "an unknown type of file", "", _refuse_unknown),

@@ -5,17 +5,29 @@ from __future__ import annotations
 from json import dumps, loads
 from typing import TYPE_CHECKING
 
+from glasslog.bundle.verifier import ENVELOPE_TYPE
 from glasslog.statement import to_json
 from glasslog.timestamps import format_timestamp
+from glasslog_cli.output import wrap
 
 if TYPE_CHECKING:
     from glasslog.bundle.verifier import Verified
     from glasslog.codec import Value
 
+REVOCATION_CHECKED = "valid when the entry was logged, and not disowned since"
+REVOCATION_UNCHECKED = (
+    "revocation not checked offline, nor suspension, disowning, gaps in the sequence or an earlier owner of the name; "
+    "add --log ADDRESS"
+)
 
-def bundle_to_json(verified: Verified) -> dict[str, object]:
+
+def bundle_to_json(verified: Verified, *, revocation_checked: bool = False) -> dict[str, object]:
     """Return a verified bundle as a JSON object."""
     field = None if verified.field is None else {"name": verified.field[0], "value": _plain(verified.field[1])}
+    credited: dict[str, object] = {}
+    if (credit := verified.credit) is not None:
+        credited = {"publisher": credit.publisher.hex(), "sponsor": credit.name.partition("@")[2]}
+        credited |= {"envelope": (verified.envelope or b"").hex(), "revocation_checked": revocation_checked}
     return {
         "verified": True,
         "status": 0,
@@ -24,6 +36,7 @@ def bundle_to_json(verified: Verified) -> dict[str, object]:
         "kind": verified.kind.name.lower(),
         "author": verified.author,
         "author_jurisdiction": verified.author_jurisdiction,
+        **credited,
         "entry": verified.number,
         "block": verified.block,
         "block_hash": verified.block_hash.hex(),
@@ -43,7 +56,9 @@ def bundle_to_json(verified: Verified) -> dict[str, object]:
         ],
         "quorum": verified.quorum,
         "validators": verified.validators,
-        "sentence": verified.sentence(format_timestamp(1000 * verified.no_later_than)),
+        "sentence": verified.sentence(
+            format_timestamp(1000 * verified.no_later_than), revocation_checked=revocation_checked
+        ),
     }
 
 
@@ -58,18 +73,30 @@ def _plain(value: Value) -> object:
     return value
 
 
-def describe_bundle(verified: Verified) -> list[str]:
+def describe_bundle(verified: Verified, *, revocation_checked: bool = False) -> list[str]:
     """Return a verified bundle as lines of text."""
     names = ", ".join(f"{signer.name} ({signer.jurisdiction})" for signer in verified.finalized_by)
     counted = f"{len(verified.finalized_by)} of {verified.validators} validators, {verified.quorum} needed"
     author = f"{verified.author} ({verified.author_jurisdiction}), entry {verified.number}, block {verified.block}"
     by_author, by_validators = format_timestamp(verified.author_time), format_timestamp(1000 * verified.no_later_than)
     bound = "" if verified.date is not None and verified.date.is_bounded else f"no later than {by_validators}; "
+    about, clock = [f"  author        {author}"], "the author's own"
+    if (credit := verified.credit) is not None:
+        clock, about = "the sponsor's", [
+            f"  author        {credit.name}, a publisher and not a member of the network",
+            f"  ID            {credit.publisher.hex()}",
+            f"  sponsor       {credit.name.partition('@')[2]}, entry {verified.number}, block {verified.block}",
+            *wrap(REVOCATION_CHECKED if revocation_checked else REVOCATION_UNCHECKED, "  key           "),
+        ]  # fmt: skip
+    elif verified.statement is not None and verified.statement["predicateType"] == ENVELOPE_TYPE:
+        about.append(
+            "  envelope      this bundle shows only that the author relayed it, not that a publisher signed it"
+        )
     lines = [
         "VERIFIED",
-        f"  author        {author}",
+        *about,
         *([] if verified.date is None else [f"  date          {verified.date}"]),
-        f"  attested      {bound}at {by_author} by the author's own clock",
+        f"  attested      {bound}at {by_author} by {clock} clock",
         f"  log           {verified.origin}, log index {verified.index} at size {verified.size}",
         f"  finalized by  {names}: {counted}",
     ]
@@ -78,4 +105,4 @@ def describe_bundle(verified: Verified) -> list[str]:
         lines += [f"  statement     {first}", *(f"  {line}" for line in rest)]
     if verified.field is not None:
         lines.append(f"  field         {verified.field[0]} = {_plain(verified.field[1])}")
-    return [*lines, verified.sentence(format_timestamp(1000 * verified.no_later_than))]
+    return [*lines, verified.sentence(by_validators, revocation_checked=revocation_checked)]

@@ -12,6 +12,7 @@ from glasslog_api.verify.model import verify
 from glasslog_api.verify.result import REFUSED, ReleaseFacts, VerificationError, VerifiedModel
 from glasslog_cli.output import colour, print_error, print_json, printable, wrap
 from glasslog_cli.verdicts import print_with_verdict
+from glasslog_cli.verify.bundle_output import REVOCATION_CHECKED, REVOCATION_UNCHECKED
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.text_files import quote
 from glasslog_lab._progress import show_stages
@@ -53,6 +54,10 @@ def _name(release: ReleaseFacts) -> str:
 def _describe(model: VerifiedModel) -> Iterator[str]:
     release = model.release
     yield f"VERIFIED: {_name(release)}"
+    if release.publisher_id is not None:
+        signed = "" if release.published_as == release.publisher else f", signing as {release.published_as}"
+        yield from _row("publisher", f"not a member of the network; sponsored by {release.sponsor}{signed}")
+        yield f"  {'ID':<13}{release.publisher_id}"
     if model.claims:
         text = f"{len(model.claims)} authors logged these weights{', with conflicting claims' * model.contested}."
         yield from _row("claims", f"{text} The log shows who logged them first, not who made them")
@@ -70,6 +75,8 @@ def _describe(model: VerifiedModel) -> Iterator[str]:
     yield from _row("log", f"{model.origin} as of {model.as_of}, size {model.log_size:,}")
     withdrawn = "none as of then" if model.withdrawals_checked else "not checked offline; add --log ADDRESS"
     yield from _row("withdrawals", withdrawn)
+    if model.revocation_checked is not None:
+        yield from _row("key", REVOCATION_CHECKED if model.revocation_checked else REVOCATION_UNCHECKED)
     yield from (line for note in model.notes for line in _row("note", note))
     yield "This shows what the publisher attested, and when. It does not show that its claims are true."
     yield PolicyUsed(**(model.trust_policy or {})).line

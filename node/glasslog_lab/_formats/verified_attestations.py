@@ -28,6 +28,13 @@ class LoggedStatement:
         proof, keys = self.verified, ", ".join(fingerprints)
         day = day_of(proof.no_later_than * 1_000)
         when = f"no later than {day}" if proof.date is None else f"in the log at {proof.date}"
+        if proof.credit is not None:
+            return (
+                f"the envelope is signed by key {keys}, whose holder vouches for it, and not by the publisher "
+                f"{proof.author} (ID {proof.credit.publisher.hex()}): only a publisher bundle for entry "
+                f"{proof.index} of {proof.origin} shows that the publisher attested this, {when}; "
+                "revocation not checked"
+            )
         return (
             f"the envelope is signed by key {keys}, whose holder vouches for it, and not by {proof.author}, who signed "
             f"block {proof.block} of {proof.origin}: only a proof bundle for entry {proof.index} shows that the author "

@@ -17,44 +17,22 @@ from typing import TypeVar
 
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
-from glasslog.bundle.verifier import Verified, read_policy
+from glasslog.bundle.verifier import Verified
 from glasslog.errors import ProtocolError
-from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, Head, find_transitions, warn_of_retired_keys
+from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, Head, warn_of_retired_keys
 from glasslog.light.errors import Claim, ForkError, LightError, RollbackError
 from glasslog.light.trusted_state import TRUSTED_BYTES_MAX, TrustedLog, decode_trusted, encode_trusted
-from glasslog.policy import POLICY_BYTES_MAX
-from glasslog_host.errors import OperatingError, StoreError
-from glasslog_host.file_io import describe_os_error, hold_lock, write_atomically
-from glasslog_host.genesis_file import load_genesis
+from glasslog_host.errors import StoreError
+from glasslog_host.file_io import hold_lock, write_atomically
 from glasslog_host.shell_commands import format_command
-from glasslog_host.text_files import plain_lines
+from glasslog_reader._publisher_bundles import PublisherBundles
 from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._sources.entry_reader import SourceReader
-from glasslog_reader._trust_files import read_note_file
+from glasslog_reader.light._trust_root import follow_log, read_bounded, read_trust_root, translate_file_errors
 
 PATIENCE_SECONDS = 60.0
 _TRIES = 16
 _T = TypeVar("_T")
-
-
-@contextmanager
-def _translate_errors(path: str | Path, code: str = "LIGHT-13") -> Generator[None]:
-    """Report file errors under the given error code, which the released API promises to callers."""
-    try:
-        yield
-    except OSError as error:
-        fact = f"{path}: {describe_os_error(error)}"
-        raise StoreError(code, fact, "check the path, its permissions and the disk") from error
-    except OperatingError as error:
-        if not error.code.startswith("FILE-"):
-            raise
-        raise StoreError(code, error.fact, error.next_step) from error
-
-
-def _read_file(path: str | Path, size_max: int) -> bytes:
-    """Read at most ``size_max`` + 1 bytes of a file, so that the parser can detect and refuse an oversized one."""
-    with _translate_errors(path), Path(path).open("rb") as file:
-        return file.read(size_max + 1)
 
 
 class StateFile:
@@ -68,7 +46,7 @@ class StateFile:
 
     def read(self) -> bytes | None:
         """Return the file's content; None if it does not exist."""
-        with _translate_errors(self.path):
+        with translate_file_errors(self.path):
             try:
                 with self.path.open("rb") as file:
                     return file.read(TRUSTED_BYTES_MAX + 1)
@@ -94,7 +72,7 @@ class StateFile:
 
     @contextmanager
     def _locked(self) -> Generator[None]:
-        with _translate_errors(self.path):
+        with translate_file_errors(self.path):
             self.path.parent.mkdir(parents=True, exist_ok=True)
             with hold_lock(self.path.with_name(f".{self.path.name}.lock"), wait=True):
                 yield
@@ -140,7 +118,7 @@ class LightClient:
                 trust anchor.
             OperatingError: a file cannot be read or written.
         """
-        named = _begin(policy, genesis, checkpoint)
+        named = read_trust_root(policy, genesis, checkpoint)
         client = cls(StateFile(Path(state)), patience)
         if client._state.read() is None:
             if named == TrustedLog():
@@ -166,11 +144,11 @@ class LightClient:
                 rollback, the conflicting checkpoints are saved next to the state file.
             OperatingError: the log or a file cannot be read, or not in time.
         """
-        files = [_read_file(each, HANDOVER_BYTES_MAX) for each in hand_overs]
+        files = [read_bounded(each, HANDOVER_BYTES_MAX) for each in hand_overs]
 
         def follow(trusted: TrustedLog) -> tuple[TrustedLog, Head]:
             with self._open(log) as source:
-                after = _follow(trusted, source, files)
+                after = follow_log(trusted, source, files)
             assert after.head is not None
             if max_age is not None and time() - after.head.time > max_age:
                 fact = f"the latest checkpoint is {time() - after.head.time:.0f} s old, but max_age is {max_age:g} s"
@@ -186,6 +164,8 @@ class LightClient:
 
     def fetch(self, log: str | Path, index: int) -> Verified:
         """Update to the log's latest checkpoint, then fetch one entry and verify its inclusion.
+
+        A publisher's attestation is credited to the publisher, as by a publisher bundle: revocation is not checked.
 
         Args:
             log: The URL or folder of the log.
@@ -204,9 +184,10 @@ class LightClient:
         def prove(trusted: TrustedLog) -> tuple[TrustedLog, Verified]:
             with self._open(log) as source:
                 reader = SourceReader(source)
-                after = _follow(trusted, source)
+                after = follow_log(trusted, source)
                 try:
-                    bundle = make_dated_bundle(reader, index)
+                    with PublisherBundles(log, reader) as publishers:
+                        bundle = publishers.extend(index, make_dated_bundle(reader, index))
                 except ProtocolError as error:
                     fact = f"cannot build a proof for log index {index}: {error.fact} ({error.code})"
                     raise LightError(
@@ -231,13 +212,13 @@ class LightClient:
             LightError: LIGHT-02, LIGHT-04, LIGHT-06 to LIGHT-08, LIGHT-10 or LIGHT-11; with ``log`` also as ``update``.
             OperatingError: as ``update``.
         """
-        data = bundle if isinstance(bundle, bytes) else _read_file(bundle, BUNDLE_BYTES_MAX)
+        data = bundle if isinstance(bundle, bytes) else read_bounded(bundle, BUNDLE_BYTES_MAX)
 
         def check(trusted: TrustedLog) -> tuple[TrustedLog, Verified]:
             if log is None:
                 return trusted.verify(data)
             with self._open(log) as source:
-                return _follow(trusted, source).verify(data, SourceReader(source))
+                return follow_log(trusted, source).verify(data, SourceReader(source))
 
         return self._step(check)
 
@@ -256,7 +237,7 @@ class LightClient:
     @contextmanager
     def _open(self, log: str | Path) -> Generator[Upstream]:
         with ExitStack() as stack:
-            with _translate_errors(log, "SOURCE-01"):
+            with translate_file_errors(log, "SOURCE-01"):
                 source = stack.enter_context(open_source(str(log), patience=self._patience))
             yield source
 
@@ -300,59 +281,6 @@ class LightClient:
             error.next_step = f"compare with another node or mirror: {step}, where LOG is its address"
 
 
-def verify_checkpoint(policy: Path, source: Upstream, reader: SourceReader) -> TrustedLog:
-    """Verify a log's checkpoint against a trust policy, following epoch transitions, and keep no state.
-
-    Raises:
-        LightError: as ``LightClient.update``.
-        OperatingError: the policy or the log cannot be read.
-    """
-    return _follow(_begin(policy, None, None), source, reader=reader)
-
-
-def _follow(
-    trusted: TrustedLog, source: Upstream, hand_overs: Sequence[bytes] = (), reader: SourceReader | None = None
-) -> TrustedLog:
-    """Advance the trusted state to a log's checkpoint, fetching and verifying epoch transition proofs if needed."""
-    reader = reader or SourceReader(source)
-    try:
-        return trusted.follow(reader, hand_overs)
-    except LightError as error:
-        if error.code not in ("LIGHT-04", "LIGHT-08") or hand_overs:
-            raise
-        try:
-            lead = find_transitions(trusted.epochs[-1] if trusted.epochs else None, source, reader.read_epoch())
-        except LightError as missing:
-            raise missing if missing.code == "LIGHT-14" else error from None
-        if not lead.hand_overs:
-            raise
-        return trusted.follow(reader, lead.hand_overs)
-
-
 def _compare_command(files: Mapping[str, bytes], folder: Path, *sides: Path | str) -> str:
     """Return the command that compares the saved checkpoints, with a POLICY placeholder if no policy was saved."""
     return format_command("log", "compare", *sides, policy=folder / "policy" if "policy" in files else "POLICY")
-
-
-def _begin(policy: str | Path | None, genesis: str | Path | None, checkpoint: str | Path | None) -> TrustedLog:
-    """Build the initial trusted state.
-
-    With both a policy and a genesis, the policy gives keys, the genesis the network.
-    """
-    trusted = TrustedLog()
-    if genesis is not None:
-        with _translate_errors(genesis, "GENESIS-06"):
-            trusted = TrustedLog.from_genesis(load_genesis(Path(genesis)).leaves)
-    try:
-        if policy is not None:
-            data = plain_lines(_read_file(policy, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
-            trusted = replace(TrustedLog.from_policy(read_policy(data)), genesis_hash=trusted.genesis_hash)
-        if checkpoint is not None:
-            with _translate_errors(checkpoint, "STORE-05"):
-                note = read_note_file(Path(checkpoint))
-            trusted = trusted.pin(note)
-    except LightError:
-        raise
-    except ProtocolError as error:
-        raise LightError("LIGHT-01", f"the trust policy or checkpoint is invalid: {error}") from error
-    return trusted

@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from glasslog.publishers.registry import Credit
 
 # Spelt here so that verifying members' bundles does not import the publishers' modules.
-_PUBLISHER_TYPES = tuple(f"{TYPE_PREFIX}{name}:v1" for name in ("relayed", "publisher-keys", "publisher"))
+ENVELOPE_TYPE = f"{TYPE_PREFIX}relayed:v1"
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,15 +106,25 @@ class Verified:
     credit: Credit | None = None
     envelope: bytes | None = None
 
-    def sentence(self, no_later_than: str) -> str:
+    def sentence(self, no_later_than: str, *, revocation_checked: bool = False) -> str:
         """Describe what the bundle proves and what it does not.
 
         Args:
             no_later_than: The time ``no_later_than``, formatted for display.
+            revocation_checked: For a publisher's attestation: whether the caller has also checked it in the log.
 
         Returns:
             The description, in English.
         """
+        sentences = [self._describe_entry(no_later_than)]
+        if (credit := self.credit) is not None:
+            sponsor = credit.name.partition("@")[2]
+            sentences.append(say("standing.publisher", author=credit.name, id=credit.publisher.hex(), sponsor=sponsor))
+            if not revocation_checked:
+                sentences.append(say("standing.revocation-unchecked"))
+        return " ".join(sentences)
+
+    def _describe_entry(self, no_later_than: str) -> str:
         values: dict[str, object] = {
             "size": self.size, "validators": name_finalizers(self.finalized_by), "author": self.author,
             "what": self._what(), "it": say("what.it" if self.statement is None else "what.the-statement"),
@@ -181,39 +191,31 @@ def verify_bundles(bundles: Sequence[Bundle], policy: Policy) -> list[Verified]:
     return [_check_bundle(bundle, bft, *notes[bundle.checkpoint]) for bundle in bundles]
 
 
-def credit_publishers(proved: Sequence[Verified]) -> tuple[list[Verified], dict[int, int]]:
-    """Credit the envelopes among one checkpoint's entries, using only the key sets and admissions among them (I12).
-
-    Returns:
-        The attestations in log order, without key sets and admissions; and for the log index of each envelope that one
-        of the key sets disowns, the log index of that key set.
-
-    Raises:
-        ProtocolError: ENVELOPE-nn or PRED-nn, an envelope, key set or admission does not count.
-    """
-    ordered = sorted({verified.index: verified for verified in proved}.values(), key=lambda verified: verified.index)
-    if not any(_public_type(verified) in _PUBLISHER_TYPES for verified in ordered):
-        return ordered, {}
+def _credit_envelope(envelope: Verified, key_set: Verified, admission: Verified) -> tuple[Verified, Statement, Credit]:
+    """Apply a publisher bundle's parts to the acceptance rule in log order, and return the publisher's attestation."""
+    from glasslog.publishers import statements
     from glasslog.publishers.registry import Registry
-    from glasslog.publishers.statements import VerifiedEnvelope, verify_publisher_entry
 
-    registry, attestations = Registry(checks_sequence=False), list[Verified]()
-    for verified in ordered:
-        outer = verified.statement if verified.kind is LeafKind.STATEMENT else None
-        if outer is None or (entry := verify_publisher_entry(outer, verified.genesis_hash)) is None:
-            attestations.append(verified)
-        elif (credit := registry.apply(verified.index, verified.author, entry)) and isinstance(entry, VerifiedEnvelope):
-            credited = replace(verified, author=credit.author, author_jurisdiction="", statement=entry.statement)
-            attestations.append(replace(credited, credit=credit, envelope=statement_id(outer)))
-    by_index = {verified.index: verified.credit for verified in attestations if verified.credit is not None}
-    disowned = {index: registry.disowned_at(credit.publisher, credit.key, index) for index, credit in by_index.items()}
-    return attestations, {index: at for index, at in disowned.items() if at is not None}
-
-
-def _public_type(verified: Verified) -> object:
-    """Return the type of a public attestation. A revealed one has none: log readers never saw it."""
-    is_public = verified.kind is LeafKind.STATEMENT
-    return verified.statement["predicateType"] if is_public and verified.statement is not None else None
+    parts = (
+        (envelope, ENVELOPE_TYPE, "an envelope"),
+        (key_set, statements.KEY_SET_TYPE, "a key set"),
+        (admission, statements.ADMISSION_TYPE, "an admission"),
+    )
+    ordered = list[tuple[int, str, Statement]]()
+    for part, expected, what in parts:
+        statement = part.statement if part.kind is LeafKind.STATEMENT else None  # log readers see no revealed content
+        if statement is None or statement["predicateType"] != expected:
+            raise ProofError("BUNDLE-11", f"leaf {part.index} is not {what}")
+        ordered.append((part.index, part.author, statement))
+    registry, outer, credit = Registry(checks_sequence=False), ordered[0][2], None
+    for index, author, statement in sorted(ordered, key=lambda item: item[0]):
+        if (entry := statements.verify_publisher_entry(statement, envelope.genesis_hash)) is not None:
+            credit = registry.apply(index, author, entry) or credit
+    if credit is None:
+        raise ProofError("BUNDLE-11", f"leaf {envelope.index} is not an envelope")
+    inner = statements.unwrap(outer)
+    credited = replace(envelope, author=credit.author, author_jurisdiction="", statement=inner)
+    return replace(credited, credit=credit, envelope=statement_id(outer)), inner, credit
 
 
 def _verify_publisher_bundle(bundle: PublisherBundle, policy: Policy) -> Verified:
@@ -223,17 +225,12 @@ def _verify_publisher_bundle(bundle: PublisherBundle, policy: Policy) -> Verifie
     if len({part.checkpoint for part in bundle.parts}) != 1:
         raise ProofError("BUNDLE-11", "the envelope, key set and admission are not proved under one checkpoint")
     parts = verify_bundles([replace(bundle.envelope, opening=None), bundle.key_set, bundle.admission], policy)
-    for part, expected, what in zip(parts, _PUBLISHER_TYPES, ("an envelope", "a key set", "an admission"), strict=True):
-        if _public_type(part) != expected:
-            raise ProofError("BUNDLE-11", f"leaf {part.index} is not {what}")
-    (verified,), _ = credit_publishers(parts)
-    if verified.credit is None or verified.statement is None:
-        raise ProofError("BUNDLE-11", f"leaf {verified.index} is not an envelope")
+    verified, inner, credit = _credit_envelope(*parts)
     if (opening := bundle.envelope.opening) is None:
-        is_sealed = read_commitment(verified.statement) is not None
+        is_sealed = read_commitment(inner) is not None
         return replace(verified, kind=LeafKind.SEALED, statement=None) if is_sealed else verified
     content, statement, field = _read_opening(opening)
-    check_commitment(verified.statement, verified.genesis_hash, verified.credit.publisher, opening.salt, content)
+    check_commitment(inner, verified.genesis_hash, credit.publisher, opening.salt, content)
     if statement is not None:
         check_publisher_type(statement)
     return replace(verified, kind=LeafKind.SEALED, statement=statement, field=field)

@@ -1,0 +1,112 @@
+"""The parts of ``glasslog.verify`` that concern publishers who are not members (specs/protocol/publishers.md, I12)."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from glasslog.errors import ProofError
+from glasslog.predicates.publishers import KeySet
+from glasslog.publishers.registry import Registry
+from glasslog.publishers.statements import ENVELOPE_TYPE, sponsor_of, unwrap
+from glasslog_api.verify.result import Reason
+from glasslog_host.errors import refuse
+from glasslog_reader._searching.publisher_history import apply_entry
+from glasslog_reader._searching.query import Entry
+
+if TYPE_CHECKING:
+    from glasslog.bundle.verifier import Verified
+
+_ID = re.compile("[0-9a-f]{64}")  # longer than any member's name
+
+
+def is_publisher_id(text: str) -> bool:
+    """Return whether a text is a publisher ID in lower-case hexadecimal."""
+    return _ID.fullmatch(text) is not None
+
+
+def is_by(entry: Entry, wanted: str) -> bool:
+    """Return whether an entry's author has this name or ID. A sponsor is never the author of what it relays."""
+    credit = entry.credit
+    return wanted in ((entry.author,) if credit is None else (credit.author, credit.name, credit.publisher.hex()))
+
+
+def name_author(entry: Entry) -> str:
+    """Return a member's name, or a publisher's full name and ID."""
+    return entry.author if entry.credit is None else f"{entry.credit.name} (ID {entry.credit.publisher.hex()})"
+
+
+def credit_entries(bundles: Sequence[Verified]) -> list[Entry]:
+    """Return the attestations of a proof file in log order, credited by the key sets and admissions among them.
+
+    The file's own order is ignored, so an earlier key set cannot hide a later one.
+    """
+    registry, entries = Registry(checks_sequence=False), list[Entry]()
+    for index, bundle in sorted({bundle.index: bundle for bundle in bundles}.items()):
+        if (entry := Entry.parse(index, bundle.leaf)) is not None:
+            entries.append(apply_entry(registry, entry, bundle.genesis_hash))
+    return [
+        entry
+        if (credit := entry.credit) is None
+        else replace(entry, disowned_at=registry.disowned_at(credit.publisher, credit.key, entry.index))
+        for entry in entries
+    ]
+
+
+def list_sponsors(release: Entry, entries: Iterable[Entry]) -> set[str]:
+    """Return the sponsors of a release's author, in every name that its key sets among ``entries`` list."""
+    if (credit := release.credit) is None:
+        return set()
+    names = {credit.author, credit.name}
+    for entry in entries:
+        is_key_set = entry.type == KeySet.type_uri() and entry.rejection is None
+        if is_key_set and entry.claimed_publisher == credit.publisher and isinstance(entry.predicate, KeySet):
+            names.update(entry.predicate.names)
+    return set(filter(None, map(sponsor_of, names)))
+
+
+def explain_rejections(entries: Iterable[Entry], wanted: str, types: Sequence[str]) -> Iterator[Reason]:
+    """Yield a reason for each rejected envelope that claims this publisher, and an attestation of one of ``types``."""
+    for entry in entries:
+        fields = entry.statement.get("predicate")
+        if entry.type != ENVELOPE_TYPE or entry.rejection is None or not isinstance(fields, dict):
+            continue
+        claimed = (fields.get("name"), entry.claimed_publisher and entry.claimed_publisher.hex())
+        if wanted in claimed and unwrap(entry.statement).get("predicateType") in types:
+            fact = f"the entry at log index {entry.index} is not credited to {wanted}: {entry.rejection}"
+            yield Reason("not-credited", fact, "do not load it; ask the publisher whether it made this release")
+
+
+def check_in_log(verified: Verified, log: str, policy: Path) -> None:
+    """Check what a publisher bundle cannot show: that the whole log credits its envelope, and it is not disowned.
+
+    Raises:
+        ProofError: BUNDLE-13 if the log contradicts the bundle.
+        OperatingError: LOOKUP-04 if the log is older than the bundle; as ``open_lookup``.
+    """
+    from glasslog_reader._lookup import open_lookup
+
+    with open_lookup(log or refuse("VERIFY-06", "--log is empty", "give an address or a folder"), policy) as lookup:
+        if lookup.size < verified.size:
+            fact = f"this copy of the log has {lookup.size:,} entries, and the bundle shows {verified.size:,}"
+            refuse("LOOKUP-04", fact, "use a current node or mirror as --log")
+        entry = lookup.entry(verified.index)
+    if entry is None or entry.leaf != verified.leaf:
+        fact = f"the log and the bundle have different entries at log index {verified.index}"
+        raise ProofError("BUNDLE-13", fact, "the log may have forked: compare the two with `glasslog log compare`")
+    if entry.credit is None:
+        fact = f"the entry at log index {entry.index} is not credited to {verified.author}: {entry.rejection}"
+        raise ProofError("BUNDLE-13", fact)
+    if reason := next(check_disowned(entry), None):
+        raise ProofError("BUNDLE-13", reason.fact)
+
+
+def check_disowned(*entries: Entry) -> Iterator[Reason]:
+    """Yield a reason if the publisher denies having made one of a release's attestations (I7)."""
+    if entry := next((entry for entry in entries if entry.disowned_at is not None), None):
+        fact = f"{entry.author} denies that it signed the entry at log index {entry.index}"
+        step = "do not load it; ask the publisher whether it will release it again"
+        yield Reason("disowned", f"{fact}, in the key set at log index {entry.disowned_at}", step)
