@@ -10,7 +10,7 @@ import base64
 import random
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from functools import cache
+from functools import cache, partial
 from hashlib import sha256
 from json import loads
 from math import log
@@ -18,11 +18,10 @@ from typing import Any
 
 from glasslog.audit import audit
 from glasslog.block import Block
-from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.disclosure import fits, open_bundle
 from glasslog.claims import Claims
 from glasslog.claims.claim_store import MemoryClaimStore
-from glasslog.claims.watermark_test_inputs import count_attempts, find_case
+from glasslog.claims.watermark_test_inputs import count_attempts, find_case, prove_entry
 from glasslog.detection.watermark.g_value_scoring import apply_tournament, derive_g_values, derive_key
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, evaluate, read_digests
 from glasslog.detection.watermark.key_commitment_proof import CaseFile, VerifiedCase, open_case
@@ -35,10 +34,13 @@ from glasslog.predicates.field_types import SEALED, STATEMENT, TENSORS, Commitme
 from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import Author, Key
 from glasslog.predicates.watermark import Beacon, NamedSuspects, WatermarkCommitment, WatermarkPlan, WatermarkSecret
+from glasslog.publishers.statements import sponsor_of
 from glasslog.sealing.commitments import Opening, seal_item
 from glasslog.sealing.field_commitments import WholeContent
+from glasslog.sealing.publisher_commitments import attest_item, read_commitment
 from glasslog.statement import Statement, encode_statement, to_json
 from support.audit_ledger import World, make_author, make_keys, seed
+from support.publishers import FakePublisher
 
 OWNER, MAKER, EXAMINER, INSTITUTE = "lab-1.example", "lab-2.example", "examiner.example", "institute-0.example"
 WORDS = 48
@@ -69,11 +71,20 @@ class Trial:
         self.beacons: list[tuple[bytes, bytes]] = []  # id and random bytes
         self.secrets: dict[bytes, Opening] = {}  # by the id of `coins`
         self.roots: dict[bytes, bytes] = {}
+        self.publishers: dict[str, FakePublisher] = {}
 
     # --- steps ------------------------------------------------------------------------------------
 
     def say(self, author: str, *statements: Statement) -> int:
-        return self._add(self.world.say(author, *statements))
+        """Log statements as a member, or as one of `publishers` through the sponsor in its name."""
+        if author in self.publishers:
+            statements = tuple(self.publishers[author].envelope(statement, name=author) for statement in statements)
+        return self._add(self.world.say(sponsor_of(author) or author, *statements))
+
+    def admit(self, name: str) -> FakePublisher:
+        publisher = self.publishers[name] = FakePublisher(name, self.world.membership.genesis_hash)
+        self.say(sponsor_of(name), publisher.key_set(), publisher.admission())
+        return publisher
 
     def _add(self, block: Block) -> int:
         first = len(self.world.leaves)
@@ -91,11 +102,11 @@ class Trial:
         self.say(author, statement)
         return drawn
 
-    def seal(self, secret: bytes, group: str | None = None) -> bytes:
+    def seal(self, secret: bytes, group: str | None = None, author: str = OWNER) -> bytes:
         """Seal a secret whole, and return its commitment."""
         said = WatermarkSecret(secret=base64.b64encode(secret).decode(), group=group)
         commitment, opening, _ = self.seal_statement(
-            said.statement(Subject("model", {TENSORS: seed("teacher")})), OWNER
+            said.statement(Subject("model", {TENSORS: seed("teacher")})), author
         )
         self.secrets[commitment] = opening
         return commitment
@@ -103,6 +114,10 @@ class Trial:
     def seal_statement(self, statement: Statement, author: str) -> tuple[bytes, Opening, int]:
         """Seal a statement whole, and return its commitment, what opens it and its log index."""
         genesis = self.world.membership.genesis_hash
+        if author in self.publishers:
+            content = WholeContent(seed(author, len(self.world.leaves)), encode_statement(statement))
+            sealed = attest_item(content.item, genesis, self.publishers[author].id)
+            return read_commitment(sealed), content.opening, self.say(author, sealed)
         number = self.world.state.tip(author, genesis).next_entry
         content = WholeContent(seed(author, number), encode_statement(statement))
         commitment = seal_item(content.item, genesis, author, number)
@@ -123,13 +138,7 @@ class Trial:
 
     def announce_many(self, count: int, author: str) -> int:
         """State the coins of so many secrets that nobody else needs to know."""
-        plan = Resource(digest={STATEMENT: seed("a plan")})
-        digests = [seed("another", number) for number in range(count)]
-        said = [
-            (digest, WatermarkCommitment(secret=Commitment(digest={SEALED: digest}), plan=plan, use="text"))
-            for digest in digests
-        ]
-        return self.say(author, *[one.statement(Subject("secret", {SEALED: digest})) for digest, one in said])
+        return self.say(author, *map(make_announcement, range(count)))
 
     def state_model(self, root: bytes = SUSPECT, author: str = MAKER) -> int:
         said = Model(name="assistant", format="safetensors", content_root=Commitment(digest={TENSORS: root}))
@@ -172,19 +181,14 @@ class Trial:
     def make_case(self, coins: bytes, claims: Claims | None = None) -> CaseFile:
         """Make the owner's case out of the log."""
         claims = claims or self.hear()
-        reader = self.world.reader()
-        commitment = next(
-            one.predicate.secret.digest[SEALED] for one in claims.every(WatermarkCommitment) if one.id == coins
-        )
+        prove = partial(prove_entry, claims, self.world.reader())
+        commitment = claims.with_publishers.stated(WatermarkCommitment, coins).predicate.secret.digest[SEALED]
         assert isinstance(commitment, bytes)
         opening = self.secrets[commitment]
-        places = find_case(claims, coins, lambda at: fits(make_dated_bundle(reader, at), opening))
-        secret = open_bundle(make_dated_bundle(reader, places.secret), opening)
-        plan, announced = (make_dated_bundle(reader, at) for at in (places.plan, places.commitment))
-        drawn, logged = (
-            tuple([make_dated_bundle(reader, at) for at in some]) for some in (places.drawn, places.logged)
-        )
-        return CaseFile(plan, announced, secret, drawn, logged)
+        places = find_case(claims, coins, lambda at: fits(prove(at), opening))
+        secret = open_bundle(prove(places.secret), opening)
+        drawn, logged = tuple(map(prove, places.drawn)), tuple(map(prove, places.logged))
+        return CaseFile(prove(places.plan), prove(places.commitment), secret, drawn, logged)
 
     def open(self, coins: bytes) -> VerifiedCase:
         return open_case(self.make_case(coins), self.world.policy)
@@ -197,6 +201,13 @@ class Trial:
         if counting:
             counted = count_attempts(claims, case, read_digests(table, "suspect"), read_digests(table, "reference"))
         return evaluate(WatermarkInputs(table, sha256(table.encode()).digest(), **given), case, counted)
+
+
+def make_announcement(number: int) -> Statement:
+    digest, plan = {SEALED: seed("another", number)}, Resource(digest={STATEMENT: seed("a plan")})
+    return WatermarkCommitment(secret=Commitment(digest=digest), plan=plan, use="text").statement(
+        Subject("secret", digest)
+    )
 
 
 def fix(data: bytes) -> Commitment:

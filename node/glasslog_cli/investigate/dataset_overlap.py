@@ -24,6 +24,7 @@ from glasslog.predicates.field_types import RECORDS, Organisation
 from glasslog.predicates.schema import dump_record
 from glasslog.records import Blinding, Inclusion, encode_proof
 from glasslog_api.attest.overlap_case_reader import list_files, read_case
+from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted
 from glasslog_cli.options import CaseFolder, CasePolicy, JsonFlag, location_argument, location_option
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.dataset_options import DataOptions, Secret, with_data_options
@@ -160,11 +161,13 @@ def verify(
         str | None, typer.Option(help="The organisation that attests the finding. Default: the challenge's examiner.")
     ] = None,
     *,
+    trust: TrustedIds = None,
     to: Destination,
 ) -> None:
     """Verify a response offline, and attest what share of the owner's dataset is in the other.
 
-    The finding is graded as evidence if every check passes, and otherwise as a lead.
+    The finding is graded as evidence if every check passes, and otherwise as a lead. A publisher's dataset gives a
+    lead at most, unless you trust its ID.
     """
     check_destination(to)
     data, answered = read_small(questions, QUESTIONS_BYTES_MAX), read_small(answers, ANSWERS_BYTES_MAX)
@@ -180,6 +183,7 @@ def verify(
             examiner=examiner or challenge.examiner,
             pairs=pairs,
             measurement=sha256(answered).digest(),
+            trusted=read_trusted(trust),
         )
         root = finding.suspect.digest or {}
         statement = finding.statement(Subject(finding.suspect.name or "data set", {RECORDS: root[RECORDS]}))

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from glasslog_api.model_argument_resolution import read_model
+from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted
 from glasslog_cli.options import LogOption, PolicyOption, location_argument, location_option
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
@@ -138,6 +139,7 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     examiner: Annotated[
         str, typer.Option(help="The organisation that runs the comparison.")
     ] = "the author of this statement",
+    trust: TrustedIds = None,
     main: Main = None,
     follow_links: FollowLinks = False,
     to: Destination,
@@ -153,30 +155,33 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     require_numpy()
     from glasslog.predicates.field_types import Organisation
     from glasslog.predicates.schema import dump_record
+    from glasslog.sentences import say
     from glasslog_lab._detection.fingerprint.findings import (
         Suspect,
+        describe_doubts,
         describe_exclusions,
         describe_limits,
         describe_no_match,
         describe_outcome,
         make_findings,
     )
-    from glasslog_lab._detection.fingerprint.model_matching import match_weights
+    from glasslog_lab._detection.fingerprint.model_matching import limit_publishers, match_weights
     from glasslog_lab._weights.model_identity import require_tensors
 
     check_destination(to)
     with as_operating():
         dump_record(Organisation(name=examiner))  # fail early if a finding cannot hold this name
-    fingerprints, searched, committed, status = _search(log, policy, opened or (), rebuilt, run)
+    fingerprints, searched, committed, status = _search(log, policy, opened or (), rebuilt, run, read_trusted(trust))
     examined, *older = (as_location(word, weights_only=True) for word in (suspect, *(public or ())))
     first = None if rebuilt is None else as_location(rebuilt, weights_only=True)
     measured, traced = match_weights(
         examined, fingerprints, public=older, rebuilt=first, committed=committed, main=main, follow=follow_links,
         show=show_reading,
     )  # fmt: skip
+    traced, dropped = limit_publishers(traced)
     subject = Suspect(measured.name, require_tensors(examined, measured), examiner)
     matches = [
-        (match, [describe_outcome(match), *describe_exclusions(match, searched, subject)])
+        (match, [describe_outcome(match), *describe_exclusions(match, searched, subject), *describe_doubts(match)])
         for match in traced
         if match.matching
     ]
@@ -184,17 +189,24 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     unread = measured.packing and f"Not compared: {measured.packing}. Dequantize the model and try again."
     if not to.as_json:
         outcomes = [f"  {line}" if number else line for _, lines in matches for number, line in enumerate(lines)]
+        outcomes += [say("fingerprint.publisher.more", count=dropped)] if dropped else []
         for line in [*(outcomes or [describe_no_match(traced, searched)]), *describe_limits(traced), unread, used.line]:
             if line:
                 print_error(line)
     beside = {"trace": [_describe(match, lines) for match, lines in matches], "trust_policy": used.to_value()}
-    emit(make_findings(traced, searched, subject), to, beside=beside | ({"not_compared": unread} if unread else {}))
+    extra = {name: value for name, value in (("not_compared", unread), ("not_shown", dropped)) if value}
+    emit(make_findings(traced, searched, subject), to, beside=beside | extra)
     is_linked = any(match.outcome == "linked" for match in traced)
     raise typer.Exit(status if is_linked or status not in (0, 3) else EXIT_NOT_LINKED)
 
 
 def _search(
-    log: str, policy: Path | None, opened: Sequence[Path], rebuilt: str | None, run: Path | None
+    log: str,
+    policy: Path | None,
+    opened: Sequence[Path],
+    rebuilt: str | None,
+    run: Path | None,
+    trusted: frozenset[bytes],
 ) -> tuple[LoggedFingerprints, SearchedLog, set[tuple[str, bytes]], int]:
     """Audit a log; return its fingerprints, its description, the rebuilt weights' fingerprints and the audit status."""
     from glasslog.audit import Verdict
@@ -218,9 +230,9 @@ def _search(
         report, _ = run_audit(log, policy, (), claims, auditor=auditor)
         if report.verdict is Verdict.BROKEN:
             raise ProofError("IMPRINT-02", f"{log} does not match its authors' signatures")
-        for fingerprint in claims.every(WeightFingerprint):
+        for fingerprint in claims.with_publishers.every(WeightFingerprint):
             shown.pop(fingerprint.index, None)  # this fingerprint was never sealed
-        fingerprints, sealed = list_fingerprints(claims, shown.values()), claims.sealed_entries - len(shown)
+        fingerprints, sealed = list_fingerprints(claims, shown.values(), trusted), claims.sealed_entries - len(shown)
         committed = set[tuple[str, bytes]]() if begun is None else list_committed(claims, *begun)
     authors = {fingerprint.index: fingerprint.author for fingerprint in fingerprints.trained}
     searched = SearchedLog(

@@ -13,14 +13,14 @@ from typing import Annotated
 import typer
 
 from glasslog.bundle.disclosure import check_openings, disclosure_statement
-from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, Bundle
+from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, entry_bundle
 from glasslog.bundle.verifier import read_policy
-from glasslog.entry import SealedEntry, decode_leaf, read_prefix
 from glasslog.policy import POLICY_BYTES_MAX
 from glasslog.sealing import sealed_evaluation_thresholds
 from glasslog.sealing.commitments import SEALED_ITEM, FieldOpening, StatementOpening, open_field
 from glasslog.sealing.disclosure_encryption import ENVELOPE_BYTES_MAX, Reader, ReaderKey
 from glasslog.sealing.openings import encode_openings
+from glasslog.sealing.publisher_commitments import SealedLeaf, read_sealed_leaf
 from glasslog.statement import JSON_BYTES_MAX, Statement, decode_statement, encode_statement, from_json, to_json
 from glasslog_cli.options import AsIs, JsonFlag, Waivers
 from glasslog_cli.output import (
@@ -266,8 +266,8 @@ def disclose(
     """Disclose a sealed entry to one auditor, encrypted with their public key."""
     reader, data = _read_reader(to), read_small(bundle, BUNDLE_BYTES_MAX)
     disclosure = make_disclosure(data, Vault.open(vault).read(entry).openings(field), reader)
-    leaf = Bundle.decode(data).entry
-    _, author, number = read_prefix(leaf)
+    leaf = entry_bundle(data).entry
+    _, author, number, _ = read_sealed_leaf(leaf)
     statement = disclosure_statement(
         disclosure, author=author, number=number, entry=leaf, opened=field or [], at=_now()
     )
@@ -314,12 +314,13 @@ def reveal_threshold(*, entry: EntryId, vault: VaultPath, bundle: BundlePath, to
     opening, leaf, genesis_hash = _read_threshold(entry, vault, bundle)
     threshold = decode_statement(opening.statement)
     opened = sealed_evaluation_thresholds.reveal_threshold(
-        threshold, genesis_hash=genesis_hash, author=leaf.author, number=leaf.seq, salt=opening.salt
-    )
+        threshold, genesis_hash=genesis_hash, author=leaf.author, number=leaf.number, salt=opening.salt,
+        publisher=leaf.publisher,
+    )  # fmt: skip
     emit([opened], to)
 
 
-def _read_threshold(entry: str, vault: Path, bundle: Path) -> tuple[StatementOpening, SealedEntry, bytes]:
+def _read_threshold(entry: str, vault: Path, bundle: Path) -> tuple[StatementOpening, SealedLeaf, bytes]:
     """Return a sealed threshold's opening, its log entry, and the hash of the log's genesis.
 
     Raises:
@@ -335,10 +336,8 @@ def _read_threshold(entry: str, vault: Path, bundle: Path) -> tuple[StatementOpe
             "SEAL-14", f"{entry} was sealed field by field, and a threshold must be sealed with --whole"
         )
     check_openings(data, [opening])
-    proven = Bundle.decode(data)
-    leaf = decode_leaf(proven.entry)
-    assert isinstance(leaf, SealedEntry), "check_openings accepts only sealed entries"
-    return opening, leaf, sha256(proven.genesis).digest()
+    proven = entry_bundle(data)
+    return opening, read_sealed_leaf(proven.entry), sha256(proven.genesis).digest()
 
 
 @as_operating()
@@ -353,19 +352,23 @@ def decrypt(
     trusted = read_policy(plain_lines(read_small(policy, POLICY_BYTES_MAX), POLICY_BYTES_MAX))
     verified, opened = disclosed.verify(trusted)
     statement = None if opened.statement is None else to_json(opened.statement)
+    credit = verified.credit
+    number = verified.number if credit is None else credit.seq
     if json:
         value: dict[str, object] = {
             "verified": True, "status": 0, "author": verified.author,
-            "entry": verified.number, "index": verified.index, "count": opened.count,
+            "entry": number, "index": verified.index, "count": opened.count,
             "fields": {name: item.hex() if isinstance(item, bytes) else item for name, item in opened.fields.items()},
             "statement": None if statement is None else json_text.loads(statement),
             "trust_policy": describe_policy(policy).to_value(),
         }  # fmt: skip
-        print_json(value)
+        print_json(
+            value | ({} if credit is None else {"publisher": credit.publisher.hex(), "revocation_checked": False})
+        )
         return
-    print_line(
-        f"VERIFIED sealed entry {verified.number} of {verified.author}, log index {verified.index}", verdict="pass"
-    )
+    print_line(f"VERIFIED sealed entry {number} of {verified.author}, log index {verified.index}", verdict="pass")
+    if credit is not None:
+        print_line(f"Publisher ID {credit.publisher.hex()}; revocation not checked, because that needs the log")
     print_line(describe_policy(policy).line)
     print_lines(opened.render().split("\n"))
     if statement is not None:

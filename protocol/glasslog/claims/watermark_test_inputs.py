@@ -1,4 +1,7 @@
-"""Collect a watermark test's inputs from a complete log, and count the owner's attempts for multiple testing."""
+"""Collect a watermark test's inputs from a complete log, and count the owner's attempts for multiple testing.
+
+Publishers' attestations count only where the code asks for them (specs/protocol/publishers.md, I13).
+"""
 
 from __future__ import annotations
 
@@ -7,17 +10,20 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from hashlib import sha256
+from typing import cast
 
+from glasslog.bundle.builder import DatedReader, make_dated_bundle, make_publisher_bundle
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.claims.typed_attestation import Claim, P, digest_of
 from glasslog.detection.watermark.key_commitment_proof import LOGGED_MAX, CaseEntry, VerifiedCase
 from glasslog.detection.watermark.multiple_testing import LogCounts
-from glasslog.errors import MissingError
+from glasslog.errors import MissingError, ProofError
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.examiner_results import WATERMARK_TEST, GradedFinding
 from glasslog.predicates.field_types import SEALED, STATEMENT, Resource
 from glasslog.predicates.network_members import Author
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan, WatermarkSecret
+from glasslog.publishers.statements import sponsor_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,21 +41,23 @@ def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] 
     """Return the log indices of a watermark case, given the id of the attestation that commits to its key.
 
     Anybody can log a copy of the attestation and the sealed entry, even ahead of the owner in the same height.
-    ``opens`` tells whether a sealed entry can be decrypted, which is true only of the owner's.
+    ``opens`` tells whether a sealed entry can be decrypted, which is true only of the owner's. The case lists only
+    members' measurements, so that publishers can neither crowd them out nor prompt an early reveal.
 
     Raises:
         MissingError: COINS-15, an entry is not in the log.
     """
-    stated = [claim for claim in claims.every(WatermarkCommitment) if claim.id == watermark_id]
+    stated = _list_copies(claims, WatermarkCommitment, watermark_id)
     if not stated:
         raise MissingError("COINS-15", f"the log has no watermark key commitment with id {watermark_id.hex()}")
-    plan = claims.stated(WatermarkPlan, digest_of(stated[0].predicate.plan, STATEMENT))
+    plans = _list_copies(claims, WatermarkPlan, digest_of(stated[0].predicate.plan, STATEMENT))
     commitment = digest_of(stated[0].predicate.secret, SEALED) or b""
     sealed = [(claim, at) for claim in stated if (at := claims.store.sealed(claim.author, commitment)) is not None]
-    if plan is None or not sealed:
-        what = "plan" if plan is None else "sealed entry"
+    if not plans or not sealed:
+        what = "sealed entry" if plans else "plan"
         raise MissingError("COINS-15", f"the log does not have the {what} that the watermark key commitment names")
     announced, secret = next((pair for pair in sealed if opens(pair[1])), sealed[0])
+    plan = next((copy for copy in plans if copy.credit is None or copy.author == announced.author), plans[0])
     drawn = [beacon.index for beacon in _list_beacons(claims, announced.predicate.institute, announced.index)]
     if announced.predicate.institute is not None and not drawn:
         fact = f"the log has no randomness beacon from {announced.predicate.institute} after the key commitment"
@@ -62,7 +70,7 @@ def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] 
         raise MissingError("COINS-15", f"{fact}, so no key can be verified", step)
     measured = {
         claim.index: claim
-        for of in (watermark_id, plan.id)
+        for of in (announced.id, announced.envelope, plan.id)
         for claim in claims.mentioning(GradedFinding, STATEMENT, of)
     }
     pending = [
@@ -77,39 +85,81 @@ def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] 
     return CaseIndices(plan.index, announced.index, secret, tuple(drawn), tuple(logged[-LOGGED_MAX:]))
 
 
+def prove_entry(claims: Claims, reader: DatedReader, index: int) -> bytes:
+    """Return an entry's dated bundle, which is a publisher bundle if the entry is credited to a publisher."""
+    bundle, claim = make_dated_bundle(reader, index), claims.with_publishers.at(index)
+    if claim is None or claim.credit is None:
+        return bundle
+    return make_publisher_bundle(reader, bundle, claim.credit.key_set_index, claim.credit.admission_index)
+
+
+def _list_copies(claims: Claims, predicate: type[P], statement: bytes | None) -> list[Claim[P]]:
+    """Return the attestations with an id, or in the envelope with it: members' first, each kind in log order."""
+    found = (claim for claim in claims.with_publishers.entries_of(statement) if isinstance(claim.predicate, predicate))
+    return sorted(cast("Iterator[Claim[P]]", found), key=lambda claim: claim.credit is not None)
+
+
 def count_attempts(
     claims: Claims, case: VerifiedCase, suspect: Mapping[str, bytes], reference: Mapping[str, bytes]
 ) -> LogCounts:
-    """Return the counts and dates from a complete log that a watermark test depends on (B17)."""
-    owners = _list_owners(claims, case.owner)
-    shown = min(_list_reveals(claims, case), default=None)
+    """Return the counts and dates from a complete log that a watermark test depends on (B17).
+
+    Raises:
+        ProofError: COINS-14, the case has a publisher's entry that the log rejects, and that N would therefore miss.
+    """
+    everyone = claims.with_publishers
+    for index, author in ((case.announced.verified.index, case.owner), *((at.index, at.author) for at in case.logged)):
+        if sponsor_of(author) is not None and everyone.at(index) is None:
+            fact = f"the log rejects the envelope of {author} at log index {index}, for its key, name or number"
+            raise ProofError(
+                "COINS-14", fact, "ask for a case whose entries the log credits; this one cannot be tested"
+            )
+    announced = None if case.publisher is None else everyone.at(case.announced.verified.index)
+    owner = case.owner if announced is None else announced.author
+    own, sponsors = claims.trusting([owner]), _list_sponsors(claims, case, owner)
+    owners = {case.owner, *_list_owners(own, {owner, *sponsors})}
+    shown = min(_list_reveals(everyone, case), default=None)
     until = claims.size if shown is None else shown
     drawn = _list_beacons(claims, case.announced.predicate.institute, case.announced.verified.index)
-    findings = [claim for name, digest in suspect.items() for claim in claims.of(GradedFinding, name, digest)]
-    firsts = _find_first(claims, suspect), _find_first(claims, suspect, besides=owners)
+    findings = [claim for name, digest in suspect.items() for claim in everyone.of(GradedFinding, name, digest)]
+    firsts = _find_first(everyone, suspect), _find_first(claims, suspect, besides=owners)
     entries = {claim.index: _to_entry(claim) for claim in (*findings, *firsts) if claim is not None}
-    compared = _find_first(claims, reference)
+    compared = _find_first(own, reference)
     sealed = Counter(author for author, index, _ in claims.store.seals() if case.born < index < until)
+    if announced is None:
+        secrets = (claim for claim in claims.every(WatermarkCommitment) if claim.author in owners)
+    else:
+        secrets = (claim for claim in everyone.every(WatermarkCommitment) if claim.credit is not None)
     return LogCounts(
         size=claims.size,
         owners=frozenset(owners),
-        statements=sum(claim.author in owners and claim.index < until for claim in claims.every(WatermarkCommitment)),
+        statements=sum(claim.index < until for claim in secrets),
         opened=None if shown is None else _find_height_start(claims, shown),
         drawn=drawn[0].index if drawn else None,
         suspect=tuple([entries[index] for index in sorted(entries)]),
         reference=None if compared is None else _to_entry(compared),
         tables=_count_tables(claims, case, until),
         sealed=sealed,
+        publishers_tables=_count_tables(everyone, case, until),
+        publishers_sealed=sum(count for author, count in sealed.items() if sponsor_of(author) is not None),
+        sponsors=frozenset(sponsors),
+        is_disowned=announced is not None and announced.disowned_at is not None,
     )
+
+
+def _list_sponsors(claims: Claims, case: VerifiedCase, owner: str) -> set[str]:
+    """Return the sponsors of the names that a publisher has attested under, or lists now or in the case's key set."""
+    if case.publisher is None:
+        return set()
+    key_set = claims.registry.key_set(case.publisher)
+    names = {claim.credit.name for claim in claims.by(owner).all() if claim.credit is not None}
+    names.update(() if key_set is None else key_set.names)
+    return {*case.announced.sponsors, *filter(None, map(sponsor_of, names))}
 
 
 def _count_tables(claims: Claims, case: VerifiedCase, until: int) -> int:
     """Count the distinct score tables (suspect measurements) committed for a watermark key or its test plan."""
-    found = (
-        finding
-        for of in (case.announced.id, case.plan_id)
-        for finding in claims.mentioning(GradedFinding, STATEMENT, of)
-    )
+    found = (finding for of in case.ids for finding in claims.mentioning(GradedFinding, STATEMENT, of))
     return len(
         {digest_of(finding.predicate.measurement, "sha256") for finding in found if finding.index < until} - {None}
     )
@@ -161,16 +211,16 @@ def _find_height_start(claims: Claims, index: int) -> int:
     return bisect_left(range(index), find_end(index), key=find_end)
 
 
-def _list_owners(claims: Claims, owner: str) -> set[str]:
-    """Return the authors that declare the same organisation as the owner, by name, domain or legal identifier."""
-    known: dict[str, set[str]] = {owner: {owner}}
+def _list_owners(claims: Claims, owners: Collection[str]) -> set[str]:
+    """Return these authors, and those that declare the same organisation by name, domain or legal identifier."""
+    known: dict[str, set[str]] = {owner: {owner} for owner in owners}
     for claim in claims.every(Author):
         organisation = claim.predicate.organisation
         names = {
             name.casefold() for name in (organisation.name, organisation.domain, organisation.lei) if name is not None
         }
         known.setdefault(claim.author, {claim.author}).update(names)
-    return {author for author, names in known.items() if not names.isdisjoint(known[owner])}
+    return {author for author, names in known.items() if any(not names.isdisjoint(known[owner]) for owner in owners)}
 
 
 def _find_first(claims: Claims, digests: Mapping[str, bytes], besides: Collection[str] = ()) -> Claim[Predicate] | None:

@@ -2,16 +2,39 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple, cast
+
+from glasslog.entry import SealedEntry, StatementEntry, decode_leaf
 from glasslog.errors import ProofError
 from glasslog.merkle import HASH_BYTES
 from glasslog.predicates.base import read_subjects
-from glasslog.predicates.field_types import SEALED
-from glasslog.predicates.publishers import Sealed
-from glasslog.publishers.statements import commit_as_publisher, make_sealed
+from glasslog.predicates.field_types import PUBLISHER, SEALED
+from glasslog.predicates.publishers import Envelope, Sealed
+from glasslog.publishers.statements import commit_as_publisher, make_sealed, unwrap
 from glasslog.sealing.commitments import decode_item
-from glasslog.statement import Statement
+from glasslog.statement import Statement, decode_statement
 
 SEALED_TYPE = Sealed.type_uri()
+
+
+class SealedLeaf(NamedTuple):
+    """A logged commitment with its author and entry number; for a publisher's, its name, ``seq`` and ID."""
+
+    commitment: bytes
+    author: str
+    number: int
+    publisher: bytes | None = None
+
+
+def read_sealed_leaf(leaf: bytes) -> SealedLeaf:
+    """Read a member's sealed entry, or the envelope of a publisher's commitment. It must be known to be one of them."""
+    entry = decode_leaf(leaf)
+    if isinstance(entry, SealedEntry):
+        return SealedLeaf(entry.commitment, entry.author, entry.seq)
+    statement = decode_statement(cast("StatementEntry", entry).statement)
+    envelope, commitment = Envelope.read(statement), read_commitment(unwrap(statement))
+    assert commitment is not None, "the caller has checked an opening against this envelope"
+    return SealedLeaf(commitment, envelope.name, envelope.seq, cast("bytes", envelope.publisher.digest[PUBLISHER]))
 
 
 def attest_item(item: bytes, genesis_hash: bytes, publisher: bytes) -> Statement:

@@ -6,6 +6,7 @@ import re
 from collections.abc import Generator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 from hashlib import sha256
 from pathlib import Path
 from typing import Annotated, Any
@@ -13,11 +14,10 @@ from typing import Annotated, Any
 import typer
 
 from glasslog.audit import Verdict
-from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.disclosure import fits, open_bundle
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
 from glasslog.claims import Claims
-from glasslog.claims.watermark_test_inputs import count_attempts, find_case
+from glasslog.claims.watermark_test_inputs import count_attempts, find_case, prove_entry
 from glasslog.detection.grading import EVIDENCE_BOUND, LEAD_BOUND, count_tries, format_count, format_odds
 from glasslog.detection.watermark.finding import make_finding
 from glasslog.detection.watermark.g_value_scoring import (
@@ -37,6 +37,7 @@ from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, selec
 from glasslog.sentences import say
 from glasslog.timestamps import format_timestamp
 from glasslog_api.model_argument_resolution import Digests
+from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted
 from glasslog_cli.options import LOG_HELP, POLICY_HELP, JsonFlag, LogOption, with_headings
 from glasslog_cli.output import print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, emit_test_result, with_destination
@@ -94,18 +95,14 @@ def reveal(
         secret_opening = select_opening(decode_openings(read_small(opening, OPENINGS_BYTES_MAX)), None)
     trusted = load_policy(policy)
     with _read_claims(log, policy) as claims, open_source(log) as source:
-        reader = SourceReader(source)
-        places = find_case(claims, announced, lambda at: fits(make_dated_bundle(reader, at), secret_opening))
-    if not places.logged and not unlogged:
-        refuse("COINS-17", f"{log} has no logged measurement made with this watermark's plan")
-    with open_source(log) as source:
-        reader = SourceReader(source)
+        prove = partial(prove_entry, claims, SourceReader(source))
+        places = find_case(claims, announced, lambda at: fits(prove(at), secret_opening))
+        if not places.logged and not unlogged:
+            refuse("COINS-17", f"{log} has no measurement that a member logged with this watermark's plan")
         with about_file(opening, f"write the opening for the sealed entry at log index {places.secret}"):
-            secret = open_bundle(make_dated_bundle(reader, places.secret), secret_opening)
-        plan, announcement = (make_dated_bundle(reader, index) for index in (places.plan, places.commitment))
-        drawn, logged = (
-            tuple([make_dated_bundle(reader, at) for at in indices]) for indices in (places.drawn, places.logged)
-        )
+            secret = open_bundle(prove(places.secret), secret_opening)
+        plan, announcement = prove(places.plan), prove(places.commitment)
+        drawn, logged = tuple(map(prove, places.drawn)), tuple(map(prove, places.logged))
     case = CaseFile(plan, announcement, secret, drawn, logged)
     broken = [rule for rule in read_case(case, trusted).rules if rule.state == "broken"]
     if broken:
@@ -127,7 +124,8 @@ def precheck(
 ) -> None:
     """Check a measured model for your watermark locally, before you reveal anything.
 
-    This computes the z-score of your SynthID-Text watermark. It proves nothing to others.
+    This computes the z-score of your SynthID-Text watermark. It proves nothing to others. The thresholds assume one
+    announced secret; for a publisher the test counts all publishers' secrets, and needs more.
 
     Exit status: 0 strong enough for evidence, 3 strong enough for a lead, 4 too weak.
     """
@@ -228,6 +226,7 @@ def run_test(  # noqa: PLR0913 - a command's options
             metavar="NAME", help="The organisation that runs the test. Default: the one that logged the measurement."
         ),
     ] = None,
+    trust: TrustedIds = None,
     to: Destination,
 ) -> None:
     """Test whether a suspect model was distilled from watermarked outputs.
@@ -247,7 +246,7 @@ def run_test(  # noqa: PLR0913 - a command's options
     data = read_small(table, TABLE_BYTES_MAX)
     with about_file(table):
         since = _read_since("--suspect-since", suspect_since), _read_since("--reference-since", reference_since)
-        given = WatermarkInputs(Table.decode(data), sha256(data).digest(), *since)
+        given = WatermarkInputs(Table.decode(data), sha256(data).digest(), *since, trusted=read_trusted(trust))
         known = read_digests(given.table, "suspect"), read_digests(given.table, "reference")
     with about_file(opened):
         case = read_case(CaseFile.decode(read_small(opened, CASE_BYTES_MAX)), trusted)
@@ -319,6 +318,7 @@ class _TestResult:
             "key_since": format_timestamp(self.case.time),
             "rules": [{"rule": rule.rule, "state": rule.state, "note": rule.note} for rule in judged.rules],
         }  # fmt: skip
+        value |= {} if self.case.publisher is None else {"publisher": self.case.publisher.hex()}
         if judged.lean is None or thrown is None:
             return value
         tries = count_tries(judged.tries)

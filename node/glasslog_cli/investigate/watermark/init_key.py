@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import json
 import time
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 from difflib import get_close_matches
+from functools import partial
 from pathlib import Path
 from typing import Annotated, cast
 
@@ -15,6 +16,8 @@ from glasslog.detection.watermark.key_commitment_proof import Announcement
 from glasslog.detection.watermark.multiple_testing import KEYS
 from glasslog.policy import Policy
 from glasslog.predicates.field_types import STATEMENT
+from glasslog.predicates.publishers import KeySet
+from glasslog.publishers.statements import sponsor_of
 from glasslog.timestamps import format_timestamp
 from glasslog_cli.node.client import find_policy
 from glasslog_cli.options import POLICY_HELP, JsonFlag, Waivers, location_option
@@ -33,6 +36,7 @@ from glasslog_lab._detection.watermark.randomness_beacon_publisher import PERIOD
 from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.client import Client
 from glasslog_reader._entry_listing import CheckedLog
+from glasslog_reader._lookup import open_lookup
 from glasslog_reader._trust_files import load_policy
 
 _PlanOption = Annotated[
@@ -104,7 +108,7 @@ def init(  # noqa: PLR0913 - a command's options
     opened, trusted = Vault.open(vault), _load_policy(node, policy)
     with Client(node, token_file=token_file) as client:
         if institute is not None:
-            _require_institute(node, institute, str(json.loads(client.fetch("/v1/status"))["name"]))
+            _require_institute(node, institute, client.identity()[0], _list_sponsors(client, node))
         prepared = KeySetup.begin(opened, request, test_plan, start_again=new_secret)
         if output.exists() and not prepared.announced:  # once announced, the file may hold this same key
             refuse("FILE-10", f"{output} already exists", "name another file for the key with -o")
@@ -162,6 +166,11 @@ class _DerivedKey:
             )
         else:
             lines.append(f"the key includes the beacon value at log index {self.drawn.first}")
+        if (credit := self.announced.verified.credit) is not None:
+            lines.append(
+                "You are a publisher: tests of this key count all publishers' secrets as attempts, and give a lead at "
+                f"most unless the examiner adds --trust {credit.publisher.hex()}"
+            )
         opening = format_command("vault", "reveal", self.secret, "-o", "secret.opening", vault=vault)
         lines.append(f"Once a suspect's measurement is logged, run {opening}, then `glasslog watermark reveal`")
         return [*lines, self._describe_next_step(output, plan)]
@@ -183,7 +192,10 @@ class _DerivedKey:
 
 def _derive_key(prepared: KeySetup, client: Client, node: str, policy: Policy, waive: list[str] | None) -> _DerivedKey:
     """Log a commitment to the secret, wait for the institute's randomness beacon, and derive the watermark key."""
-    announced = prepared.announce(client, policy, waive)
+    publisher = client.identity()[1]
+    announced = prepared.announce(
+        client, policy, waive, None if publisher is None else partial(_prove, node, publisher)
+    )
     if not prepared.finished:
         print_error(f"the secret is sealed, and announced at log index {announced.verified.index}")
     institute, drawn = announced.predicate.institute, None
@@ -193,6 +205,30 @@ def _derive_key(prepared: KeySetup, client: Client, node: str, policy: Policy, w
         )
     key = prepared.make_key(client, policy, announced, drawn)
     return _DerivedKey(key, prepared.entry, announced, drawn)
+
+
+def _prove(log: str, publisher: bytes, index: int) -> bytes:
+    """Return the dated bundle of a publisher's own entry, because its sponsor's receipt proves nothing."""
+    with open_lookup(log, None, at_least=index + 1) as lookup:  # the caller verifies the announcement's bundle
+        entry = lookup.entry(index)
+        if entry is None or entry.credit is None or entry.credit.publisher != publisher:
+            fact = (
+                f"the sponsor reported your entry at log index {index}, but the log does not credit that entry to you"
+            )
+            refuse("COINS-15", fact, format_command("publisher", "status"))
+        return lookup.bundle(index)
+
+
+def _list_sponsors(client: Client, log: str) -> set[str | None]:
+    """Return the sponsors of all names that the client's publisher has ever listed; none for a member."""
+    name, publisher, _ = client.identity()
+    if publisher is None:
+        return set()
+    with open_lookup(log, None) as lookup:
+        record = lookup.publisher(publisher)
+    key_sets = () if record is None else (entry.predicate for entry in record.key_sets if entry.rejection is None)
+    names = (listed for key_set in key_sets if isinstance(key_set, KeySet) for listed in key_set.names)
+    return set(map(sponsor_of, (name, *names)))
 
 
 def _load_policy(node: str, policy: Path | None) -> Policy:
@@ -214,20 +250,23 @@ def _choose_use(use: str | None, plan: Plan) -> Use:
     return chosen
 
 
-def _require_institute(node: str, institute: str, own: str) -> None:
-    """Reject an institute that runs no beacon, or that is the key's owner.
+def _require_institute(node: str, institute: str, own: str, sponsors: Collection[str | None]) -> None:
+    """Reject an institute that runs no beacon, or that is the key's owner or its sponsor.
 
     Raises:
         OperatingError: COINS-19.
     """
     if institute == own:
         refuse("COINS-19", f"{own} is you, and the beacon must come from another member")
+    if institute in sponsors:
+        fact = f"{institute} is a sponsor of yours, and the beacon must come from an independent member"
+        refuse("COINS-19", fact, "give another member as --institute")
     with open_own_log(node) as source:
         log = CheckedLog(source)
         members = log.members()
         if institute not in members:
             near = get_close_matches(institute, members, 1)
-            others = ", ".join([member for member in members if member != own][:20])
+            others = ", ".join([member for member in members if member not in (own, *sponsors)][:20])
             step = f"did you mean {near[0]}?" if near else f"the other members are {others}"
             refuse("COINS-19", f"{institute} is not a member of {log.origin}", step)
         if next(list_beacons(log, institute), None) is None:

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from base64 import b64decode, b64encode
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, replace
 
 import numpy as np
 
 from glasslog.claims import Claims
-from glasslog.predicates.base import Subject, list_subjects
+from glasslog.claims.typed_attestation import Claim
+from glasslog.predicates.base import Predicate, Subject, list_subjects
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.fingerprint import MatricesLeftOut, MatrixSize, WeightFingerprint
+from glasslog.publishers.statements import sponsor_of
 from glasslog.statement import Statement
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
@@ -82,7 +84,7 @@ class LoggedFingerprint:
     """A logged fingerprint: its log index, author, and the model's name and content root.
 
     ``left_out`` has the shapes of the matrices that it omits. For a fingerprint of initial weights, ``first`` is their
-    content root.
+    content root. ``untrusted`` is the author's ID if it is a publisher that the examiner does not trust (I13).
     """
 
     index: int
@@ -92,6 +94,7 @@ class LoggedFingerprint:
     matrices: Sequence[MatrixSigns]
     left_out: frozenset[tuple[int, int]] = frozenset()
     first: bytes | None = None
+    untrusted: bytes | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,17 +106,41 @@ class LoggedFingerprints:
     strange: int
 
 
-def list_fingerprints(claims: Claims, opened: Iterable[LoggedFingerprint] = ()) -> LoggedFingerprints:
-    """List a log's public weight fingerprints, plus the hidden ones that were revealed in ``opened``."""
-    found = [
-        read_logged(claims.statement(entry), entry.index, entry.author) for entry in claims.every(WeightFingerprint)
-    ]
-    known = sorted([*filter(None, found), *opened], key=lambda fingerprint: fingerprint.index)
+def list_fingerprints(
+    claims: Claims, opened: Iterable[LoggedFingerprint] = (), trusted: Collection[bytes] = ()
+) -> LoggedFingerprints:
+    """List a log's public weight fingerprints, plus the hidden ones that were revealed in ``opened``.
+
+    Those that a publisher has disowned are left out. ``trusted`` are the IDs of publishers that count like members.
+
+    Raises:
+        OperatingError: IMPRINT-04 if the log does not credit a revealed fingerprint to its publisher.
+    """
+    everyone, known, strange = claims.with_publishers, list[LoggedFingerprint](), 0
+
+    def add(fingerprint: LoggedFingerprint, claim: Claim[Predicate]) -> None:
+        publisher = None if claim.credit is None or claim.credit.publisher in trusted else claim.credit.publisher
+        if claim.disowned_at is None:
+            known.append(replace(fingerprint, author=claim.author, untrusted=publisher))
+
+    for entry in everyone.every(WeightFingerprint):
+        if (found := read_logged(claims.statement(entry), entry.index, entry.author)) is not None:
+            add(found, entry)
+        elif entry.credit is None or entry.credit.publisher in trusted:
+            strange += 1
+    for found in opened:
+        if sponsor_of(found.author) is None:
+            known.append(found)
+        elif (sealed := everyone.at(found.index)) is not None:
+            add(found, sealed)
+        else:
+            refuse("IMPRINT-04", f"the log does not credit log index {found.index} to {found.author}")
+    known.sort(key=lambda fingerprint: fingerprint.index)
     trained, initial = (
         [fingerprint for fingerprint in known if (fingerprint.first is None) is is_trained]
         for is_trained in (True, False)
     )
-    return LoggedFingerprints(trained, initial, found.count(None))
+    return LoggedFingerprints(trained, initial, strange)
 
 
 def read_logged(statement: Statement, index: int, author: str) -> LoggedFingerprint | None:

@@ -86,6 +86,13 @@ def describe_exclusions(traced: ModelMatch, log: SearchedLog, suspect: Suspect) 
             yield say(f"fingerprint.{kind}", name=model.name, index=model.index, author=model.author)
 
 
+def describe_doubts(traced: ModelMatch) -> Iterator[str]:
+    """Yield the older matching models of untrusted publishers. They are shown, but change no finding (I13)."""
+    for model in traced.doubts:
+        publisher = (model.untrusted or b"").hex()
+        yield say("fingerprint.publisher.older", name=model.name, index=model.index, author=model.author, id=publisher)
+
+
 def describe_no_match(traced: Sequence[ModelMatch], log: SearchedLog) -> str:
     """Report that no fingerprint matches, and how many could be compared."""
     compared = sum(result.compared > 0 for result in traced)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
+from itertools import islice
 from math import ceil
 from pathlib import Path
 from typing import Literal, TypeAlias
@@ -27,6 +28,7 @@ from glasslog_lab._weights.model_files import Progress
 from glasslog_lab._weights.model_identity import require_tensors
 
 LINKED_SHARE = 0.1
+PUBLISHERS_MAX = 10  # fingerprints by untrusted publishers in one list: anybody can log any number of them
 Outcome: TypeAlias = Literal["linked", "not-linked", "inconclusive"]
 Reason: TypeAlias = Literal["formula", "older", "public", "unseen", "double", "start"]
 SEED_BITS_MIN = 40  # a random 64-bit seed is shorter only once in 16 million
@@ -81,6 +83,7 @@ class ModelMatch:
         z: The z-score of the weakest match that a link needs, which decides the outcome.
         start: Whether and how a shared initialisation was ruled out.
         named: Matching logged models that cause no exclusion: newer ones by others, and older ones by the same author.
+        doubts: Older matching models by untrusted publishers, which cause no exclusion either (I13).
     """
 
     fingerprint: LoggedFingerprint
@@ -92,6 +95,7 @@ class ModelMatch:
     z: float
     start: Literal["unknown", "struck", "rebuilt"]
     named: Sequence[LoggedFingerprint] = ()
+    doubts: Sequence[LoggedFingerprint] = ()
 
     @property
     def outcome(self) -> Outcome:
@@ -147,9 +151,19 @@ class ModelMatcher:
             named=[
                 model
                 for model in self.fingerprints.trained
-                if _is_named(fingerprint, model) and _share(fingerprint, model)
+                if model.untrusted in (None, fingerprint.untrusted)
+                and _is_named(fingerprint, model)
+                and _share(fingerprint, model)
             ],
+            doubts=list(islice(self._list_doubts(fingerprint), PUBLISHERS_MAX)),
         )
+
+    def _list_older(self, fingerprint: LoggedFingerprint) -> Iterator[LoggedFingerprint]:
+        trained = self.fingerprints.trained
+        return (model for model in trained if model.author != fingerprint.author and model.index < fingerprint.index)
+
+    def _list_doubts(self, fingerprint: LoggedFingerprint) -> Iterator[LoggedFingerprint]:
+        return (model for model in self._list_older(fingerprint) if model.untrusted and _share(fingerprint, model))
 
     def _exclude_known(self, fingerprint: LoggedFingerprint) -> Iterator[tuple[int, Exclusion]]:
         """Yield the matrices that come from a formula or occur in a given public model."""
@@ -163,11 +177,7 @@ class ModelMatcher:
 
     def _exclude_older(self, fingerprint: LoggedFingerprint) -> Iterator[tuple[int, Exclusion]]:
         """Yield the matrices that older models of other authors have, then those that their fingerprints may omit."""
-        others = (
-            model
-            for model in self.fingerprints.trained
-            if model.author != fingerprint.author and model.index < fingerprint.index
-        )
+        others = (model for model in self._list_older(fingerprint) if model.untrusted is None)
         shared = [(older, found) for older in others if (found := self._find_shared(fingerprint, older))]
         for older, found in shared:
             yield from ((at, Exclusion("older", older.name, older.index)) for at in found)
@@ -281,6 +291,15 @@ def match_weights(
     return compared.measured, [matcher.evaluate(fingerprint) for fingerprint in fingerprints.trained]
 
 
+def limit_publishers(traced: Sequence[ModelMatch]) -> tuple[list[ModelMatch], int]:
+    """Put untrusted publishers' matches last, links first, and limit them. Also return how many were dropped (I13)."""
+    kept, matching = list[ModelMatch](), list[ModelMatch]()
+    for match in traced:
+        (matching if match.matching and match.fingerprint.untrusted else kept).append(match)
+    matching.sort(key=lambda match: match.outcome != "linked")
+    return kept + matching[:PUBLISHERS_MAX], len(matching[PUBLISHERS_MAX:])
+
+
 def list_committed(claims: Claims, root: bytes, start: RunStart) -> set[tuple[str, bytes]]:
     """Return the author and content root of each logged run that started from these initial weights.
 
@@ -292,7 +311,7 @@ def list_committed(claims: Claims, root: bytes, start: RunStart) -> set[tuple[st
     if start.seed is None or abs(start.seed).bit_length() < SEED_BITS_MIN or start.seed in SEEDS_USUAL:
         seed = "no seed" if start.seed is None else f"the seed {start.seed}, which others may have used as well"
         refuse("IMPRINT-03", f"run {quote(start.name)} has {seed}")
-    runs = claims.of(TrainingRun, HEAD, start.run) if start.initial_params in (None, root) else []
+    runs = claims.with_publishers.of(TrainingRun, HEAD, start.run) if start.initial_params in (None, root) else []
     if not runs:
         refuse("IMPRINT-03", f"no logged run committed to its seeds and started from the weights {root.hex()}")
     return {(run.author, root) for run in runs}

@@ -12,20 +12,21 @@ import secrets
 import time
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, field, replace
+from functools import partial
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, Self
 
 from glasslog.bundle.disclosure import check_openings
-from glasslog.bundle.encoding import Bundle
+from glasslog.bundle.encoding import entry_bundle
 from glasslog.detection.watermark.g_value_scoring import derive_key
 from glasslog.detection.watermark.key_commitment_proof import Announcement, read_announcement, read_beacon_value
-from glasslog.entry import SealedEntry, decode_leaf
 from glasslog.errors import ProtocolError
 from glasslog.policy import Policy
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import SEALED, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan, WatermarkSecret
+from glasslog.sealing.publisher_commitments import read_sealed_leaf
 from glasslog.statement import from_json, to_json
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import make_private_folder, write_private
@@ -118,26 +119,32 @@ class KeySetup:
         """Whether the attestation that announces the watermark secret is in the log."""
         return _ANNOUNCEMENT in self._state.places
 
-    def announce(self, client: Client, policy: Policy, waive: list[str] | None = None) -> Announcement:
+    def announce(
+        self,
+        client: Client,
+        policy: Policy,
+        waive: list[str] | None = None,
+        prove: Callable[[int], bytes] | None = None,
+    ) -> Announcement:
         """Submit the plan, the commitment to the secret and the announcement, skipping those already logged.
+
+        A publisher must give ``prove``, which returns the dated publisher bundle of its own entry at a log index.
 
         Raises:
             OperatingError: if the node rejects an entry or is unreachable; SEAL-nn if the vault cannot decrypt the
                 secret.
             ProtocolError: if the node's proofs do not verify.
         """
-        plan = from_json(self._state.plan)
+        plan, prove = from_json(self._state.plan), prove or partial(_fetch, client)
         if not self._state.places:  # submit both at once, because publishing each takes seconds
             client.submit([plan], waive=waive)
         kept = self._vault.read(self.entry)
         sealed = Waiting(f"seal-{self.entry}", kept.content.item, MEDIA_TYPES[".sealed"], ())
         index = self._enter("secret", lambda: client.submit_packed(sealed, wait=True))
         self._enter("plan", lambda: client.submit([plan], wait=True, waive=waive)[0])
-        bundle = _fetch(client, index)
+        bundle = prove(index)
         check_openings(bundle, kept.openings(None))
-        leaf = decode_leaf(Bundle.decode(bundle).entry)
-        assert isinstance(leaf, SealedEntry), "the entry must be sealed, because its reveal was just verified"
-        commitment = {SEALED: leaf.commitment}
+        commitment = {SEALED: read_sealed_leaf(entry_bundle(bundle).entry).commitment}
         announcement = WatermarkCommitment(
             secret=Commitment(digest=commitment),
             plan=Resource(digest={STATEMENT: statement_id(plan)}),
@@ -145,7 +152,10 @@ class KeySetup:
             use=self._state.wanted.use,
         ).statement(Subject("secret", commitment))
         index = self._enter(_ANNOUNCEMENT, lambda: client.submit([announcement], wait=True, waive=waive)[0])
-        return read_announcement(_fetch(client, index), policy)
+        announced = read_announcement(prove(index), policy)
+        if announced.id != statement_id(announcement):
+            refuse("COINS-14", f"the node reported the announcement at log index {index}, which has another one")
+        return announced
 
     def make_key(
         self, client: Client, policy: Policy, announced: Announcement, drawn: BeaconSearch | None
@@ -172,7 +182,7 @@ class KeySetup:
         secret = base64.b64decode(WatermarkSecret.read(kept).secret)
         layers = WatermarkPlan.read(from_json(self._state.plan)).layers
         purpose, key = self._state.wanted, derive_key(secret, announced.root, random)
-        return ServingKey(key, announced.id, purpose.use, layers, purpose.group, purpose.institute)
+        return ServingKey(key, announced.cited, purpose.use, layers, purpose.group, purpose.institute)
 
     def finish(self) -> None:
         """Record that the key file was written."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
@@ -26,9 +26,11 @@ from glasslog.detection.overlap.overlap_inputs import (
     Side,
     draw_from,
 )
+from glasslog.detection.publisher_checks import check_trust
 from glasslog.errors import MissingError, ProofError
 from glasslog.predicates.examiner_results import GradedFinding, Method, Share, TestedRule, Tries
 from glasslog.predicates.field_types import RECORDS, Commitment, Organisation, Resource
+from glasslog.predicates.publishers import is_publisher_name
 from glasslog.records.unicode import PINNED_READING
 from glasslog.sentences import say
 
@@ -73,11 +75,13 @@ def make_finding(
     examiner: str,
     pairs: int | None,
     measurement: bytes,
+    trusted: Collection[bytes] = (),
 ) -> GradedFinding:
     """Build and grade the finding of an overlap test.
 
     ``found`` has the result of each question. ``pairs`` is the self-reported number of version pairs of these datasets
-    that were tested, and ``measurement`` the SHA-256 of the response file.
+    that were tested, and ``measurement`` the SHA-256 of the response file. ``trusted`` has the IDs of the
+    publishers that the examiner trusts (I13).
 
     Raises:
         ProtocolError: as ``find_parties``.
@@ -94,6 +98,8 @@ def make_finding(
     outcome = classify_overlap(bounds)
     if outcome == "linked":
         rules = (*rules, _check_significance(matches, count, pairs or 1))
+    stated = (side.stated for side in (asked.owner, asked.other))
+    rules += check_trust({entry.publisher: entry.author or "" for entry in stated if entry.publisher}, trusted)
     estimate = min(max(matches * WHOLE // count, bounds.low), bounds.high)
     version = 1 if asked.index.reading < PINNED_READING else 2
     return GradedFinding(
@@ -153,8 +159,12 @@ def _check_sampling(case: OverlapCase, asked: ChallengeParties, questions: Chall
     author = first.stated.author
     if author is None:
         return TestedRule(rule="H7", state="broken", note=say("finding.overlap.rule.no-author", other=asked.other))
-    if author == asked.owner.stated.author:
+    if first.stated.identity == asked.owner.stated.identity:
         return TestedRule(rule="H7", state="broken", note=say("finding.overlap.rule.one-author", author=author))
+    for sponsor, side in ((author, asked.owner), (asked.owner.stated.author, asked.other)):
+        if sponsor in side.sponsors:
+            note = say("detection.publisher.sponsor", sponsor=sponsor, name=side.stated.author)
+            return TestedRule(rule="H7", state="broken", note=note)
     if (beacon := _find_draw(case, asked, questions)) is not None:
         note = say("finding.overlap.rule.draw", institute=beacon.author, leaf=beacon.leaf, author=author)
         return TestedRule(rule="H7", state="held", note=note)
@@ -172,6 +182,12 @@ def _check_examiner(owner: Side, questions: Challenge, examiner: str) -> TestedR
     names = {name.casefold() for name in (owner.stated.author, owner.issuer) if name is not None}
     if {questions.examiner.casefold(), examiner.casefold()} & names:
         return TestedRule(rule="H8", state="broken", note=say("finding.overlap.rule.owner", name=questions.examiner))
+    for name in (questions.examiner.casefold(), examiner.casefold()):
+        if name in owner.sponsors:
+            note = say("detection.publisher.sponsor", sponsor=name, name=owner.stated.author)
+            return TestedRule(rule="H8", state="broken", note=note)
+        if is_publisher_name(name):
+            return TestedRule(rule="H8", state="broken", note=say("detection.publisher.examiner", name=name))
     if questions.examiner != examiner:
         return TestedRule(rule="H8", state="unknown", note=say("finding.overlap.rule.word", name=questions.examiner))
     return TestedRule(rule="H8", state="held", note=say("finding.overlap.rule.examiner", name=examiner))

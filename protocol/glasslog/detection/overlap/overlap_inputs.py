@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from hashlib import sha256
 
 from glasslog.bundle.verifier import verify_bundle
+from glasslog.detection.publisher_checks import list_sponsors
 from glasslog.errors import MissingError, ProofError
 from glasslog.policy import Policy
 from glasslog.predicates.base import statement_id
@@ -31,7 +32,8 @@ PUBLIC_EPOCH = sha256(_EPOCH).digest()
 class CaseAttestation:
     """An attestation given to an overlap test, with its author and log position if a dated proof bundle shows them.
 
-    ``log`` is the genesis hash, ``leaf`` the log index, and ``ending`` the last log index of its height.
+    ``log`` is the genesis hash, ``leaf`` the log index, and ``ending`` the last log index of its height. A publisher's
+    attestation has its ID in ``publisher``, and the ``sponsors`` that its key set lists.
     """
 
     statement: Statement
@@ -39,6 +41,13 @@ class CaseAttestation:
     author: str | None = None
     leaf: int | None = None
     ending: int | None = None
+    publisher: bytes | None = None
+    sponsors: frozenset[str] = frozenset()
+
+    @property
+    def identity(self) -> bytes | str | None:
+        """The member's name or the publisher's ID, which is the same under all of the publisher's names."""
+        return self.publisher or self.author
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +79,7 @@ class Side:
     issuer: str | None
     stated: CaseAttestation
     indexes: tuple[AttestedIndex, ...]
+    sponsors: frozenset[str] = frozenset()  # in any of that author's attestations
 
     def __str__(self) -> str:
         """Return the dataset's name for use in a sentence, with its log index if that is proven."""
@@ -90,8 +100,9 @@ def read_bundle(data: bytes, policy: Policy) -> CaseAttestation:
     if verified.ending is None:
         return CaseAttestation(verified.statement)
     return CaseAttestation(
-        verified.statement, verified.genesis_hash, verified.author, verified.index, verified.ending.index
-    )
+        verified.statement, verified.genesis_hash, verified.author, verified.index, verified.ending.index,
+        None if verified.credit is None else verified.credit.publisher, list_sponsors(data),
+    )  # fmt: skip
 
 
 class OverlapCase:
@@ -114,12 +125,13 @@ class OverlapCase:
                     sets.setdefault(root, []).append((entry, dataset))
         if len(sets) != 2:
             fact = f"the case has attestations of {len(sets)} dataset(s), but an overlap test needs two"
-            if len({entry.author for listed in sets.values() for entry, _ in listed}) > len(sets) == 1:
+            if len({entry.identity for listed in sets.values() for entry, _ in listed}) > len(sets) == 1:
                 fact = "both sides attested the same records root, so their datasets are identical"
             raise MissingError("OVERLAP-04", fact)
         self.sides = tuple([_make_side(root, dataset) for root, dataset in sets.items()])
         self._beacons = [entry for entry in found if entry.statement["predicateType"] == Beacon.type_uri()]
         self._parties = {entry.author for listed in sets.values() for entry, _ in listed}
+        self._parties |= {sponsor for side in self.sides for sponsor in side.sponsors}
 
     def find_side(self, root: bytes) -> Side:
         """Return the dataset with this records root.
@@ -202,13 +214,16 @@ def draw_from(index: AttestedIndex, random: bytes) -> bytes:
 
 
 def _make_side(root: bytes, attestations: Sequence[tuple[CaseAttestation, Dataset]]) -> Side:
-    first, dataset = attestations[0]
+    """Return a dataset as its first author attested it. A publisher's earlier copy cannot displace a member (I13)."""
+    members = (pair for pair in attestations if pair[0].author is not None and pair[0].publisher is None)
+    first, dataset = next(members, attestations[0])
     own = [
-        pair for pair in attestations if pair[0].author == first.author
+        pair for pair in attestations if pair[0].identity == first.identity
     ]  # any author can attest this root with an index of their own
     indexes = [_read_index(stated, dataset) for stated, dataset in own]
     issuer = None if dataset.issuer is None else dataset.issuer.name
-    return Side(root, dataset.name, issuer, first, tuple([index for index in indexes if index is not None]))
+    sponsors = frozenset(sponsor for stated, _ in own for sponsor in stated.sponsors)
+    return Side(root, dataset.name, issuer, first, tuple([index for index in indexes if index is not None]), sponsors)
 
 
 def _read_index(stated: CaseAttestation, dataset: Dataset) -> AttestedIndex | None:

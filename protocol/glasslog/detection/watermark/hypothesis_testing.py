@@ -12,6 +12,7 @@ from typing import Any, Literal, cast
 
 from glasslog.codec import Value
 from glasslog.detection.grading import LEAD_BOUND, Grade, count_tries, format_count, format_odds, grade
+from glasslog.detection.publisher_checks import PUBLISHER_RULE, check_trust
 from glasslog.detection.watermark.g_value_scoring import (
     Correlation,
     correlate,
@@ -45,7 +46,8 @@ class WatermarkInputs:
     """The inputs of a watermark test: a score table, the SHA-256 of its file, and the examiner's own claims.
 
     ``since`` dates the suspect and ``reference_since`` a third-party reference model (RFC 3339 date or time). ``named``
-    is the length of the plan's suspect list if the suspect is on that list, otherwise 0.
+    is the length of the plan's suspect list if the suspect is on that list, otherwise 0. ``trusted`` has the IDs of
+    the publishers that the examiner trusts (I13).
     """
 
     table: Table
@@ -53,6 +55,7 @@ class WatermarkInputs:
     since: str | None = None
     reference_since: str | None = None
     named: int = 0
+    trusted: frozenset[bytes] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +88,7 @@ def evaluate(given: WatermarkInputs, case: VerifiedCase, counted: LogCounts | No
     known = {entry.index: entry for entry in case.logged if _is_about(entry, suspect)}
     known |= {} if counted is None else {entry.index: entry for entry in counted.suspect}
     entries = [known[index] for index in sorted(known)]
-    owners = {case.owner} if counted is None else counted.owners
+    owners = _list_owners(case, counted)
     logged, commitment = _check_logged(given.digest, case, entries, counted)
     secret, drawn = case.rules
     rules = [
@@ -108,6 +111,7 @@ def evaluate(given: WatermarkInputs, case: VerifiedCase, counted: LogCounts | No
     lean, count = correlate(given.table, case.key), count_tries(tries)
     log10_bound = log10_p_bound(lean.z, count)
     rules.append(_check_significance(lean, count, is_counted=counted is not None))
+    rules += _check_owner(given, case, counted)
     if log10_bound <= LEAD_BOUND:
         final_grade = grade("linked", log10_bound, rules)
         says, last = (
@@ -178,6 +182,18 @@ def _rule(code: str, state: State, note: str) -> TestedRule:
 # --- the rules ----------------------------------------------------------------------------------------
 
 
+def _list_owners(case: VerifiedCase, counted: LogCounts | None) -> set[str]:
+    """Return the authors that are known not to be independent of the secret's owner."""
+    return {case.owner, *case.announced.sponsors, *(() if counted is None else counted.owners)}
+
+
+def _check_owner(given: WatermarkInputs, case: VerifiedCase, counted: LogCounts | None) -> tuple[TestedRule, ...]:
+    """Check that a publisher who owns the secret is trusted, and stands by its announcement (I13)."""
+    if counted is not None and counted.is_disowned:
+        return (_rule(PUBLISHER_RULE, "broken", say("detection.publisher.disowned", name=case.owner)),)
+    return check_trust({} if case.publisher is None else {case.publisher: case.owner}, given.trusted)
+
+
 def _is_about(entry: CaseEntry, digests: Mapping[str, bytes]) -> bool:
     """Return whether a log entry has the suspect model as a subject; the log indexes entries by subject."""
     return any(digests.get(name) == digest for subject in entry.subjects for name, digest in subject.digest.items())
@@ -189,7 +205,8 @@ def _check_logged(
     """Find the commitment to the table and check that it precedes the reveal (specs/protocol/watermark.md, B14).
 
     A later table could be forged with the key. Each commitment covers one table for one secret, or an examiner could
-    commit to many and pick the best once the key is known.
+    commit to many and pick the best once the key is known. A publisher's commitment counts only for the very table
+    under test, and only if no member committed to it, so that publishers cannot block a member's test (I13).
     """
     pending = [
         (entry, None if entry.predicate.measurement is None else entry.predicate.measurement.digest.get("sha256"))
@@ -198,8 +215,10 @@ def _check_logged(
         and entry.predicate.outcome == "pending"
         and is_for_case(entry.predicate, case)
     ]
-    opened, owners = _find_reveal(case, counted), {case.owner} if counted is None else counted.owners
+    opened, owners = _find_reveal(case, counted), _list_owners(case, counted)
     fixing = [entry for entry, fixed in pending if fixed == digest]
+    fixing = [entry for entry in fixing if entry.is_by_member] or fixing
+    pending = [pair for pair in pending if pair[0].is_by_member]
     late = [entry for entry in fixing if entry.index >= opened]
     logged = min(fixing, key=lambda entry: (entry in late, entry.author in owners), default=None)
     if logged is None:
@@ -231,7 +250,7 @@ def _check_age(
 ) -> TestedRule:
     """Check that the suspect is newer than the key, according to the log or else to the examiner.
 
-    Any entry about the suspect proves that it existed by then. Only a third party's entry shows that it is new.
+    Any entry about the suspect proves that it existed by then. Only another member's entry shows that it is new.
     """
     born = format_timestamp(case.time)
     if entries and entries[0].index <= case.born:
@@ -240,7 +259,7 @@ def _check_age(
         )
         return _rule("COINS-03", "broken", note)
     stated = (entry for entry in entries if not isinstance(entry.predicate, GradedFinding))
-    first = next((entry for entry in stated if entry.author not in accusers), None)
+    first = next((entry for entry in stated if entry.is_by_member and entry.author not in accusers), None)
     if since is not None:
         known = born[: len(since)]
         state: State = "broken" if since < known else "unknown" if since == known else "held"
@@ -268,13 +287,15 @@ def _check_sources(
     given: WatermarkInputs, case: VerifiedCase, logged: CaseEntry | None, counted: LogCounts | None
 ) -> TestedRule:
     """Check that the measurement's inputs predate the key, and that the examiner is not the owner."""
-    owners = {case.owner} if counted is None else counted.owners
+    owners = _list_owners(case, counted)
     faults = [say("finding.watermark.rule.unplanned", what=what) for what in _list_unplanned(given.table, case)]
     is_known, known = _check_reference(given, case, counted, owners)
     if not is_known:
         faults.append(known)
     if logged is not None and logged.author in owners:
         faults.append(say("finding.watermark.rule.owner-measured", author=logged.author))
+    elif logged is not None and not logged.is_by_member:
+        faults.append(say("detection.publisher.examiner", name=logged.author))
     if faults:
         return _rule("COINS-05", "broken", "; ".join(faults))
     if logged is None:
@@ -342,6 +363,10 @@ def _check_beacon(rule: TestedRule, case: VerifiedCase, counted: LogCounts | Non
     if counted is None or case.beacon is None or rule.state == "broken":
         return rule
     named = {"institute": case.beacon.author, "leaf": case.beacon.index}
+    if case.beacon.author in counted.sponsors:
+        return _rule(
+            "COINS-07", "broken", say("detection.publisher.sponsor", sponsor=case.beacon.author, name=case.owner)
+        )
     if case.beacon.author in counted.owners:
         return _rule("COINS-07", "broken", say("finding.watermark.rule.own-bytes", **named))
     if case.beacon.index != counted.drawn:

@@ -14,16 +14,18 @@ from glasslog import codec
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, PlacedLeaf
 from glasslog.bundle.verifier import Verified, verify_bundle
 from glasslog.codec import ArrayReader
+from glasslog.detection.publisher_checks import is_members_word, list_sponsors
 from glasslog.detection.watermark.g_value_scoring import derive_key
 from glasslog.entry import LeafKind
 from glasslog.errors import DecodeError, ProofError
-from glasslog.merkle import HASH_BYTES, hash_leaf, root_up_to, split_path
+from glasslog.merkle import hash_leaf, root_up_to, split_path
 from glasslog.policy import Policy
 from glasslog.predicates.base import Predicate, Subject, list_subjects, statement_id
 from glasslog.predicates.examiner_results import TestedRule
 from glasslog.predicates.field_types import SEALED, STATEMENT
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan, WatermarkSecret
+from glasslog.sealing.publisher_commitments import read_sealed_leaf
 from glasslog.sentences import say
 from glasslog.statement import Statement
 
@@ -36,7 +38,8 @@ LOGGED_MAX = 256
 class Announcement:
     """A verified ``WatermarkCommitment``, which announces a commitment to a watermark secret.
 
-    ``ending`` is the log index of the last entry of its height, and ``root`` the log root at that point.
+    ``ending`` is the log index of the last entry of its height, and ``root`` the log root at that point. ``sponsors``
+    are those in the key set of a publisher's bundle.
     """
 
     id: bytes
@@ -44,6 +47,12 @@ class Announcement:
     verified: Verified
     root: bytes
     ending: int
+    sponsors: frozenset[str] = frozenset()
+
+    @property
+    def cited(self) -> bytes:
+        """The ID by which other authors refer to the announcement: for a publisher's, that of its envelope (I10)."""
+        return self.verified.envelope or self.id
 
 
 def read_announcement(data: bytes, policy: Policy) -> Announcement:
@@ -54,7 +63,8 @@ def read_announcement(data: bytes, policy: Policy) -> Announcement:
     """
     verified, statement, ending = _verify_dated(data, policy)
     root = root_up_to(ending.index, verified.size, hash_leaf(ending.leaf), split_path(ending.path))
-    return Announcement(statement_id(statement), WatermarkCommitment.read(statement), verified, root, ending.index)
+    predicate = WatermarkCommitment.read(statement)
+    return Announcement(statement_id(statement), predicate, verified, root, ending.index, list_sponsors(data))
 
 
 def read_beacon_value(announced: Announcement, drawn: bytes, before: bytes, policy: Policy) -> bytes:
@@ -161,6 +171,11 @@ class CaseEntry:
     predicate: Predicate
     is_sealed: bool = False
 
+    @property
+    def is_by_member(self) -> bool:
+        """Whether a member vouches for the entry, and did not only relay it."""
+        return is_members_word(self.author, self.predicate)
+
 
 @dataclass(frozen=True, slots=True)
 class VerifiedCase:
@@ -168,7 +183,8 @@ class VerifiedCase:
 
     ``born`` is the last log index before the key could be known, and ``time`` its time in milliseconds. ``size`` is the
     log size when the case file was made; any holder of the file knows the key. ``group`` is the account group that the
-    secret was for. ``beacon`` is None for a key without a beacon value.
+    secret was for. ``beacon`` is None for a key without a beacon value. ``plan_envelope`` is the ID of the plan's
+    envelope, if a publisher attested it.
     """
 
     genesis_hash: bytes
@@ -184,11 +200,22 @@ class VerifiedCase:
     key: bytes | None = field(repr=False)
     logged: tuple[CaseEntry, ...]
     rules: tuple[TestedRule, TestedRule]
+    plan_envelope: bytes | None = None
 
     @property
     def owner(self) -> str:
-        """The member that announced the secret."""
+        """The member or publisher that announced the secret."""
         return self.announced.verified.author
+
+    @property
+    def publisher(self) -> bytes | None:
+        """The owner's publisher ID; None for a member."""
+        return _read_publisher(self.announced.verified)
+
+    @property
+    def ids(self) -> set[bytes]:
+        """The IDs by which a finding can name this secret or its plan."""
+        return {self.announced.id, self.announced.cited, self.plan_id}
 
 
 class _ProvenEntry(NamedTuple):
@@ -243,6 +270,7 @@ def open_case(case: CaseFile, policy: Policy) -> VerifiedCase:
         key=key,
         logged=tuple([proven.entry for proven in logged if proven.entry is not None]),
         rules=(same, first),
+        plan_envelope=plan.verified.envelope,
     )
 
 
@@ -274,6 +302,10 @@ def _prove(data: bytes, policy: Policy) -> _ProvenEntry:
     return _ProvenEntry(verified, entry, verified.ending.index)
 
 
+def _read_publisher(verified: Verified) -> bytes | None:
+    return None if verified.credit is None else verified.credit.publisher
+
+
 def _time(verified: Verified) -> int:
     return 0 if verified.date is None else verified.date.time
 
@@ -282,8 +314,9 @@ def _check_secret(announced: Announcement, proven: _ProvenEntry) -> tuple[Waterm
     """Check that the revealed secret matches the announced commitment (COINS-02)."""
     verified, entry, places = proven.verified, proven.entry, {"leaf": proven.verified.index}
     places["commitment"] = announced.verified.index
-    is_same = verified.kind is LeafKind.SEALED and verified.author == announced.verified.author
-    if not is_same or verified.leaf[-HASH_BYTES:] != announced.predicate.secret.digest.get(SEALED):
+    authors = {_read_publisher(proved) or proved.author for proved in (verified, announced.verified)}
+    is_same = verified.kind is LeafKind.SEALED and len(authors) == 1
+    if not is_same or read_sealed_leaf(verified.leaf).commitment != announced.predicate.secret.digest.get(SEALED):
         note = say("finding.watermark.rule.other-secret", **places)
         return None, TestedRule(rule="COINS-02", state="broken", note=note)
     if entry is None or not isinstance(entry.predicate, WatermarkSecret):
@@ -305,6 +338,9 @@ def _check_beacon(
     first, named = drawn[0], {"institute": drawn[0].verified.author, "leaf": drawn[0].verified.index}
     if first.verified.author == announced.verified.author:
         return None, TestedRule(rule="COINS-07", state="broken", note=say("finding.watermark.rule.own-bytes", **named))
+    if first.verified.author in announced.sponsors:
+        note = say("detection.publisher.sponsor", sponsor=first.verified.author, name=announced.verified.author)
+        return None, TestedRule(rule="COINS-07", state="broken", note=note)
     try:
         random = read_beacon_value(announced, case.drawn[0], case.drawn[1], policy)
     except ProofError as error:

@@ -23,14 +23,18 @@ class LogCounts:
     """Facts about a case that only a full copy of the log provides, up to log size ``size``.
 
     Attributes:
-        owners: The authors in the owner's organisation.
-        statements: The number of secrets that they announced before the reveal.
+        owners: The authors in the owner's organisation; for a publisher also its sponsors and their organisations.
+        statements: The number of secrets announced before the reveal: by ``owners``, or by all publishers (I13).
         opened: The first log index of the height that shows the secret as revealed.
         drawn: The log index of the institute's first beacon value after the announcement.
-        suspect: The findings about the suspect, its first other entry, and its first entry by a third party.
-        reference: The first entry about the reference model.
-        tables: The number of score tables committed for this secret or plan before the reveal, for any suspect.
-        sealed: The number of hidden entries by each author since the key has existed.
+        suspect: The findings about the suspect, its first other entry, and its first entry by another member.
+        reference: The first entry about the reference model, by a member or the owner.
+        tables: The number of score tables that members committed for this secret or plan before the reveal.
+        sealed: The number of hidden entries by each member since the key has existed.
+        publishers_tables: As ``tables``, by members and publishers together.
+        publishers_sealed: As ``sealed``, by all publishers together.
+        sponsors: The sponsors of an owner that is a publisher.
+        is_disowned: Whether the owner has disowned the announcement (I7).
     """
 
     size: int
@@ -42,6 +46,10 @@ class LogCounts:
     reference: CaseEntry | None = None
     tables: int = 0
     sealed: Mapping[str, int] = field(default_factory=dict[str, int])
+    publishers_tables: int = 0
+    publishers_sealed: int = 0
+    sponsors: frozenset[str] = frozenset()
+    is_disowned: bool = False
 
 
 def list_tries(
@@ -63,6 +71,8 @@ def list_tries(
     else:
         statements, where = max(1, counted.statements), say("finding.watermark.tries.counted", size=counted.size)
         announced = say("finding.watermark.tries.announced", size=counted.size, owner=case.owner)
+        if case.publisher is not None:
+            announced = say("detection.publisher.tries", size=counted.size)
     looks = _count_measurements(case, entries, logged, counted, named=named)
     tries = [
         Tries(what=say("finding.watermark.tries.statements"), count=str(statements), note=announced),
@@ -86,17 +96,23 @@ def _count_measurements(
 
     If the commitment was hidden, every hidden entry by its author since the key has existed counts. For a ``named``
     suspect, every table logged for the secret counts, because each outputs file gives a model another digest.
+    Publishers' measurements count only against a table that a publisher logged, and then all of them do (I13).
     """
     end = None if counted is None else counted.opened
+    by_publisher = logged is not None and not logged.is_by_member
+    tables, sealed = 0, 0
+    if counted is not None:
+        tables = counted.publishers_tables if by_publisher else counted.tables
+        sealed = counted.publishers_sealed if by_publisher else counted.sealed.get(logged.author if logged else "", 0)
     looks = {
         None if entry.predicate.measurement is None else tuple(sorted(entry.predicate.measurement.digest.items()))
         for entry in entries
         if isinstance(entry.predicate, GradedFinding) and is_for_case(entry.predicate, case)
-        and (end is None or entry.index < end) and not entry.is_sealed
+        and (end is None or entry.index < end) and not entry.is_sealed and (by_publisher or entry.is_by_member)
     }  # fmt: skip
-    found = max(len(looks), counted.tables if named and counted is not None else 0)
+    found = max(len(looks), tables if named else 0)
     if logged is not None and logged.is_sealed:
-        found += max(1, 0 if counted is None else counted.sealed.get(logged.author, 0))
+        found += max(1, sealed)
     return max(1, found) + max(0, len(case.plan.references) - 1)
 
 
@@ -105,4 +121,4 @@ def is_for_case(finding: GradedFinding, case: VerifiedCase) -> bool:
     named = {
         (resource.digest or {}).get(STATEMENT) for resource in (finding.reference, finding.plan) if resource is not None
     }
-    return finding.test == WATERMARK_TEST and not named.isdisjoint({case.announced.id, case.plan_id})
+    return finding.test == WATERMARK_TEST and not named.isdisjoint(case.ids)
