@@ -61,7 +61,7 @@ def _describe_operation(operation: dict[str, Any]) -> tuple[str, ...]:
     return (
         operation["summary"],
         ", ".join(operation["x-listeners"]),
-        ", ".join(f"`{scope}`" for needed in operation.get("security", ()) for scope in needed["token"]),
+        ", ".join(f"`{scope}`" for needed in operation.get("security", ()) for scope in needed.get("token", ())),
         f"{status} {' or '.join(bodies)}",
         ", ".join(other for other in responses if other not in (status, *ALWAYS)),
     )

@@ -32,7 +32,7 @@ from glasslog_host.node_address import (
 )
 from glasslog_store.witness_config import Name, Section, Witnessing
 
-TokenScope = Literal["submit", "member", "epoch"]
+TokenScope = Literal["submit", "member", "epoch", "relay", "admit"]
 SCOPES: tuple[TokenScope, ...] = get_args(TokenScope)
 DEFAULT_TOKEN = "default"  # noqa: S105 - the name of the token in ``http.token_file``
 TOKENS_MAX = 1_000
@@ -145,7 +145,8 @@ class Http(Section):
     tokens: list[NamedToken] = Field(default_factory=list[NamedToken], description="named bearer tokens")
     named_tokens_file: str | None = Field(default=None, description="a file with further `[[http.tokens]]` tables")
     admin_bind: SocketBind | None = Field(
-        default=None, description="the admin socket, mode 0600; if set, the epoch routes are served only there"
+        default=None,
+        description="the admin socket, mode 0600; if set, epoch and admission routes are served only there",
     )
     audit_log: str | None = Field(
         default=None, description="the audit log's folder; if unset, `data` with `.audit` added"
@@ -155,6 +156,9 @@ class Http(Section):
     )
     public_bind: Bind | None = Field(
         default=None, description="the public read-only API, served by `glasslog node serve-public`"
+    )
+    relay: bool = Field(
+        default=False, description="sponsor publishers: admit them, and relay for them at `public_bind`"
     )
     probe_bind: Bind | None = Field(
         default=None, description="serves only `/health`, `/ready` and `/metrics`, for probes; may be any address"
@@ -256,6 +260,16 @@ class NodeConfig(Section):
     def witnessed(self) -> Path:
         """The folder of witnessed checkpoints, next to the store."""
         return self.data.with_name(self.data.name + ".witnessed")
+
+    @property
+    def publishers(self) -> Path:
+        """The folder of a sponsor's table of publishers, next to the store."""
+        return self.data.with_name(self.data.name + ".publishers")
+
+    @property
+    def relay_token(self) -> Path:
+        """The file in which a sponsor's node leaves a token for its public process."""
+        return self.publishers / "token"
 
     @property
     def site(self) -> Path:

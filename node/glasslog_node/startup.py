@@ -37,9 +37,10 @@ from glasslog_node.api.app import (
 from glasslog_node.api.audit_log import AuditLog
 from glasslog_node.api.private_routes import NodeServices, change_routes
 from glasslog_node.api.public_routes import site_routes
+from glasslog_node.api.relay_routes import node_relay_routes
 from glasslog_node.api.request_validation import BodyLimits
 from glasslog_node.api.scitt_routes import RegistrationPolicy, scitt_read_routes, scitt_write_routes
-from glasslog_node.api.token_store import TokenStore, load_tokens
+from glasslog_node.api.token_store import TokenStore, load_tokens, with_relay
 from glasslog_node.config import NodeConfig
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Endpoint, PeerAddress, Transport
@@ -47,6 +48,8 @@ from glasslog_node.operations.explorer_site import ExplorerIndexUpdater, open_si
 from glasslog_node.operations.health import HealthMonitor
 from glasslog_node.operations.reconfiguration import ReconfigurationService, read_epochs
 from glasslog_node.operations.telemetry import Metrics, freeze_startup_objects, reuse_buffers
+from glasslog_node.relay.checks import open_relay
+from glasslog_node.relay.sponsor import Sponsor
 from glasslog_node.runtime import DetectedRollback, Runtime, ValidatorKeys
 from glasslog_node.scitt.receipt_keys import read_signers
 from glasslog_node.scitt.receipt_service import SigningService, TransparencyService
@@ -247,6 +250,8 @@ async def run_node(
     with ExitStack() as stack:
         listener = stack.enter_context(open_listener(config.http.bind))
         stack.callback(remove_unix, listener.getsockname())
+        if config.http.relay:  # after binding, so that a second start cannot replace a running node's token
+            tokens.tokens = with_relay(tokens.tokens, config.relay_token)
         probes = admin = None
         if config.http.probe_bind is not None:
             probes = stack.enter_context(open_listener(config.http.probe_bind))
@@ -273,6 +278,14 @@ def _prepare(config: NodeConfig, network: NetworkGenesis) -> tuple[Libp2pTranspo
         config.http.scitt_without_token, None if issuers is None else Issuers.load(Path(issuers))
     )
     return make_transport(config, member, network, epochs), registration
+
+
+def _make_receipt_service(
+    config: NodeConfig, network: NetworkGenesis, store: Store, submissions: SubmissionService, index: SearchIndex
+) -> TransparencyService:
+    if signers := read_signers(config.keys, config.name):
+        return SigningService(store, network.genesis.origin, config.name, signers, submissions, index)
+    return TransparencyService(config.name)
 
 
 async def _run_replica(
@@ -310,13 +323,14 @@ async def _run_replica(
             submissions, lambda: access.add_causes(health.status()), metrics, access, limits, wait_max,
             lambda: runtime.published_size, health.refresh, registration.issuers,
         )  # fmt: skip
-        service = TransparencyService(config.name)
-        if signers := read_signers(config.keys, config.name):
-            service = SigningService(store, network.genesis.origin, config.name, signers, submissions, runtime.index)
+        service = _make_receipt_service(config, network, store, submissions, runtime.index)
         site = open_site(config, store, network.genesis)
         public = [*scitt_read_routes(store, service), *site_routes(site)]
         more = scitt_write_routes(writes, store, service, registration)
         more += change_routes(ReconfigurationService(runtime, requests), access, limits)
+        checks = stack.enter_context(open_relay(config, store, network.hash, writes=True))
+        sponsor = None if checks is None or runtime.author is None else Sponsor(checks, runtime.author)
+        more += node_relay_routes(checks, sponsor, network.genesis.origin, writes)
         app = node_app(PublishedLog(store), writes, more, public=public, witnessed=config.witnessed)
         async with trio.open_nursery() as nursery:
             await nursery.start(runtime.run)
@@ -326,6 +340,8 @@ async def _run_replica(
                 await nursery.start(serve_probes, writes, PublishedLog(store), listeners.probes)
             if runtime.author is not None and member.vote_key is not None:
                 nursery.start_soon(declare_rules, member.name, member.vote_key, runtime.author, store, runtime.index)
+            if sponsor is not None:
+                nursery.start_soon(sponsor.run)
             if config.explorer.index:
                 attester = None if member.vote_key is None else runtime.author
                 nursery.start_soon(ExplorerIndexUpdater(store, config.data, site, attester).run)

@@ -234,6 +234,13 @@ class Store(Ledger):
                 more = cursor.next()
         return tuple(items)
 
+    def spooled_batches(self, start: int) -> tuple[int, list[tuple[int, list[bytes]]]]:
+        """Return the position of the first item that is not final, and the queued batches from ``start`` on."""
+        with self.environment.read() as txn, txn.cursor(self._db.spool) as cursor:
+            rows = cursor if cursor.set_range(schema.u64(start)) else ()
+            batches = [(schema.read_u64(bytes(key)), batch_items(bytes(value))) for key, value in rows]
+            return spool.read_counters(txn, self._db).final, batches
+
     def submission(self, key: bytes) -> Submission | None:
         """Return a submission's progress by idempotency key. ``entry_index`` maps its entry numbers to log indices."""
         with self.environment.read() as txn:

@@ -24,7 +24,7 @@ from glasslog_node.operations.status import Cause, NodeStatus
 from glasslog_node.operations.telemetry import Metrics
 
 ON_ADMIN_SOCKET = "glasslog.admin"  # a key of the ASGI scope, set by the listener and never by the client
-ADMINISTRATIVE: frozenset[TokenScope] = frozenset(("epoch",))
+ADMINISTRATIVE: frozenset[TokenScope] = frozenset(("epoch", "admit"))
 _WATCH_SECONDS = 2.0
 _DENIALS = frozenset(("HTTP-02", "SCITT-07", *(f"ACCESS-0{number}" for number in range(1, 7))))
 _IP_ADDRESS = re.compile(r"[0-9a-fA-F]{0,4}(?:[.:][0-9a-fA-F]{0,4}){2,8}")
@@ -58,7 +58,7 @@ class Access:
         is_change = scope in ADMINISTRATIVE and method != "GET"
 
         async def endpoint(request: Request) -> Response:
-            call = Call({"token": None, **_describe_peer(request), "route": f"{method} {path}"})
+            call = Call({"token": None, **describe_peer(request), "route": f"{method} {path}"})
             outcome: Record = {"result": "interrupted"}
             try:
                 await self._authorize(request, call, scope, is_open=is_open)
@@ -89,7 +89,7 @@ class Access:
         secret = given.strip().encode("utf-8", "replace") if scheme.lower() == "bearer" else b""
         token = tokens.find(secret) if secret else None
         call.record["token"] = None if token is None else token.name
-        is_unknown = tokens.problem if token is None else token is not tokens.default and tokens.named_problem
+        is_unknown = tokens.problem if token is None else token in tokens.named and tokens.named_problem
         if secret and is_unknown:
             raise RequestError("ACCESS-06", "the node cannot check this token: a token file is invalid", status=503)
         if token is None:
@@ -101,7 +101,8 @@ class Access:
         if scope not in token.scopes:
             raise RequestError("ACCESS-02", f"the token {token.name} lacks the scope {scope}", status=403)
         self._charge(token)
-        call.scopes, call.secrets = token.scopes, {*call.secrets, secret}
+        withheld = ADMINISTRATIVE if self._has_admin_socket and not is_admin else frozenset[TokenScope]()
+        call.scopes, call.secrets = set(token.scopes) - withheld, {*call.secrets, secret}
 
     def _charge(self, token: NamedToken) -> None:
         """Take one request from the token's bucket, which holds a minute's worth."""
@@ -174,7 +175,7 @@ class Access:
         return replace(status, causes=(*status.causes, *causes))
 
 
-def _describe_peer(request: Request) -> Record:
+def describe_peer(request: Request) -> Record:
     """Return who connected. ``forwarded_for`` is a proxy's unverified claim, kept only if it is an IP address."""
     peer: Record = dict(request.scope.get("peer", {"peer": None}))
     if ON_ADMIN_SOCKET in request.scope:

@@ -30,10 +30,12 @@ from glasslog_node.api.http_server import Server
 from glasslog_node.api.openapi import description_route
 from glasslog_node.api.private_routes import NodeServices, node_routes
 from glasslog_node.api.public_routes import health, read_routes, site_routes
+from glasslog_node.api.relay_routes import public_relay_routes
 from glasslog_node.api.scitt_routes import scitt_read_routes
 from glasslog_node.config import NodeConfig
 from glasslog_node.operations.explorer_site import open_site
-from glasslog_node.scitt.receipt_signing_proxy import relay_to
+from glasslog_node.relay.checks import open_relay
+from glasslog_node.scitt.receipt_signing_proxy import connect_to_node, relay_to
 from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.store import Store
 
@@ -189,7 +191,7 @@ def remove_unix(address: object) -> None:
 
 
 async def run_public(config: NodeConfig) -> None:
-    """Serve the store in ``config.data`` read-only at ``http.public_bind`` until cancelled.
+    """Serve the store in ``config.data`` read-only, and the relay, at ``http.public_bind`` until cancelled.
 
     Raises:
         OperatingError: HTTP-22 public_bind is not set, HTTP-20 or HTTP-21 it cannot be bound.
@@ -198,9 +200,14 @@ async def run_public(config: NodeConfig) -> None:
     if config.http.public_bind is None:
         raise OperatingError("HTTP-22", "http.public_bind is not configured")
     genesis = load_genesis(config.genesis)
-    with Store.open(config.data, readonly=True, genesis=genesis.leaves) as store:
-        async with relay_to(store, config.http.bind) as service:
+    with (
+        Store.open(config.data, readonly=True, genesis=genesis.leaves) as store,
+        open_relay(config, store, genesis.hash, writes=False) as checks,
+    ):
+        async with relay_to(store, config.http.bind) as service, connect_to_node(config.http.bind) as node:
             more = [*scitt_read_routes(store, service), *site_routes(open_site(config, store, genesis.genesis))]
+            wait_max = config.http.wait_timeout_ms_max / 1000
+            more += public_relay_routes(checks, genesis.genesis.origin, wait_max, node, config.relay_token)
             app = public_app(PublishedLog(store), more, witnessed=config.witnessed)
             with open_listener(config.http.public_bind) as listener:  # last, so that an open socket means ready
                 structlog.get_logger().info("public reads", bind=config.http.public_bind, size=store.size)

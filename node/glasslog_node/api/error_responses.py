@@ -60,7 +60,7 @@ def _headers(error: RequestError, headers: Mapping[str, str]) -> dict[str, str]:
     if status in (401, 408, 413, 415):
         # The rest of the body is not going to be read, so the connection cannot carry another request.
         extra["connection"] = "close"
-    if status in (409, 429, 503) and error.code != "SUBMIT-09":
+    if status in (409, 429, 503) and error.code not in ("SUBMIT-09", "ENVELOPE-08", "ENVELOPE-09"):
         extra.setdefault("retry-after", str(error.members.get("retry_after", RETRY_SECONDS)))
     if status == 401:
         extra["www-authenticate"] = 'Bearer realm="glasslog"'

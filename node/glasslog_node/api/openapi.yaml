@@ -102,6 +102,11 @@ x-parts:  # anchors only; left out of openapi.json
     <<: *log
     tags: [Explorer]
     responses: {<<: *cached, "200": {description: The page., headers: *etag, content: {text/html: {schema: {type: string}}}}}
+  - &relay {tags: [Publishers], x-listeners: *reader}
+  - &relay_read
+    <<: *lookup
+    "403": {$ref: "#/components/responses/Forbidden"}
+    "429": {$ref: "#/components/responses/TooManyRequests"}
   - &statement {$ref: "#/components/schemas/Statement"}
   - &statements {schema: {oneOf: [*statement, {type: array, minItems: 1, maxItems: 65536, items: *statement}]}}
   - &role {type: string, enum: [validator, author, observer, none], description: "`none` for a future or former member."}
@@ -118,6 +123,7 @@ info:
     Every GET operation also answers HEAD, and other methods return 405. Later releases may add fields to responses.
 tags:
   - {name: Submissions, description: "Submit attestations, and follow them until they are published."}
+  - {name: Publishers, description: "Admit publishers, and relay what they sign. Without `http.relay`, these return 404 (`RELAY-01`)."}
   - {name: Monitoring, description: "A process's health, status and description."}
   - {name: Reconfiguration, description: "End an epoch. `glasslog network change` calls these."}
   - {name: Log, description: Read the log up to the published checkpoint. Cross-origin reads are allowed.}
@@ -170,9 +176,9 @@ paths:
       x-listeners: *node
       parameters:
         - *submission
-        - {name: wait, in: query, description: "Waits for this state. A timeout also returns 200, so check `state`.", schema: {$ref: "#/components/schemas/Stage"}}
-        - {name: timeout, in: query, description: "Seconds to wait, capped by `http.wait_timeout_ms_max`.", schema: {<<: *count, maximum: 999999, default: 30}}
-      responses: {<<: *lookup, "200": {description: The progress., content: {application/json: {schema: {$ref: "#/components/schemas/Submission"}}}}}
+        - &wait {name: wait, in: query, description: "Waits for this state. A timeout also returns 200, so check `state`.", schema: {$ref: "#/components/schemas/Stage"}}
+        - &timeout {name: timeout, in: query, description: "Seconds to wait, capped by `http.wait_timeout_ms_max`.", schema: {<<: *count, maximum: 999999, default: 30}}
+      responses: &progress {<<: *lookup, "200": {description: The progress., content: {application/json: {schema: {$ref: "#/components/schemas/Submission"}}}}}
   /v1/submissions/{submission}/bundles/{position}:
     get:
       operationId: getSubmissionBundle
@@ -181,6 +187,58 @@ paths:
       x-listeners: *node
       parameters: [*submission, {name: position, in: path, required: true, description: "The item's position in the batch, from 0.", schema: *number, example: 0}, *version]
       responses: *bundle
+  /v1/relay:
+    get:
+      <<: *relay
+      operationId: getRelay
+      summary: Get the sponsor's name and network
+      responses: {<<: *relay_read, "200": {description: The sponsor., content: {application/json: {schema: {$ref: "#/components/schemas/Relay"}}}}}
+    post:
+      <<: *relay
+      operationId: relay
+      summary: Relay a publisher's envelopes or key set
+      description: >-
+        The signatures authenticate the request, so the public listener needs no token. All items are accepted or none,
+        and a retry is safe. The pre-submission check applies to the attestations inside the envelopes.
+      security: [{token: [relay]}, {}]
+      parameters: [*waive, *as_is]
+      requestBody:
+        required: true
+        description: Up to 1,000 consecutive envelopes of one name and key, or one key set; at most 1 MiB.
+        content: {application/json: *statements, application/x-ndjson: *bytes, application/cbor: *bytes, application/cbor-seq: *bytes}
+      responses:
+        <<: [*guarded, *upload, *lookup]
+        "202":
+          description: "The batch is on disk; `Location` is its progress route."
+          headers: *location
+          content: {application/json: {schema: {$ref: "#/components/schemas/Accepted"}}}
+        "409": {description: "The number (`ENVELOPE-09`) or serial (`ENVELOPE-08`) is not the `expected` one.", content: *problem}
+        "415": {description: "The media type or encoding is unsupported (`HTTP-05`).", content: *problem}
+        "422": {description: An item is invalid or failed the pre-submission check., content: *problem}
+        "507": {description: "The disk is full (`SUBMIT-03`).", content: *problem}
+  /v1/relay/submissions/{submission}:
+    get: {<<: *relay, operationId: getRelayedSubmission, summary: Get the progress of a relayed batch, parameters: [*submission, *wait, *timeout], responses: *progress}
+  /v1/relay/publishers/{publisher}:
+    get:
+      <<: *relay
+      operationId: getPublisher
+      summary: Get a publisher's names, keys and quota
+      description: It includes accepted entries that are not final yet. It is the sponsor's word, not a proof.
+      parameters: [{name: publisher, in: path, required: true, description: The publisher ID., schema: *digest}]
+      responses: {<<: *relay_read, "200": {description: The publisher., content: {application/json: {schema: {$ref: "#/components/schemas/Publisher"}}}}}
+  /v1/publishers:
+    post:
+      operationId: admitPublisher
+      summary: Admit a publisher, or change its admission
+      tags: [Publishers]
+      x-listeners: *node
+      security: [{token: [admit]}]
+      requestBody: {required: true, description: "Either `request` or `name`, and the fields to change.", content: {application/json: {schema: {$ref: "#/components/schemas/AdmissionChange"}}}}
+      responses:
+        <<: [*guarded, *upload, *lookup]
+        "200": {description: The admission is on disk., content: {application/json: {schema: {$ref: "#/components/schemas/Admission"}}}}
+        "422": {description: "The name is refused (`RELAY-07`), or a field is invalid.", content: *problem}
+        "507": {description: "The disk is full (`SUBMIT-03`).", content: *problem}
   /health:
     get:
       operationId: getHealth
@@ -322,7 +380,7 @@ components:
       scheme: bearer
       description: >-
         A token of the node. The scope `submit` allows submissions, `member` also the attestation types that speak for
-        the member, and `epoch` reconfigurations. The admin socket needs no token.
+        the member, `epoch` reconfigurations, `relay` publishers' requests, and `admit` their admission. The admin socket needs no token.
   parameters:
     IfNoneMatch: {name: If-None-Match, in: header, description: "The `ETag` of a cached copy.", schema: {type: string}}
   responses:
@@ -351,7 +409,12 @@ components:
         next: &next {type: string, description: What to do next.}
         statement: &position {<<: *count, description: The position of the rejected item in its batch.}
         faults: {type: array, items: {$ref: "#/components/schemas/Finding"}, description: The first findings of the pre-submission check.}
-        retry_after: {<<: *count, description: Seconds until the token's rate limit allows a request.}
+        retry_after: {<<: *count, description: Seconds until a rate limit or quota allows a request.}
+        expected: {<<: *count, description: "The number that the first envelope must have, or the lowest serial of a new key set."}
+        entries_left: {<<: *count, description: The entries that remain of a publisher's daily quota.}
+        bytes_left: {<<: *count, description: The bytes that remain of it.}
+        entries_max: {<<: *count, description: The most entries that the sponsor relays at a time.}
+        bytes_max: {<<: *count, description: The most bytes that it relays at a time.}
         state: {$ref: "#/components/schemas/State"}
         causes: *causes
       examples: [{type: "about:blank", title: Not Found, status: 404, code: HTTP-10, fact: there is no such submission, next: "use the `submission` field of a 202 response"}]
@@ -391,6 +454,58 @@ components:
         count: &items {<<: *count, description: The number of items.}
         repeated: {type: boolean, description: Whether the same key and body were accepted before.}
       examples: [{submission: http-example, count: 1, repeated: false}]
+    Relay:
+      description: A member that relays for publishers.
+      properties:
+        sponsor: {type: string, description: The member's name.}
+        origin: {type: string, description: The origin line of the log's checkpoints.}
+        genesis: {<<: *digest, description: "The genesis hash, which publishers' signatures cover."}
+        rules: {<<: *count, description: The version of the log's rules in this epoch.}
+    Publisher:
+      description: A publisher as this member sees it.
+      properties:
+        publisher: &publisher {<<: *digest, description: The publisher ID.}
+        serial: {<<: *count, description: The serial of its current key set.}
+        names: {type: array, items: {$ref: "#/components/schemas/PublisherName"}}
+        keys: {type: array, items: {$ref: "#/components/schemas/PublisherKey"}}
+        quota: {oneOf: [{$ref: "#/components/schemas/PublisherQuota"}, {type: "null"}], description: Null unless this member is its sponsor.}
+    PublisherName:
+      description: An admitted name.
+      properties:
+        name: &publisher_name {type: string, description: "The name, `label@sponsor`."}
+        status: &admitted {type: string, enum: [active, suspended]}
+    PublisherKey:
+      description: A current signing key.
+      properties:
+        key: {type: string, description: The public key in base64.}
+        next: {<<: *count, description: The number of its next envelope.}
+    PublisherQuota:
+      description: A daily quota, and its use since 00:00 UTC.
+      properties:
+        entries_per_day: &entries_per_day {<<: *count, maximum: 9007199254740991, description: Envelopes a day.}
+        bytes_per_day: &bytes_per_day {<<: *count, maximum: 9007199254740991, description: Bytes of envelopes a day.}
+        entries_used: *count
+        bytes_used: *count
+    AdmissionChange:
+      description: A new admission, or changes to one. Fields that are left out keep their values.
+      required: []
+      properties:
+        request: {type: string, description: "The line that `glasslog publisher new` printed."}
+        name: {type: string, description: "An admitted name, or its label."}
+        status: *admitted
+        entries_per_day: *entries_per_day
+        bytes_per_day: *bytes_per_day
+        organisation: {type: string, description: "The organisation, on the sponsor's word."}
+        domain_checked: {type: string, format: date, description: The day on which the caller found the ID at the label's domain. A dotted label needs it.}
+    Admission:
+      description: A name's latest admission.
+      properties:
+        name: *publisher_name
+        publisher: *publisher
+        status: *admitted
+        entries_per_day: *entries_per_day
+        bytes_per_day: *bytes_per_day
+        submission: {type: [string, "null"], description: The submission's name; null if the published log already has this admission.}
     Stage: {type: string, enum: [spooled, sealed, final, published], description: "On disk, in signed blocks, ordered by consensus, or in a signed checkpoint."}
     Submission:
       description: A submission's progress.

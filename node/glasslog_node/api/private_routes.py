@@ -140,13 +140,13 @@ def node_routes(writes: NodeServices, reader: PublishedLog) -> list[Route]:
     async def follow(request: Request) -> Response:
         submission = request.path_params["submission"]
         state = _state(writes.submissions, submission)
-        stage, seconds = _read_wait(request, writes.wait_seconds_max)
+        stage, seconds = read_wait(request, writes.wait_seconds_max)
         if state.stage < stage:
             reached = None
             with trio.move_on_after(seconds):
                 reached = await writes.submissions.wait(submission, stage)
             state = reached or writes.submissions.state(submission) or state
-        return _json(state_value(state))
+        return json_response(state_value(state))
 
     async def prove(request: Request) -> Response:
         state = _state(writes.submissions, request.path_params["submission"])
@@ -158,7 +158,7 @@ def node_routes(writes: NodeServices, reader: PublishedLog) -> list[Route]:
 
     async def status(_request: Request) -> Response:
         await writes.refresh()
-        return _json(status_value(writes.status()))
+        return json_response(status_value(writes.status()))
 
     async def ready(_request: Request) -> Response:
         await writes.refresh()
@@ -167,7 +167,7 @@ def node_routes(writes: NodeServices, reader: PublishedLog) -> list[Route]:
             fact = f"the node is {node.state}: {cause.code} {cause.fact}"
             members = {"state": node.state, "causes": [cause_value(problem) for problem in node.causes]}
             raise RequestError("HTTP-08", fact, cause.next_step, status=503, members=members)
-        return _json({"ready": True, "published": writes.published_size()})
+        return json_response({"ready": True, "published": writes.published_size()})
 
     async def metrics(_request: Request) -> Response:
         await writes.refresh()
@@ -195,7 +195,7 @@ def _acknowledge(receipt: Acknowledgement, writes: NodeServices, call: Call) -> 
     }
     is_secret = any(secret in receipt.submission.encode() for secret in call.secrets)  # a token used as the key
     call.record |= value | {"submission": None} if is_secret else value
-    return _json(value, status=202, headers={"location": f"/v1/submissions/{receipt.submission}"})
+    return json_response(value, status=202, headers={"location": f"/v1/submissions/{receipt.submission}"})
 
 
 def _state(submissions: SubmissionService, submission: str) -> SubmissionState:
@@ -206,7 +206,7 @@ def _state(submissions: SubmissionService, submission: str) -> SubmissionState:
     return state
 
 
-def _read_wait(request: Request, seconds_max: float) -> tuple[Stage, float]:
+def read_wait(request: Request, seconds_max: float) -> tuple[Stage, float]:
     """Parse the submission stage to wait for (``?wait=``) and the time limit in seconds (``?timeout=``, capped)."""
     wait = request.query_params.get("wait")
     if wait is None:
@@ -220,6 +220,9 @@ def _read_wait(request: Request, seconds_max: float) -> tuple[Stage, float]:
     return stage, min(float(text), seconds_max)
 
 
-def _json(value: Mapping[str, object], *, status: int = 200, headers: Mapping[str, str] | None = None) -> Response:
+def json_response(
+    value: Mapping[str, object], *, status: int = 200, headers: Mapping[str, str] | None = None
+) -> Response:
+    """Return a JSON response that must not be cached."""
     body = _JSON.encode(value).encode("utf-8", "replace")
     return Response(body, status, {"cache-control": "no-store", **(headers or {})}, media_type="application/json")

@@ -7,6 +7,7 @@ own file is. An edit never gives the default token all scopes by leaving ``http.
 from __future__ import annotations
 
 import hmac
+import secrets
 import time
 from dataclasses import dataclass, field, replace
 from hashlib import sha256
@@ -15,8 +16,10 @@ from pathlib import Path
 import trio
 
 from glasslog_host.errors import OperatingError
+from glasslog_host.file_io import write_private
 from glasslog_host.key_files import read_token
 from glasslog_node.config import DEFAULT_TOKEN, SCOPES, Http, NamedToken, list_tokens, load_http
+from glasslog_store.lmdb_environment import store_errors
 
 FRESH_SECONDS = 0.5  # no request is judged by tokens that were read longer ago
 _READ_SECONDS = 5.0
@@ -36,6 +39,7 @@ class Tokens:
     default_secret: bytes = field(default=b"", repr=False)
     named_problem: str | None = None
     default_problem: str | None = None
+    relay: NamedToken | None = None
 
     @property
     def problem(self) -> str | None:
@@ -45,7 +49,7 @@ class Tokens:
     @property
     def listed(self) -> tuple[NamedToken, ...]:
         """All tokens, the default one first."""
-        return self.named if self.default is None else (self.default, *self.named)
+        return tuple(token for token in (self.default, *self.named, self.relay) if token is not None)
 
     def find(self, secret: bytes) -> NamedToken | None:
         """Return the token with this secret, comparing with every token in constant time."""
@@ -70,6 +74,19 @@ def load_tokens(http: Http) -> Tokens:
         OperatingError: FILE-nn, KEY-nn or CONFIG-nn, a file is missing or invalid.
     """
     return _add_default(Tokens(list_tokens(http)), http)
+
+
+def with_relay(tokens: Tokens, path: Path) -> Tokens:
+    """Return ``tokens`` with a new one for the node's public process, which reads its secret from ``path``.
+
+    Raises:
+        OperatingError: the file cannot be written.
+    """
+    secret = secrets.token_hex(32).encode()
+    with store_errors("making", path.parent):
+        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    write_private(path, secret + b"\n", replace=True)
+    return replace(tokens, relay=NamedToken(name="serve-public", hash=hash_token(secret), scopes=["relay"]))
 
 
 def _add_default(tokens: Tokens, http: Http) -> Tokens:
@@ -112,4 +129,4 @@ class TokenStore:
             tokens = _add_default(tokens, self._http)
         except OperatingError as error:
             tokens = replace(tokens, default_problem=f"the default token is refused: {error}")
-        self.tokens, self._read_at = tokens, began
+        self.tokens, self._read_at = replace(tokens, relay=self.tokens.relay), began

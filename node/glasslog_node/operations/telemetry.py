@@ -120,6 +120,9 @@ class Metrics:
             registry=registry,
         )
         self.accepted = Counter("glasslog_submitted_entries", "Entries accepted with HTTP 202", registry=registry)
+        self.relayed = Counter(
+            "glasslog_relayed_entries", "Publishers' envelopes and key sets accepted", ["kind"], registry=registry
+        )
         self.refused = Counter(
             "glasslog_refused_requests", "HTTP requests rejected, by error code", ["code"], registry=registry
         )

@@ -151,9 +151,14 @@ def _unusable(reason: str) -> RequestError:
 @asynccontextmanager
 async def relay_to(log: Ledger, bind: str) -> AsyncGenerator[RelayedService]:
     """Yield a transparency service that relays to the node whose ``http.bind`` is ``bind``."""
+    async with connect_to_node(bind) as client:
+        yield RelayedService(log, client)
+
+
+def connect_to_node(bind: str) -> httpx.AsyncClient:
+    """Return an HTTP client for the node whose ``http.bind`` is ``bind``."""
     if bind.startswith(UNIX_PREFIX):
         transport, base = httpx.AsyncHTTPTransport(uds=bind[len(UNIX_PREFIX) :], verify=NO_TLS), "http://node"
     else:
         transport, base = httpx.AsyncHTTPTransport(verify=NO_TLS), f"http://{bind}"
-    async with httpx.AsyncClient(base_url=base, transport=transport, timeout=5.0, trust_env=False) as client:
-        yield RelayedService(log, client)
+    return httpx.AsyncClient(base_url=base, transport=transport, timeout=5.0, trust_env=False)

@@ -241,18 +241,11 @@ class Author(SubmissionService):
 
     def state(self, submission: str) -> SubmissionState | None:
         """Return a submission's progress, or None if it is unknown."""
-        found = self._store.submission(submission.encode()) if 0 < len(submission) <= 64 else None
-        if found is None:
-            return None
-        if found.stage is not Stage.FINAL:
-            return SubmissionState(submission, found.count, found.stage, found.entries, (), None)
-        runs = tuple(run for first, count in found.entries for run in self._runs(first, count))
-        covered = max(run.index + run.count for run in runs)
-        published = covered <= self._published
-        stage = Stage.PUBLISHED if published else Stage.FINAL
-        return SubmissionState(
-            submission, found.count, stage, found.entries, runs, self._published if published else None
-        )
+        return read_state(self._store, self._signer.name, submission, self._published)
+
+    def next_height(self) -> trio.Event:
+        """Return an event that is set when the next height is final."""
+        return self._progressed[Stage.FINAL]
 
     async def wait(self, submission: str, stage: Stage) -> SubmissionState | None:
         """Wait until a submission reaches the stage, or the epoch ends."""
@@ -460,18 +453,6 @@ class Author(SubmissionService):
                 raise StatementRefusedError(position, error) from error
         return statements
 
-    def _runs(self, number: int, count: int) -> Iterable[LogRange]:
-        """Yield the log positions of entries ``number..number + count - 1``, one run per block."""
-        while count:
-            index = self._store.entry_index(self._signer.name, number)
-            location = None if index is None else self._store.locate(index)
-            if index is None or location is None:
-                step = "keep the store, and run `glasslog audit` to find the damage"
-                raise StoreError("STORE-03", f"finalized entry {number} is missing from the log", step)
-            width = min(count, location.leaves - 1 - location.position)
-            yield LogRange(number, index, width)
-            number, count = number + width, count - width
-
     def _notify(self, stage: Stage) -> None:
         """Wake the clients that wait for their submissions to reach the given stage."""
         self._progressed[stage].set()
@@ -480,6 +461,33 @@ class Author(SubmissionService):
     def _wake(self) -> None:
         self._changed.set()
         self._changed = trio.Event()
+
+
+def read_state(store: Store, author: str, submission: str, size: int) -> SubmissionState | None:
+    """Return a submission's progress at the published size ``size``, or None if it is unknown."""
+    found = store.submission(submission.encode()) if 0 < len(submission) <= 64 else None
+    if found is None:
+        return None
+    if found.stage is not Stage.FINAL:
+        return SubmissionState(submission, found.count, found.stage, found.entries, (), None)
+    runs = tuple(run for first, count in found.entries for run in _runs(store, author, first, count))
+    covered = max(run.index + run.count for run in runs)
+    published = covered <= size
+    stage = Stage.PUBLISHED if published else Stage.FINAL
+    return SubmissionState(submission, found.count, stage, found.entries, runs, size if published else None)
+
+
+def _runs(store: Store, author: str, number: int, count: int) -> Iterable[LogRange]:
+    """Yield the log positions of entries ``number..number + count - 1``, one run per block."""
+    while count:
+        index = store.entry_index(author, number)
+        location = None if index is None else store.locate(index)
+        if index is None or location is None:
+            step = "keep the store, and run `glasslog audit` to find the damage"
+            raise StoreError("STORE-03", f"finalized entry {number} is missing from the log", step)
+        width = min(count, location.leaves - 1 - location.position)
+        yield LogRange(number, index, width)
+        number, count = number + width, count - width
 
 
 async def _run_presubmission_check(items: Sequence[bytes], waivers: frozenset[str]) -> None:

@@ -1,0 +1,327 @@
+"""HTTP routes for publishers, in the public process and in the node, and for admitting them (I14)."""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from collections import OrderedDict
+from collections.abc import Callable
+from dataclasses import replace
+from datetime import date
+from ipaddress import ip_address, ip_network
+from pathlib import Path
+from typing import Annotated, Any, Literal, TypeVar
+
+import httpx
+import structlog
+import trio
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from glasslog.errors import ProtocolError
+from glasslog.predicates.publishers import Admission, Quota, is_publisher_name
+from glasslog.predicates.schema import dump_record, load_record
+from glasslog.publishers.request import decode_request
+from glasslog.publishers.statements import VerifiedEnvelope, encode_key, sponsor_of
+from glasslog_host.errors import OperatingError, RequestError
+from glasslog_host.key_files import read_token
+from glasslog_node.api.access import Call, describe_peer
+from glasslog_node.api.private_routes import NodeServices, json_response, read_wait
+from glasslog_node.api.request_validation import BodyLimits, read_as_is, read_body, read_media_type, read_waive
+from glasslog_node.relay.checks import BODY_BYTES_MAX, RelayChecks, RelayRequest, refusal
+from glasslog_node.relay.sponsor import Admitted, Sponsor
+from glasslog_node.relay.state import View, today
+from glasslog_node.submission.request_body_parser import CBOR, COSE, JSON, SEALED
+from glasslog_node.submission.service import Acknowledgement, read_state, state_value
+
+PATH = "/v1/relay"
+UNITS_PER_SECOND = 100  # per client; a request costs one unit, and one more for each _UNIT_BYTES of its body
+UNITS_MAX = 2_000
+REQUESTS_AT_ONCE = 256
+REQUESTS_PER_CLIENT = 16
+_UNIT_BYTES = 2_048
+_CLIENTS_MAX = 65_536
+_POLL_SECONDS = 0.05
+_LIMITS = BodyLimits(BODY_BYTES_MAX, 20.0)
+T = TypeVar("T")
+_Amount = Annotated[int, Field(ge=0, lt=1 << 53)]
+
+
+class _Change(BaseModel):
+    """The fields of an admission to change; the others keep their values."""
+
+    model_config = ConfigDict(extra="forbid", strict=True)
+
+    request: str | None = None
+    name: str | None = None
+    status: Literal["active", "suspended"] | None = None
+    entries_per_day: _Amount | None = None
+    bytes_per_day: _Amount | None = None
+    organisation: str | None = None
+    domain_checked: date | None = None
+
+    def edit(self, admission: Admission) -> Admission:
+        quota = admission.quota
+        quota = Quota(
+            entries_per_day=quota.entries_per_day if self.entries_per_day is None else self.entries_per_day,
+            bytes_per_day=quota.bytes_per_day if self.bytes_per_day is None else self.bytes_per_day,
+        )
+        fields = dump_record(replace(admission, quota=quota, status=self.status or admission.status))
+        fields |= {} if self.organisation is None else {"organisation": {"name": self.organisation}}
+        fields |= {} if self.domain_checked is None else {"domainChecked": self.domain_checked.isoformat()}
+        return load_record(Admission, fields, "admission")
+
+
+class ClientLimits:
+    """Limits the rate and the concurrent requests of each client: an IPv4 address, or an IPv6 network of 64 bits."""
+
+    def __init__(self) -> None:
+        self._buckets = OrderedDict[str, tuple[float, float]]()  # units left, and when
+        self._running: list[str] = []
+
+    def guard(self, handler: Callable[[Request], Any]) -> Callable[[Request], Any]:
+        """Return a handler that first applies the limits."""
+
+        async def endpoint(request: Request) -> Response:
+            client, length = _identify_client(request), request.headers.get("content-length", "")
+            unknown = BODY_BYTES_MAX if request.method == "POST" else 0
+            self._charge(
+                client, 1 + min(int(length[:20]) if length.isdecimal() else unknown, BODY_BYTES_MAX) // _UNIT_BYTES
+            )
+            if len(self._running) >= REQUESTS_AT_ONCE or self._running.count(client) >= REQUESTS_PER_CLIENT:
+                raise RequestError("RELAY-04", "too many requests to the relay are in progress", status=429)
+            self._running.append(client)
+            try:
+                response: Response = await handler(request)
+            finally:
+                self._running.remove(client)
+            return response
+
+        return endpoint
+
+    def _charge(self, client: str, units: int) -> None:
+        now = trio.current_time()
+        left, then = self._buckets.get(client, (UNITS_MAX, now))
+        left = min(UNITS_MAX, left + (now - then) * UNITS_PER_SECOND) - units
+        if left < 0:
+            members = {"retry_after": math.ceil(-left / UNITS_PER_SECOND)}
+            raise RequestError(
+                "RELAY-04", "this address has exceeded the relay's rate limit", status=429, members=members
+            )
+        self._buckets[client] = (left, now)
+        self._buckets.move_to_end(client)
+        if len(self._buckets) > _CLIENTS_MAX:
+            self._buckets.popitem(last=False)
+
+
+def _identify_client(request: Request) -> str:
+    """Return the client's address. ``X-Forwarded-For`` counts only from a private address, where a proxy would be."""
+    peer = describe_peer(request)
+    for text in (peer["peer"], peer.get("forwarded_for")):
+        try:
+            address = ip_address(str(text))
+        except ValueError:
+            continue
+        address = getattr(address, "ipv4_mapped", None) or address
+        peer["client"] = address if address.version == 4 else ip_network((address, 64), strict=False)
+        if not address.is_private:
+            break
+    return str(peer.get("client"))
+
+
+def public_relay_routes(
+    checks: RelayChecks | None, origin: str, wait_seconds_max: float, node: httpx.AsyncClient, token_file: Path
+) -> list[Route]:
+    """Return the public process's routes. Only a new request that passes every check is forwarded to ``node``."""
+    limits = ClientLimits()
+
+    async def relay(request: Request) -> Response:
+        parsed = await _read_request(request, _require(checks))
+        if (known := _find_known(_require(checks), parsed)) is not None:
+            return _acknowledge(known)
+        try:
+            await _require(checks).accept(parsed, await _require(checks).screen(parsed))
+        except RequestError:
+            if (known := _find_known(_require(checks), parsed)) is not None:  # a concurrent retry came first
+                return _acknowledge(known)
+            raise
+        return await _forward(node, token_file, parsed, describe_peer(request))
+
+    return [Route(PATH, limits.guard(relay), methods=["POST"]), *_read_routes(checks, origin, wait_seconds_max, limits)]
+
+
+def node_relay_routes(
+    checks: RelayChecks | None, sponsor: Sponsor | None, origin: str, writes: NodeServices
+) -> list[Route]:
+    """Return the node's routes, whose writes need the scope ``relay`` or ``admit``."""
+
+    async def relay(request: Request, call: Call) -> Response:
+        parsed = await _read_request(request, _require(checks))
+        first = parsed.first
+        is_envelope = isinstance(first, VerifiedEnvelope)
+        name = first.name if isinstance(first, VerifiedEnvelope) else first.names[0]
+        call.record |= {"publisher": name, "publisher_id": first.publisher.hex()}
+        receipt = _find_known(_require(checks), parsed) or await _require(sponsor).relay(parsed)
+        if not receipt.repeated:
+            writes.metrics.accepted.inc(receipt.count)
+            writes.metrics.relayed.labels(kind="envelope" if is_envelope else "key-set").inc(receipt.count)
+        call.record |= {"submission": receipt.submission, "count": receipt.count, "repeated": receipt.repeated}
+        return _acknowledge(receipt)
+
+    async def admit(request: Request, call: Call) -> Response:
+        admitted = await _admit(_require(sponsor), await read_body(request, _LIMITS), _require(checks).state.sponsor)
+        entry, quota = admitted.entry, admitted.entry.predicate.quota
+        call.record |= {
+            "publisher": entry.name,
+            "publisher_id": entry.publisher.hex(),
+            "submission": admitted.submission,
+        }
+        call.record["admission"] = entry.predicate.status
+        return json_response({
+            "name": entry.name, "publisher": entry.publisher.hex(), "status": entry.predicate.status,
+            "entries_per_day": quota.entries_per_day, "bytes_per_day": quota.bytes_per_day,
+            "submission": admitted.submission,
+        })  # fmt: skip
+
+    return [
+        writes.access.route("POST", PATH, "relay", relay),
+        writes.access.route("POST", "/v1/publishers", "admit", admit),
+        *_read_routes(checks, origin, writes.wait_seconds_max, ClientLimits()),
+    ]
+
+
+async def _admit(sponsor: Sponsor, body: bytes, member: str) -> Admitted:
+    try:
+        change = _Change.model_validate_json(body)
+    except ValidationError as error:
+        detail = error.errors()[0]
+        fact = f"the body is malformed: {'.'.join(map(str, detail['loc']))[:80] or 'JSON'}: {detail['msg']}"
+        raise RequestError("HTTP-01", fact, status=400) from error
+    if change.request is not None and change.name is None:
+        try:
+            key_set = decode_request(change.request)
+        except ProtocolError as error:
+            raise refusal(error) from error
+        return await sponsor.admit(key_set, change.edit)
+    name = change.name if "@" in (change.name or "") else f"{change.name}@{member}"
+    if change.request is not None or change.name is None or not is_publisher_name(name or ""):
+        raise RequestError("HTTP-01", "the body needs either a request or a publisher's name", "give one", status=400)
+    return await sponsor.change(name or "", change.edit)
+
+
+def _read_routes(checks: RelayChecks | None, origin: str, wait_seconds_max: float, limits: ClientLimits) -> list[Route]:
+    async def describe(_request: Request) -> Response:
+        state, rules = _require(checks).state, _require(checks).read_terms()[1]
+        value = {
+            "sponsor": state.sponsor,
+            "origin": origin,
+            "genesis": state.genesis_hash.hex(),
+            "rules": rules.version,
+        }
+        return json_response(value)
+
+    async def follow(request: Request) -> Response:
+        state, submission = _require(checks).state, request.path_params["submission"]
+        stage, seconds = read_wait(request, wait_seconds_max)
+        deadline = trio.current_time() + seconds
+        while True:
+            found = read_state(state.store, state.sponsor, submission, state.store.published_size)
+            if found is None or not re.fullmatch("relay-[0-9a-f]{48}", submission):  # the member's own are private
+                step = "use the `submission` field of a 202 response"
+                raise RequestError("HTTP-10", "there is no such submission", step, status=404)
+            if found.stage >= stage or trio.current_time() >= deadline:
+                return json_response(state_value(found))
+            await trio.sleep(_POLL_SECONDS)
+
+    async def publisher(request: Request) -> Response:
+        state, text = _require(checks).state, request.path_params["publisher"]
+        if not re.fullmatch("[0-9a-f]{64}", text):
+            raise RequestError(
+                "HTTP-13", "a publisher ID has 64 lowercase hexadecimal digits", "correct it", status=400
+            )
+        identifier = bytes.fromhex(text)
+        return json_response(await state.use(identifier, lambda view: _describe(view, identifier, state.sponsor)))
+
+    return [
+        Route(PATH, limits.guard(describe)),
+        Route(f"{PATH}/submissions/{{submission}}", follow),
+        Route(f"{PATH}/publishers/{{publisher}}", limits.guard(publisher)),
+    ]
+
+
+def _describe(view: View, publisher: bytes, sponsor: str) -> dict[str, object]:
+    registry, used = view.registry, view.usage(publisher, today())
+    key_set = registry.key_set(publisher)
+    listed = [*view.names(publisher), *(() if key_set is None else key_set.names)]
+    records = {name: record for name in listed if (record := registry.name(name)) and record.publisher == publisher}
+    if key_set is None or not records:
+        raise RequestError("RELAY-06", f"no member has admitted the publisher {publisher.hex()}", status=404)
+    own = [record for name, record in records.items() if sponsor_of(name) == sponsor]
+    quota = None
+    if (record := max(own, key=lambda record: record.is_active, default=None)) is not None:
+        quota = {"entries_per_day": record.entries_per_day, "bytes_per_day": record.bytes_per_day}
+        quota |= {"entries_used": used.entries, "bytes_used": used.size}
+    return {
+        "publisher": publisher.hex(),
+        "serial": key_set.serial,
+        "names": [
+            {"name": name, "status": "active" if item.is_active else "suspended"} for name, item in records.items()
+        ],
+        "keys": [{"key": encode_key(key), "next": registry.next_seq(publisher, key)} for key in key_set.keys],
+        "quota": quota,
+    }
+
+
+def _require(service: T | None) -> T:
+    if service is None:
+        raise RequestError("RELAY-01", "this node does not relay for publishers", status=404)
+    return service
+
+
+async def _read_request(request: Request, checks: RelayChecks) -> RelayRequest:
+    media_type, as_is, waivers = read_media_type(request), read_as_is(request), read_waive(request)
+    if media_type in (COSE, SEALED):
+        raise RequestError("HTTP-05", f"the relay does not accept {media_type}", f"send {JSON} or {CBOR}", status=415)
+    return await checks.parse(await read_body(request, _LIMITS), media_type, as_is=as_is, waivers=waivers)
+
+
+def _find_known(checks: RelayChecks, request: RelayRequest) -> Acknowledgement | None:
+    known = checks.state.store.submission(request.submission.encode())
+    return None if known is None else Acknowledgement(request.submission, known.count, repeated=True)
+
+
+def _acknowledge(receipt: Acknowledgement) -> Response:
+    value = {"submission": receipt.submission, "count": receipt.count, "repeated": receipt.repeated}
+    return json_response(value, status=202, headers={"location": f"{PATH}/submissions/{receipt.submission}"})
+
+
+async def _forward(
+    node: httpx.AsyncClient, token_file: Path, request: RelayRequest, peer: dict[str, object]
+) -> Response:
+    """Send a checked request to the node, and return its answer."""
+    try:
+        headers = {"authorization": f"Bearer {read_token(token_file)}", "content-type": CBOR}
+        headers["x-forwarded-for"] = str(peer.get("forwarded_for") or peer["peer"])
+        options = {"as_is": json.dumps(request.as_is)} | (
+            {"waive": ",".join(request.waivers)} if request.waivers else {}
+        )
+        answer = await node.post(
+            PATH, content=b"".join(request.statements), headers=headers, params=options, timeout=30
+        )
+        value: dict[str, Any] = answer.json()
+        if answer.status_code == 202:
+            return _acknowledge(Acknowledgement(value["submission"], value["count"], value["repeated"]))
+        code, fact, step = value["code"], value["fact"], value["next"]
+    except (httpx.HTTPError, OperatingError, ValueError, KeyError) as error:
+        structlog.get_logger("relay").warning("the node did not answer", reason=str(error) or type(error).__name__)
+        raise RequestError("RELAY-02", "the sponsor's node did not answer", status=503) from error
+    if code == "HTTP-02" or code.startswith("ACCESS-"):  # not the publisher's fault
+        structlog.get_logger("relay").error("the node refused the relay's token", code=code, fact=fact)
+        raise RequestError("RELAY-02", f"the sponsor's node refused its public process ({code})", status=503)
+    members = {
+        name: item for name, item in value.items() if name not in ("type", "title", "status", "code", "fact", "next")
+    }
+    raise RequestError(code, fact, step, status=answer.status_code, members=members)

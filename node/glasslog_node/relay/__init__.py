@@ -1,0 +1,1 @@
+"""The sponsor's side of publishing: admissions, quotas and the relay (specs/protocol/publishers.md, I14)."""

@@ -1,0 +1,157 @@
+"""Log publishers' envelopes, key sets and admissions as this member's submissions (I2, I14)."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from functools import partial
+
+import structlog
+import trio
+
+from glasslog.errors import ProtocolError
+from glasslog.predicates.base import read_subjects
+from glasslog.predicates.publishers import Admission, Quota
+from glasslog.publishers.statements import ParsedAdmission, VerifiedKeySet, make_admission, sponsor_of
+from glasslog.statement import Statement, encode_statement
+from glasslog_host.errors import RequestError, StoreError
+from glasslog_node.relay.checks import RelayChecks, RelayRequest, apply_all, refusal
+from glasslog_node.relay.state import Item, View, fold_label
+from glasslog_node.submission.request_body_parser import batch_of
+from glasslog_node.submission.service import Acknowledgement, Author
+
+DEFAULT_QUOTA = Quota(entries_per_day=1_000, bytes_per_day=4 << 20)
+_RETRY_SECONDS = 10.0
+
+
+@dataclass(frozen=True, slots=True)
+class Admitted:
+    """A name's admission. ``submission`` is None if the published log already had it."""
+
+    entry: ParsedAdmission
+    submission: str | None
+
+
+class Sponsor:
+    """The node's side of the relay. A check and its submission hold one lock, so each check sees all earlier ones."""
+
+    def __init__(self, checks: RelayChecks, author: Author) -> None:
+        self._checks = checks
+        self._state = checks.state
+        self._author = author
+        self._lock = trio.Lock()
+
+    async def run(self) -> None:
+        """Keep the table up to date until cancelled. A failure stops only the relay, never the node."""
+        while True:
+            finalized = self._author.next_height()
+            try:
+                await self._state.follow()
+            except StoreError as error:
+                structlog.get_logger("relay").error("relaying is paused", code=error.code, fact=error.fact)
+                await trio.sleep(_RETRY_SECONDS)
+            else:
+                await finalized.wait()
+
+    async def relay(self, request: RelayRequest) -> Acknowledgement:
+        """Check a request and spool it durably, unless it was accepted before. Raises as ``RelayChecks``."""
+        self._require_state()
+        name = request.submission
+        try:
+            items = await self._checks.screen(request)
+            async with self._lock:
+                await self._checks.accept(request, items)
+                return await self._author.submit(batch_of(request.statements, as_is=True), key=name)
+        except RequestError:
+            if self._author.state(name) is None:  # otherwise a concurrent retry came first
+                raise
+        return Acknowledgement(name, len(request.statements), repeated=True)
+
+    async def admit(self, key_set: Statement, edit: Callable[[Admission], Admission]) -> Admitted:
+        """Log a request's key set with the admission of its name. ``edit`` changes the earlier or default admission.
+
+        Raises:
+            RequestError: ENVELOPE-nn, the request is invalid; RELAY-07, the name is refused.
+        """
+        try:
+            data = encode_statement(key_set, self._author.rules)
+        except ProtocolError as error:
+            raise refusal(error) from error
+        keys = self._checks.verify(data, 0, self._author.rules)
+        assert isinstance(keys, VerifiedKeySet), "decode_request checks the type"
+        name = read_subjects(key_set)[0].name
+
+        def plan(view: View) -> tuple[ParsedAdmission, list[bytes]]:
+            self._check_name(view, name)
+            earlier = view.admission(name) or Admission(status="active", quota=DEFAULT_QUOTA)
+            admission = edit(replace(earlier, status="active"))
+            if "." in name.partition("@")[0] and admission.domain_checked is None:
+                raise _refused_name(f"the domain of {name} was not checked", "use `glasslog publisher admit`")
+            current = view.registry.key_set(keys.publisher)
+            is_new = current is None or keys.serial > current.serial
+            if name not in (keys.names if is_new or current is None else current.names):
+                step = "ask for a new request from `glasslog publisher join`"
+                raise _refused_name(f"the publisher's latest key set does not list {name}", step)
+            return ParsedAdmission(name, keys.publisher, admission), [data] if is_new else []
+
+        return await self._log_admission(keys.publisher, plan)
+
+    async def change(self, name: str, edit: Callable[[Admission], Admission]) -> Admitted:
+        """Log a changed admission of one of this sponsor's names.
+
+        Raises:
+            RequestError: RELAY-06 (404), it never admitted the name.
+        """
+
+        def plan(view: View) -> tuple[ParsedAdmission, list[bytes]]:
+            earlier, record = view.admission(name), view.registry.name(name)
+            if earlier is None or record is None:
+                step = "check the name; a new one needs `glasslog publisher admit` with the publisher's request"
+                raise RequestError("RELAY-06", f"{self._state.sponsor} has not admitted {name}", step, status=404)
+            return ParsedAdmission(name, record.publisher, edit(earlier)), []
+
+        return await self._log_admission(None, plan)
+
+    async def _log_admission(
+        self, publisher: bytes | None, plan: Callable[[View], tuple[ParsedAdmission, list[bytes]]]
+    ) -> Admitted:
+        self._require_state()
+        async with self._lock:
+            entry, statements = await self._state.use(publisher, partial(self._prepare, plan))
+            if not statements:
+                return Admitted(entry, None)
+            receipt = await self._author.submit(batch_of(statements), key=f"admit-{secrets.token_hex(16)}")
+        return Admitted(entry, receipt.submission)
+
+    def _prepare(
+        self, plan: Callable[[View], tuple[ParsedAdmission, list[bytes]]], view: View
+    ) -> tuple[ParsedAdmission, list[bytes]]:
+        entry, statements = plan(view)
+        record, earlier = view.registry.name(entry.name), view.admission(entry.name)
+        apply_all(view, self._state.sponsor, [Item(entry, 0)])
+        is_published = record is not None and record.latest_index < self._state.store.published_size
+        if is_published and earlier == entry.predicate and not statements:
+            return entry, []
+        return entry, [*statements, encode_statement(make_admission(entry.name, entry.publisher, entry.predicate))]
+
+    def _check_name(self, view: View, name: str) -> None:
+        label, sponsor = name.partition("@")[0], self._state.sponsor
+        if sponsor_of(name) != sponsor:
+            fact = f"the request is for {name}, but this member is {sponsor}"
+            raise RequestError("ENVELOPE-04", fact, f"send it to {sponsor_of(name)}", status=403)
+        if view.admission(name) is None:
+            members = {member.name for epoch in self._state.store.epochs() for member in epoch.members.members}
+            alike = next(
+                (f"the member {other}" for other in sorted(members) if fold_label(other) == fold_label(label)), None
+            )
+            if other := alike or view.find_alike(label):
+                raise _refused_name(f"{name} looks like {other}")
+
+    def _require_state(self) -> None:
+        if self._state.store.state_lost:
+            raise RequestError("RELAY-02", "the sponsor is recovering its lost state", status=503)
+
+
+def _refused_name(fact: str, step: str | None = None) -> RequestError:
+    return RequestError("RELAY-07", fact, step, status=422)

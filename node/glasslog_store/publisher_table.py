@@ -1,0 +1,96 @@
+"""Keep a sponsor's registry of publishers on disk (specs/protocol/publishers.md, I14).
+
+Like the search index, the table is a separate LMDB environment that is derived only from the log and can be rebuilt.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from contextlib import contextmanager
+from hashlib import sha256
+from pathlib import Path
+
+import lmdb
+
+from glasslog_store import schema
+from glasslog_store.finalized_log_reader import Ledger
+from glasslog_store.lmdb_environment import store_errors
+
+_MAP_BYTES = 1 << 40
+_VERSION = b"1"
+_COVERED = b"\0"
+
+
+class Rows:
+    """A snapshot of the table, which covers ``size`` leaves, with changes in memory on top of it."""
+
+    def __init__(self, txn: lmdb.Transaction[bytes] | None, size: int) -> None:
+        self.size = size
+        self.changes: dict[bytes, bytes] = {}
+        self._txn = txn
+
+    def get(self, key: bytes, /) -> bytes | None:
+        """Return a key's value; None if it has none."""
+        if key in self.changes or self._txn is None:
+            return self.changes.get(key)
+        return self._txn.get(key)
+
+    def __setitem__(self, key: bytes, value: bytes, /) -> None:
+        self.changes[key] = value
+
+
+class PublisherTable:
+    """The table of the member ``sponsor``. One process writes it, and others may open it ``readonly``."""
+
+    def __init__(self, path: Path, log: Ledger, sponsor: str, *, readonly: bool = False) -> None:
+        self._path, self._log, self._sponsor, self._readonly = path, log, sponsor, readonly
+        self._env: lmdb.Environment | None = None
+
+    def _open(self) -> lmdb.Environment:
+        if self._env is None:
+            if not self._readonly:
+                self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
+            # Without metasync a crash may lose the last transaction, which is then redone, but never corrupts the file.
+            self._env = lmdb.open(
+                str(self._path), map_size=_MAP_BYTES, readonly=self._readonly, create=False, metasync=False,
+                mode=0o600, lib_version=0,
+            )  # fmt: skip
+        return self._env
+
+    def close(self) -> None:
+        """Close the environment. The next use opens it again."""
+        if self._env is not None:
+            self._env.close()
+            self._env = None
+
+    @contextmanager
+    def read(self) -> Generator[Rows]:
+        """Yield a snapshot. It is empty if the table was built from another log, or a longer one.
+
+        Raises:
+            StoreError: the table cannot be read.
+        """
+        with store_errors("reading", self._path):
+            txn = self._open().begin()
+        with txn:
+            tag = txn.get(_COVERED, b"")
+            size = int.from_bytes(tag[:8])
+            yield Rows(txn, size) if size and tag == self._tag(size) else Rows(None, 0)
+
+    def write(self, rows: Rows, size: int) -> None:
+        """Store a snapshot's changes, with which the table covers ``size`` leaves.
+
+        Raises:
+            StoreError: the table cannot be written.
+        """
+        tag = self._tag(size)
+        with store_errors("writing", self._path), self._open().begin(write=True) as txn:
+            if not rows.size:
+                txn.drop(self._open().open_db(txn=txn), delete=False)
+            for key, value in (*sorted(rows.changes.items()), (_COVERED, tag)):
+                txn.put(key, value)
+
+    def _tag(self, size: int) -> bytes:
+        """Identify the log at ``size`` by its last leaf, which is unique."""
+        leaf = self._log.entry(size - 1) or b""
+        return schema.u64(size) + _VERSION + sha256(leaf + self._sponsor.encode()).digest()
