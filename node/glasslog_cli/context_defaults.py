@@ -197,6 +197,10 @@ DEFAULTS: Mapping[str, Decisions] = {
         "log": "giving a log makes the command read its inputs as log entries instead of files",
         "policy": POLICY,
     },
+    "publisher new": {"policy": POLICY},
+    "publisher join": {"policy": POLICY},
+    "publisher keys": _READING,
+    "publisher status": _READING,
     "vault decrypt": {"policy": POLICY},
     "vault threshold": _DESTINATION,
 }
