@@ -14,7 +14,7 @@ from glasslog.predicates.model import Model, read_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.withdrawal import Withdrawal, withdrawal_applies
-from glasslog_api.verify.result import ReleaseFacts, WeightsClaim
+from glasslog_api.verify.result import ReleaseFacts, WeightsClaim, describe_credit
 from glasslog_host.text_files import quote
 from glasslog_reader._searching.query import Entry
 
@@ -42,13 +42,15 @@ def select(entries: Iterable[Entry], kind: type[_P], author: str | None = None) 
 
 
 def find_withdrawals(entry: Entry, entries: Iterable[Entry]) -> list[tuple[Entry, Withdrawal]]:
-    """Return the withdrawals among ``entries`` that apply to an attestation."""
-    return [pair for pair in select(entries, Withdrawal, entry.author) if withdrawal_applies(pair[0], entry)]
+    """Return the withdrawals among ``entries`` that apply to an attestation. A disowned one does not (I7)."""
+    found = select(entries, Withdrawal, entry.author)
+    return [pair for pair in found if pair[0].disowned_at is None and withdrawal_applies(pair[0], entry)]
 
 
 def is_retracted(entry: Entry, entries: Iterable[Entry]) -> bool:
-    """Return whether an attestation was withdrawn as an error, so that it no longer counts."""
-    return any(withdrawal.reason == "error" for _, withdrawal in find_withdrawals(entry, entries))
+    """Return whether an attestation was disowned or withdrawn as an error, so that it no longer counts."""
+    reasons = (withdrawal.reason for _, withdrawal in find_withdrawals(entry, entries))
+    return entry.disowned_at is not None or "error" in reasons
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +103,8 @@ class LoggedRelease:
         standing = {
             entry.id: evaluation
             for entry, evaluation in select(entries, Evaluation)
-            if entry.id in cited
+            if not cited.isdisjoint(entry.ids if entry.author == self.entry.author else [entry.envelope or entry.id])
+            and entry.disowned_at is None
             and (
                 entry.id not in own or entry.author == self.entry.author
             )  # another author's copy of the publisher's evaluation does not count
@@ -164,13 +167,13 @@ class LoggedRelease:
             bases=tuple(dict.fromkeys(describe_reference(base) for base in bases)),
             datasets=tuple(names.get(root or b"") or describe_reference(cited) for root, cited in data.items()),
             runs=tuple(dict.fromkeys(run.name + steps for run in runs)),
-            evaluations=tuple(map(describe_evaluation, self.list_evaluations(entries))),
+            evaluations=tuple(map(describe_evaluation, self.list_evaluations(entries))), **describe_credit(self.entry),
         )  # fmt: skip
 
 
 def list_releases(entries: Sequence[Entry], author: str | None = None) -> list[LoggedRelease]:
     """Return the releases whose model attestation is among the entries, in log order."""
-    models = {(entry.author, entry.id): (entry, model) for entry, model in select(entries, Model, author)}
+    models = {(e.author, key): (e, model) for e, model in select(entries, Model, author) for key in e.ids}
     found: list[LoggedRelease] = []
     for entry, release in select(entries, Release, author):
         if (model := models.get((entry.author, read_digest(release.model, STATEMENT) or b""))) is not None:

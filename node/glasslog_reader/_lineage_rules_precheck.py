@@ -10,8 +10,10 @@ from typing import TYPE_CHECKING, Protocol, cast
 from glasslog.claims import CUSTODY_RULES, Claims, ClaimsReader, Outcome, Question, Severity
 from glasslog.claims.claim_store import Height, MemoryClaimStore
 from glasslog.claims.rule_engine import Case, CustodyRule, RuleInstance
-from glasslog.entry import STATEMENT_START, number_entry, read_prefix
+from glasslog.entry import number_entry
 from glasslog.predicates.training import TrainingSegment
+from glasslog.publishers.registry import Credit
+from glasslog.publishers.statements import ENVELOPE_TYPE, check_relayable, sponsor_of
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, decode_statement, encode_statement
 from glasslog_reader._searching.query import Entry
@@ -69,21 +71,15 @@ class LoggedLeaf(Protocol):
     def leaf(self) -> bytes: ...
 
 
-class _LeafReader(ClaimsReader):
-    def take_leaf(self, index: int, leaf: bytes) -> None:
-        if leaf.startswith(STATEMENT_START):
-            self._take(index, *read_prefix(leaf)[1:], leaf)
-
-
 def make_claims(entries: Iterable[LoggedLeaf], times: Mapping[int, int]) -> Claims:
     """Return proved entries as ``Claims``, for ``trace`` and ``find_problems``.
 
     ``times`` maps log indices to the times of their heights, in milliseconds since 1970. An entry without one gets
     the time of the next entry that has one, or else of the last.
     """
-    reader, store = _LeafReader(), MemoryClaimStore()
-    for index, leaf in sorted({entry.index: entry.leaf for entry in entries}.items()):
-        reader.take_leaf(index, leaf)
+    reader, store = ClaimsReader(), MemoryClaimStore()
+    for index, entry in sorted({entry.index: entry for entry in entries}.items()):
+        reader.take_entry(index, entry.leaf, *((entry.credit, entry.disowned_at) if isinstance(entry, Entry) else ()))
     reader.batch.heights += [Height(index + 1, times[index], b"") for index in sorted(times)]
     store.add(reader.batch)
     return Claims(store)
@@ -109,7 +105,7 @@ def precheck(statements: Sequence[Statement | bytes], author: str, lookup: Looku
         OperatingError: as ``Lookup.find``.
     """
     size = 0 if lookup is None else lookup.size
-    pending = [_make_entry(size + position, author, statement) for position, statement in enumerate(statements)]
+    pending = _make_entries(statements, author, lookup)
     if not pending:
         return []
     related = RelatedEntries([], []) if lookup is None else find_related(lookup, pending, author)
@@ -125,16 +121,33 @@ def precheck(statements: Sequence[Statement | bytes], author: str, lookup: Looku
         problems = find_problems(after)
     else:
         for claims in (before, after):
-            claims.store.add_foreign({entry.id: True for entry in related.entries if entry.predicate is None})
+            claims.store.add_foreign(
+                {key: True for entry in related.entries if entry.predicate is None for key in entry.ids}
+            )
         problems = _list_added(before, after, related, author)
     return [_split_indices(problem, size) for problem in problems]
 
 
-def _make_entry(index: int, author: str, statement: Statement | bytes) -> Entry:
-    encoded = encode_statement(decode_statement(statement) if isinstance(statement, bytes) else statement, NEWEST)
-    entry = Entry.parse(index, number_entry(author, index, encoded))
-    assert entry is not None, "the statement was checked"
-    return entry
+def make_pending_claims(statements: Sequence[Statement], author: str, lookup: Lookup) -> Claims:
+    """Return an author's unsubmitted statements with the log entries that they depend on, without dates."""
+    pending = _make_entries(statements, author, lookup)
+    return make_claims([*find_related(lookup, pending, author).entries, *pending], {})
+
+
+def _make_entries(statements: Sequence[Statement | bytes], author: str, lookup: Lookup | None) -> list[Entry]:
+    """Return the entries that statements would become at the end of the log; a publisher's in unsigned envelopes."""
+    sponsor, entries = sponsor_of(author), list[Entry]()
+    record = None if sponsor is None or lookup is None else lookup.publisher(author)
+    for index, given in enumerate(statements, 0 if lookup is None else lookup.size):
+        statement = decode_statement(given) if isinstance(given, bytes) else given
+        if sponsor is not None:
+            check_relayable(statement)
+            statement = {**statement, "predicateType": ENVELOPE_TYPE, "predicate": {**statement, "subject": []}}
+        entry = Entry.parse(index, number_entry(sponsor or author, index, encode_statement(statement, NEWEST)))
+        assert entry is not None, "the statement was checked"
+        credit = Credit(author, author, b"" if record is None else record.id, b"", index, 0, 0)
+        entries.append(entry if sponsor is None else entry.credited(credit))
+    return entries
 
 
 def _list_added(before: Claims, after: Claims, related: RelatedEntries, author: str) -> list[Problem]:

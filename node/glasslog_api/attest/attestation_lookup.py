@@ -22,7 +22,8 @@ from glasslog_host.text_files import in_utf8
 
 _ID = re.compile("[0-9a-fA-F]{64}")
 _ENTRY = re.compile(r"(?P<index>[0-9]{1,19})|(?!10\.[0-9])(?P<group>[^/:\s]+)/(?P<position>[0-9]{1,9})")
-_SIGNATURES = (b"in-toto.io/Statement/", b"glasslog/bundle/v")
+_SIGNATURES = (b"in-toto.io/Statement/", b"glasslog/bundle/v")  # a publisher bundle contains ordinary ones
+_ENVELOPE_TYPE = "urn:glasslog:predicate:relayed:v1"
 _HEAD_BYTES = 1 << 16
 FILE_BYTES_MAX = 64 << 20
 _CBOR_HEADS = (b"\xa3", b"\xa4")  # a statement is a map of three or four fields
@@ -62,7 +63,8 @@ def is_id(word: str) -> bool:
 def find_statements(word: str, places: LookupSources) -> Sequence[Statement] | None:
     """Return the attestations that a reference names: a file, ``FILE/NUMBER``, an id or a log entry.
 
-    Return None for anything else: another kind of file, a name, or an id with no source to look it up in.
+    A publisher's attestation is returned in its envelope. Return None for anything else: another kind of file, a name,
+    or an id with no source to look it up in.
 
     Raises:
         OperatingError: ATTEST-05 for an entry without a log, or without a readable attestation; EXPORT-01, IMPORT-nn
@@ -78,7 +80,7 @@ def find_statements(word: str, places: LookupSources) -> Sequence[Statement] | N
     if (kept := _read_spool(word.lower(), places.spool)) is not None:
         return [kept]
     if entry is None:
-        return None
+        return None if places.node is None else _find_envelope(word.lower(), places.node, places)
     if places.node is None:
         if (found := find_in_default_log(word, places)) is not None:
             return found
@@ -88,7 +90,41 @@ def find_statements(word: str, places: LookupSources) -> Sequence[Statement] | N
             "in a --facts file"
         )
         raise OperatingError("ATTEST-05", f"{word} is {what}, and no log is given to look it up in", step)
-    return [_fetch_from_node(entry, places.node, places.token_file)]
+    fetched = _fetch_from_node(entry, places.node, places.token_file)
+    return [_check_envelope(fetched, word, places.node, places)]
+
+
+def _find_envelope(word: str, node: str, places: LookupSources) -> Sequence[Statement] | None:
+    """Return the envelope for an id in a node's log, because another author cannot cite the id inside it (I10)."""
+    from glasslog_lab.client import Client
+
+    try:
+        found = _find_relayed(word, node, places)
+        if found is None or not is_envelope(found):
+            return None
+        with Client(node, patience=0) as client:
+            return [found] if client.state(word) is None else None  # the user's own copy may be unpublished
+    except OperatingError as error:
+        if error.code.startswith("ATTEST-"):
+            raise
+        return None  # a spool must work while the node is down
+
+
+def is_envelope(statement: Statement) -> bool:
+    """Return whether a statement is a sponsor's envelope around a publisher's attestation."""
+    return statement["predicateType"] == _ENVELOPE_TYPE
+
+
+def _check_envelope(statement: Statement, word: str, log: str, places: LookupSources) -> Statement:
+    """Return a logged statement. An envelope must be credited; if ``word`` is its inner id, it must be the only one."""
+    if not is_envelope(statement):
+        return statement
+    from glasslog.predicates.base import statement_id
+
+    found = _find_relayed(word if is_id(word) else statement_id(statement).hex(), log, places)
+    if found is None:
+        raise OperatingError("ATTEST-05", f"{word} is in no envelope that counts for a publisher")
+    return found
 
 
 def find_in_default_log(word: str, places: LookupSources) -> Sequence[Statement] | None:
@@ -123,14 +159,14 @@ def read_file(word: str) -> Sequence[Statement] | None:
 
 
 def _read_if_statements(path: Path) -> Sequence[Statement] | None:
-    from glasslog.bundle.encoding import BUNDLE_HEADS
+    from glasslog.bundle.encoding import is_bundle
 
     with path.open("rb") as file:
         head = file.read(_HEAD_BYTES)
     plain = head.replace(b"\0", b"").replace(b"\\/", b"/")  # ignore UTF-16's zero bytes and JSON's escaped slashes
     if not any(signature in plain for signature in _SIGNATURES):
         return None
-    if head[:1] in BUNDLE_HEADS:
+    if is_bundle(head):
         return [_open_bundle(read_small(path, FILE_BYTES_MAX), str(path))]
     return read_statements(path)
 
@@ -208,23 +244,38 @@ def _read_spool(word: str, spool: Path | None) -> Statement | None:
 
 
 def _read_logged(word: str, log: str, places: LookupSources) -> Statement:
+    from glasslog.bundle.encoding import PUBLISHER_HEAD
     from glasslog_api.proof_bundles import make_from_log
     from glasslog_lab._formats.verified_attestations import read_logged, read_trust_policy
 
-    bundle = make_from_log(log, word)
-    if places.policy is not None:
-        return read_logged(bundle, word, read_trust_policy(places.policy)).statement
-    places.on_note(f"{word} was read from {log} without verification, because no --policy is given")
-    return _open_bundle(bundle, word)
+    try:
+        bundle = make_from_log(log, word)
+    except OperatingError as error:
+        if error.code != "PROVE-01" or not is_id(word) or (found := _find_relayed(word, log, places)) is None:
+            raise
+        return found
+    if places.policy is None:
+        places.on_note(f"{word} was read from {log} without verification, because no --policy is given")
+        statement = _open_bundle(bundle, word)
+    else:
+        logged = read_logged(bundle, word, read_trust_policy(places.policy))
+        statement = _open_bundle(bundle, word) if bundle.startswith(PUBLISHER_HEAD) else logged.statement
+    return _check_envelope(statement, word, log, places)
+
+
+def _find_relayed(identifier: str, log: str, places: LookupSources) -> Statement | None:
+    from glasslog_api.attest.publisher_references import find_relayed
+
+    return find_relayed(log, places.policy, bytes.fromhex(identifier), places.node)
 
 
 def _open_bundle(data: bytes, where: str) -> Statement:
     """Return the statement in a proof bundle, without verifying the proof."""
-    from glasslog.bundle.encoding import Bundle
+    from glasslog.bundle.encoding import entry_bundle
     from glasslog.entry import StatementEntry, decode_leaf
 
     try:
-        leaf = decode_leaf(Bundle.decode(data).entry)
+        leaf = decode_leaf(entry_bundle(data).entry)
         if isinstance(leaf, StatementEntry):
             return decode_statement(leaf.statement)
     except ProtocolError as error:

@@ -49,13 +49,13 @@ def list_files(folder: Path | None) -> list[Path]:
 
 def _read_stated(path: Path, policy: Policy | None) -> Iterator[CaseAttestation]:
     """Yield the attestations in a file. Other kinds of file, such as an overlap challenge, yield nothing."""
-    from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, BUNDLE_HEADS
+    from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, is_bundle
     from glasslog.detection.overlap.overlap_inputs import CaseAttestation, read_bundle
     from glasslog_reader._trust_files import about_file
 
     with path.open("rb") as file:
-        is_bundle = file.read(1) in BUNDLE_HEADS
-    if policy is None or not is_bundle:
+        head = file.read(32)
+    if policy is None or not is_bundle(head):
         yield from map(CaseAttestation, read_file(str(path)) or [])
         return
     data = read_small(path, BUNDLE_BYTES_MAX)

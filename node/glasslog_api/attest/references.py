@@ -11,17 +11,24 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
-from typing import TYPE_CHECKING, Any, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, cast
 
 from glasslog.errors import ProtocolError
 from glasslog.predicates import field_types
-from glasslog.predicates.base import Subject, list_subjects
+from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, Commitment, Organisation, Resource
 from glasslog.predicates.registry import BY_TYPE, PredicateType, read_statement
 from glasslog.predicates.schema import ListKind, RecordKind, RecordMember, list_members
 from glasslog.statement import Statement
-from glasslog_api.attest.attestation_lookup import LookupSources, find_in_default_log, find_statements, is_id
-from glasslog_host.errors import OperatingError
+from glasslog_api.attest.attestation_lookup import (
+    LookupSources,
+    find_in_default_log,
+    find_statements,
+    is_envelope,
+    is_id,
+)
+from glasslog_host.contexts import resolve_node
+from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._formats.parsing import DIGEST_HEX
 from glasslog_lab._locations import as_location, mask_credentials
@@ -69,6 +76,13 @@ _FILE_SUFFIXES = frozenset(
 )  # fmt: skip
 
 
+class _Cited(NamedTuple):
+    """An attestation, with the id of its envelope if it is another author's and a publisher's (I10)."""
+
+    statement: Statement
+    envelope: bytes | None = None
+
+
 @dataclass(frozen=True, slots=True)
 class References:
     """A resolver of references. ``places`` are the sources in which ids and log entries are looked up.
@@ -109,9 +123,9 @@ class References:
         else:
             found = find_statements(word, self.places) if _read_digest(word) is None else None
         if found is not None:
-            picked = _pick(word, found, accepted, field, many=many)
-            self.resolved.extend((word, field, statement) for statement in picked)
-            return [_refer_to(statement, accepted) for statement in picked]
+            picked = _pick(word, self._open(word, found, record), accepted, field, many=many)
+            self.resolved.extend((word, field, cited.statement) for cited in picked)
+            return [_refer_to(cited, accepted) for cited in picked]
         return [_resolve_resource(word, accepted, field, self.places)]
 
     def read_about(self, predicate: PredicateType, words: Sequence[str]) -> tuple[list[Subject], Facts]:
@@ -124,14 +138,15 @@ class References:
 
         subjects, facts = list[Subject](), Facts()
         for word in words:
-            found = find_statements(word, self.places)
-            if found is None and is_id(word):
-                found = find_in_default_log(word, self.places)
-            if found is None:
+            named = find_statements(word, self.places)
+            if named is None and is_id(word):
+                named = find_in_default_log(word, self.places)
+            if named is None:
                 raise _refuse_about(word)
+            found = self._open(word, named, predicate)
             if len(found) > 1:
                 found = _pick(word, found, ReferenceTarget(ABOUT.get(predicate, ())), "about", many=predicate in ABOUT)
-            for statement in found:
+            for statement, _ in found:
                 subjects += [
                     replace(subject, name=subject.called) for subject in list_subjects(statement)
                 ]  # glasslog's attestations name every subject
@@ -153,6 +168,29 @@ class References:
             if predicate is Release and member in _FIELDS_ABOUT_RELEASE
             if not about & {pair for subject in list_subjects(statement) for pair in subject.digest.items()}
         ]
+
+    def _open(self, word: str, found: Sequence[Statement], record: type[object]) -> Sequence[_Cited]:
+        """Take publishers' attestations out of their envelopes. Only another author's is cited by the envelope."""
+        if not any(map(is_envelope, found)):
+            return [_Cited(statement) for statement in found]
+        from glasslog.predicates.publishers import Envelope
+        from glasslog.predicates.withdrawal import Withdrawal
+        from glasslog.publishers.statements import unwrap
+        from glasslog_api.attest.publisher_references import find_own_publisher
+
+        own, opened = find_own_publisher(self.places.node), list[_Cited]()
+        is_presumed_own = record is Withdrawal and resolve_node(self.places.node) is None
+        for statement in found:
+            with as_operating():
+                envelope = Envelope.read(statement) if is_envelope(statement) else None
+            if envelope is None:
+                opened.append(_Cited(statement))
+            elif is_presumed_own or envelope.publisher.digest.get(field_types.PUBLISHER) == own:
+                opened.append(_Cited(unwrap(statement)))
+            else:
+                self.places.on_note(f"{word} is an attestation of the publisher {envelope.name}.")
+                opened.append(_Cited(unwrap(statement), statement_id(statement)))
+        return opened
 
     def _complete_member(self, record: type[object], member: RecordMember, value: Any) -> Any:  # noqa: ANN401 - a JSON value
         many = isinstance(member.kind, ListKind)
@@ -266,20 +304,18 @@ def _read_index(path: Path) -> bytes | None:
         return index.exact.roots.records
 
 
-def _pick(
-    word: str, found: Sequence[Statement], accepted: ReferenceTarget, field: str, *, many: bool
-) -> Sequence[Statement]:
+def _pick(word: str, found: Sequence[_Cited], accepted: ReferenceTarget, field: str, *, many: bool) -> Sequence[_Cited]:
     """Select the attestations of the types that a field accepts."""
     types = {kind.type_uri() for kind in accepted.kinds}
-    fitting = [statement for statement in found if not types or statement["predicateType"] in types]
+    fitting = [cited for cited in found if not types or cited.statement["predicateType"] in types]
     if fitting and (many or len(fitting) == 1):
         return fitting
     kinds = " or ".join(kind.NAME for kind in accepted.kinds) or "any type"
     if not fitting:
-        actual = ", ".join(dict.fromkeys(_name_kind(statement) for statement in found))
+        actual = ", ".join(dict.fromkeys(_name_kind(cited.statement) for cited in found))
         fact = f"{word} is an attestation of type {actual}, but {field} takes one of type {kinds}"
         raise OperatingError("ATTEST-06", fact, f"give an attestation of type {kinds}")
-    places = [f"{word}/{number}" for number, statement in enumerate(found) if statement in fitting]
+    places = [f"{word}/{number}" for number, cited in enumerate(found) if cited in fitting]
     step = f"choose one: {', '.join(places[:5])}{' …' if len(places) > 5 else ''}"
     raise OperatingError("ATTEST-06", f"{word} has {len(fitting)} attestations, but {field} takes one", step)
 
@@ -289,11 +325,11 @@ def _name_kind(statement: Statement) -> str:
     return BY_TYPE[kind].NAME if kind in BY_TYPE else kind
 
 
-def _refer_to(statement: Statement, accepted: ReferenceTarget) -> Resource:
+def _refer_to(cited: _Cited, accepted: ReferenceTarget) -> Resource:
     from glasslog.predicates.reference_fields import refer_to
 
     try:
-        return refer_to(statement, accepted)
+        return refer_to(cited.statement, accepted, cited.envelope)
     except ProtocolError as error:
         raise OperatingError(error.code, error.fact, "correct the cited attestation") from error
 
@@ -321,7 +357,7 @@ def _refuse_about(word: str) -> OperatingError:
     return OperatingError("ATTEST-03", f"{word} is not an attestation")
 
 
-def _inherit_fields(predicate: PredicateType, statement: Statement) -> Facts:
+def _inherit_fields(predicate: PredicateType, about: _Cited) -> Facts:
     """Return the fields that a new attestation inherits from the attestation given with ``--about``."""
     from glasslog.predicates.model import Model
     from glasslog.predicates.reference_fields import REFERENCES, REPEATED, ReferenceTarget
@@ -330,16 +366,16 @@ def _inherit_fields(predicate: PredicateType, statement: Statement) -> Facts:
     inherited = Facts()
     field = REPEATED.get(predicate)
     accepted = ReferenceTarget() if field is None else REFERENCES[predicate, field]
-    cited = read_statement(statement)
+    cited = read_statement(about.statement)
     if field is not None and (not accepted.kinds or type(cited) in accepted.kinds):
         member = next(candidate for candidate in list_members(predicate) if candidate.field == field)
         is_fixed = isinstance(member.kind, RecordKind) and member.kind.record is Commitment
-        found = _as_json(_refer_to(statement, accepted), member, is_fixed=is_fixed)
+        found = _as_json(_refer_to(about, accepted), member, is_fixed=is_fixed)
         inherited[member.name] = [found] if isinstance(member.kind, ListKind) else found
     if predicate is Release and isinstance(cited, Model):
         heads = dict.fromkeys(state.run.digest[HEAD] for state in cited.recorded if HEAD in state.run.digest)
         runs = [{"digest": {HEAD: head.hex() if isinstance(head, bytes) else head}} for head in heads]
-        known = {"version": cited.version, "license": cited.license, "runs": runs}
+        known = {"version": cited.version, "license": cited.license, "runs": [] if about.envelope else runs}
         inherited |= {name: known[name] for name in _INHERITED_FROM_MODEL if known[name]}
     return inherited
 

@@ -18,10 +18,10 @@ from glasslog.gate.rejections_and_waivers import Waive, read_waivers
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, encode_statement, to_json
+from glasslog_api.arguments import OnNote
 from glasslog_api.attest.attestation_lookup import LookupSources
-from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_log, resolve_node, resolve_policy
+from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.node_address import read_config
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._node_address import find_node
 
@@ -57,7 +57,7 @@ def list_warnings(statements: Sequence[Statement], node: str | None) -> list[str
         from glasslog_reader._lineage_rules_precheck import precheck
 
         try:
-            problems, size = _check_against_log(statements, node)
+            problems, size = _check_against_log(statements, node, lines)
         except (OperatingError, ProtocolError) as error:
             lines.append(f"warning: not checked against the log for contradictions: {error.code} {error.fact}")
             problems, size = None, None
@@ -71,28 +71,35 @@ def list_warnings(statements: Sequence[Statement], node: str | None) -> list[str
     return lines + [_describe(problem, size, statements, node) for problem in failures]
 
 
-def _check_against_log(statements: Sequence[Statement], node: str | None) -> tuple[list[Problem] | None, int | None]:
-    """Return the attestations' contradictions and the log's size; None for both if no node identifies the author."""
+def _check_against_log(
+    statements: Sequence[Statement], node: str | None, lines: list[str]
+) -> tuple[list[Problem] | None, int | None]:
+    """Return the attestations' contradictions and the log's size; None for both if no node identifies the author.
+
+    Warnings that come from no custody rule are added to ``lines``.
+    """
     from glasslog_reader._lineage_rules_precheck import precheck
 
-    if (own := resolve_node(node)) is None:
+    if resolve_node(node) is None:
         return None, None
-    from glasslog_reader._lookup import open_lookup
+    from glasslog_api.attest.publisher_references import open_own_log, warn_of_foreign_withdrawals
 
-    log = policy = None
+    with open_own_log(node) as (lookup, author):
+        lines += warn_of_foreign_withdrawals(statements, lookup, author)
+        return precheck(statements, author, lookup), lookup.size
+
+
+def check_citations(statements: Sequence[Statement], node: str | None, on_note: OnNote) -> list[Statement]:
+    """Check references to publishers' attestations, and return what to submit to ``node`` beside these (I10).
+
+    Raises:
+        OperatingError: ATTEST-05.
+    """
     if node is None:
-        log, policy = resolve_log(None, own), resolve_policy()
-    with open_lookup((log or own).value, None if policy is None else policy.path) as lookup:
-        return precheck(statements, _find_author(own.value), lookup), lookup.size
+        return []
+    from glasslog_api.attest.publisher_references import check_references
 
-
-def _find_author(node: str) -> str:
-    from glasslog_lab.client import Client
-
-    if not node.startswith(ADDRESS_PREFIXES) and isinstance(name := read_config(Path(node)).get("name"), str):
-        return name
-    with Client(node, patience=0) as client:
-        return str(json.loads(client.fetch("/v1/status"))["name"])
+    return check_references(statements, node, on_note)
 
 
 def _describe(problem: Problem, size: int | None, statements: Sequence[Statement], node: str | None) -> str:
@@ -204,8 +211,11 @@ class Submitter:
             return None
         from glasslog_lab.client import Client
 
+        restated = check_citations([statement], places.node, places.on_note)
         for warning in list_warnings([statement], places.node):
             places.on_note(warning)
         with Client(places.node, token_file=places.token_file, spool=places.spool) as client:
             (receipt,) = client.submit([statement], wait=self.wait, as_is=self.as_is, waive=self.waive)
+            if restated:
+                client.submit(restated, wait=self.wait, as_is=self.as_is, waive=self.waive)
         return receipt

@@ -18,6 +18,7 @@ from glasslog.predicates.base import Predicate, Subject, list_subjects, statemen
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model, read_pin
+from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.withdrawal import Withdrawal
@@ -78,14 +79,23 @@ class EvaluationResult(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class OwnEntries:
-    """The author's attestations in the log; none if there is no node to ask."""
+    """The author's attestations in the log; none if there is no node to ask.
+
+    A publisher's are searched by its ID, because a sponsor could have bound its name to another one.
+    """
 
     author: str
     lookup: Lookup | None
+    publisher: bytes | None = None
+
+    @property
+    def key(self) -> str:
+        """The author as a search names it."""
+        return self.author if self.publisher is None else self.publisher.hex()
 
     def find(self, digests: Sequence[bytes], types: Sequence[type[Predicate]] | None = None) -> list[Entry]:
         """Return the author's entries that have one of these digests as id, subject or reference."""
-        return [] if self.lookup is None else self.lookup.find(digests, types=types, author=self.author)
+        return [] if self.lookup is None else self.lookup.find(digests, types=types, author=self.key)
 
     def with_withdrawals(self, entries: Sequence[Entry]) -> list[Entry]:
         """Return the given log entries, plus the withdrawal attestations that may apply to them."""
@@ -93,13 +103,21 @@ class OwnEntries:
         return [*entries, *self.find([*keys, *(entry.id for entry in entries)], [Withdrawal])]
 
     def list_releases(self, name: str, version: str) -> list[tuple[LoggedRelease, set[str]]]:
-        """Return the releases of this name and version in log order, each with the reasons of its withdrawals."""
-        named = [] if self.lookup is None else self.lookup.find_named(name, types=[Release], author=self.author)
+        """Return the releases of this name and version in log order, each with the reasons of its withdrawals.
+
+        A disowned release counts as withdrawn as an error.
+        """
+        named = [] if self.lookup is None else self.lookup.find_named(name, types=[Release], author=self.key)
         releases = [(entry, release) for entry, release in select(named, Release) if release.version == version]
         ids = [digest for _, release in releases if (digest := read_digest(release.model, STATEMENT)) is not None]
         entries = self.with_withdrawals([*(entry for entry, _ in releases), *self.find(ids, [Model])])
         return [
-            (released, {withdrawal.reason for _, withdrawal in released.list_withdrawals(entries)})
+            (
+                released,
+                {withdrawal.reason for _, withdrawal in released.list_withdrawals(entries)}
+                if released.entry.disowned_at is None
+                else {"error"},
+            )
             for released in list_releases(entries)
             if released.model.name == name
         ]
@@ -133,6 +151,14 @@ class ReleasePlan:
         """The latest release of this name and version that was not withdrawn."""
         return next((released for released, reasons in reversed(self.history) if not reasons), None)
 
+    @property
+    def cites_base(self) -> bool:
+        """Whether a planned model or run cites an attestation of its base."""
+        found = [read_statement(statement) for statement in self.statements]
+        bases = [base for model in found if isinstance(model, Model) for base in model.base_model]
+        parents = [run.parent for run in found if isinstance(run, TrainingRun)]
+        return any(read_digest(base, STATEMENT) for base in (*bases, *parents))
+
     def check_version(self, description: str | None) -> None:
         """Refuse to publish a version that was withdrawn, or that is already released with other files or metadata.
 
@@ -159,14 +185,15 @@ class ReleasePlan:
     def note_uncited(self, base: Resource | None) -> None:
         """Tell the user if others logged the base model, unless it is pinned to a revision or the user's own (Q6)."""
         root, lookup = read_digest(base, TENSORS), self.own.lookup
-        if root is None or lookup is None or read_pin(base) is not None:
+        if root is None or lookup is None or read_pin(base) is not None or read_digest(base, STATEMENT):
             return
         with suppress(OperatingError):  # too many attestations of others must not stop a publication
             authors = dict.fromkeys(entry.author for entry in lookup.find([root], types=[Model], subjects_only=True))
-            if authors and self.own.author not in authors:
+            if authors and not any(root in list_subject_digests(e, TENSORS) for e in self.own.find([root], [Model])):
                 names = ", ".join(list(authors)[:5])
                 self.on_note(
                     f"The base model matches weights attested by {names}. None of their attestations is cited."
+                    " To cite its author's, add --base-publisher NAME."
                 )
 
     def add_run(self, provenance: Provenance, datasets: Sequence[Resource]) -> Resource | None:
@@ -200,7 +227,8 @@ class ReleasePlan:
         A lineage that the caller gave (``is_named``) must match that of an earlier release.
         """
         base, fields = provenance.base_reference, {**provenance.fields, **facts}
-        if base is not None and read_digest(parent, TENSORS) != read_digest(base, TENSORS):
+        named = [key for key in (TENSORS, STATEMENT) if read_digest(base, key) is not None]
+        if any(read_digest(parent, key) != read_digest(base, key) for key in named):
             fields["base_model"] = (base,)
         model = make_model(self.measured, name=self.name, version=self.version, license=self.license, **fields)
         statement, manifest = make_model_attestation(model, manifest=True)
@@ -262,7 +290,7 @@ class ReleasePlan:
         """
         release = Release.read(self.statements[-1])
         for released, _ in () if has_new_content or self.earlier is not None else self.history:
-            if replace(released.release, placed=release.placed) == release:
+            if released.entry.disowned_at is None and replace(released.release, placed=release.placed) == release:
                 fact = f"you withdrew exactly this release as an error (log index {released.entry.index})"
                 refuse("PUBLISH-05", fact, f"correct what was wrong, or {_NEW_VERSION}")
 

@@ -6,7 +6,7 @@ import json
 import os
 from collections.abc import Generator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -32,8 +32,10 @@ from glasslog_api.arguments import (
     list_values,
     translate_errors,
 )
+from glasslog_api.attest.publisher_references import restate_bases
 from glasslog_api.attest.run_input_hashing import index_input
 from glasslog_api.logged_releases import describe_evaluation
+from glasslog_api.publish.base_citation import cite_base, find_attested_base
 from glasslog_api.publish.datasets import Ask, ReleaseDatasets, find_same_records
 from glasslog_api.publish.lineage_discovery import RECORDS_FOLDER, Provenance, ProvenanceFinder
 from glasslog_api.publish.plan import EvaluationResult, OwnEntries, ReleasePlan
@@ -90,7 +92,7 @@ class Publication:
     Attributes:
         name: The model's name.
         version: Its version.
-        publisher: The member who signs; None in a dry run without a node.
+        publisher: The member or publisher who signs; None in a dry run without a node.
         content_root: The root over its tensors, in hexadecimal; None if it has no readable tensors.
         files: The names of its files.
         proof: Where the proof file is, or would be.
@@ -129,6 +131,7 @@ class _Request:
     harness: str | None
     run: Path | bool | None
     base: str | None
+    base_publisher: str | None
     adapters: Sequence[Path]
     data: Sequence[str]
     fingerprint: bool
@@ -143,7 +146,7 @@ class _Request:
 
     @property
     def names_lineage(self) -> bool:
-        return self.run is not None or any((self.base, self.adapters, self.data))
+        return self.run is not None or any((self.base, self.base_publisher, self.adapters, self.data))
 
     def count_bytes(self, location: Location) -> Progress:
         total = sum(entry.size or 0 for entry in list_entries(location, skip=is_metadata))
@@ -160,6 +163,7 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
     node: StrPath | None = None, token_file: StrPath | None = None, policy: StrPath | None = None,
     log: StrPath | None = None, dry_run: bool = False, as_is: bool = False, timeout: float = TIMEOUT_SECONDS,
     waive: Waive = None, ask: Ask | None = None, on_progress: OnProgress | None = None, on_note: OnNote | None = None,
+    base_publisher: str | None = None,
 ) -> Publication:  # fmt: skip
     """Publish a model: attest its datasets, run, weights, fingerprint, evaluations and release, and write its proof.
 
@@ -173,7 +177,8 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
         evaluations: Results, each as ``METRIC=VALUE@DATASET``.
         harness: The program that measured them.
         run: Its journal or records folder; False to publish no run. Default: search for ``glasslog-records``.
-        base: Its base model. Default: the one that the run or the adapter's configuration names.
+        base: Its base model: the weights, or the id or log index of an attestation of them, which is then cited.
+            Default: the one that the run or the adapter's configuration names.
         adapter: The adapter or checkpoint that it was made from. Default: search the run's outputs.
         data: Training datasets of a run that was recorded without ``--data``.
         data_source: Where the datasets come from, such as ``synthetic``. Default: ``glasslog.toml``, then ``ask``.
@@ -192,6 +197,7 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
         ask: Asks the user for a dataset's source or licence. Without it, a missing one is an error.
         on_progress: Called with a stage, the units done and the total.
         on_note: Called with each of the result's ``notes`` as it arises.
+        base_publisher: Cite this author's attestation of the base: a member's name, or a publisher's name or ID.
 
     Returns:
         The attestations with their log indices, and where the proof is.
@@ -213,7 +219,7 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
         request = _Request(
             location=resolve(model), **facts, results=results, harness=harness, data=list_values(data), main=main,
             run=None if run is True else run if run is None or run is False else Path(run),
-            base=None if base is None else os.fspath(base), fingerprint=fingerprint,
+            base=None if base is None else os.fspath(base), base_publisher=base_publisher, fingerprint=fingerprint,
             adapters=[resolve(where).require_path("adapters are searched locally") for where in list_values(adapter)],
             data_source=data_source, data_license=data_license, dry_run=dry_run, as_is=as_is, waivers=waivers,
             on_progress=on_progress or ignore_progress, on_note=NoteCollector(on_note),
@@ -243,16 +249,18 @@ def _release(
     given = {key: text for key, text in terms.items() if text is not None}
     plan = ReleasePlan(request.name, request.version, request.license, measured, own, notes, history)
     _add_attestations(plan, request, ReleaseDatasets(project, given, own.find, ask, notes))
+    if own.lookup is not None and plan.cites_base:
+        plan.statements[-1:-1] = restate_bases(plan.statements, own.lookup, own.author, notes)
     planned = compare_with_log(plan.statements, own)
     plan.check_is_corrected(any(item.logged is None and not item.retracted for item in planned[:-1]))
     pending = [item for item in planned if item.logged is None]
     gaps = _check([item.statement for item in pending], own, request)
     if session is not None and not dry_run:
         session.send(pending, as_is=request.as_is, waivers=request.waivers)
-        planned = _write_proof(plan, session.own, request.location, proof_path)
+        planned = _write_proof(plan, session, request.location, proof_path)
     new = {item.id for item in pending}
     return Publication(
-        name=request.name, version=request.version, publisher=None if session is None else session.author,
+        name=request.name, version=request.version, publisher=None if session is None else session.name,
         content_root=None if measured.content_root is None else measured.content_root.hex(),
         files=tuple(file.name for file in measured.files), dry_run=dry_run, gaps=gaps, notes=tuple(notes.lines),
         proof=_name_proof(request.location) if proof_path is None else str(proof_path),
@@ -343,7 +351,10 @@ def _add_attestations(plan: ReleasePlan, request: _Request, datasets: ReleaseDat
     measured = plan.measured
     plan.check_not_withdrawn()
     plan.check_version(request.description)
-    provenance = _find_provenance(request, measured, is_optional=plan.earlier is not None)
+    cited_base = find_attested_base(request.base, plan.own)
+    by_weights = request if cited_base is None else replace(request, base=None)
+    provenance = _find_provenance(by_weights, measured, is_optional=plan.earlier is not None)
+    provenance = cite_base(provenance, cited_base, request.base_publisher, plan)
     if request.data and provenance.journal is None:
         fact = "datasets are attested as inputs of a run, and this model has no recorded run"
         refuse("PUBLISH-01", fact, "leave out --data, or name the run with --run")
@@ -419,13 +430,19 @@ def _check(statements: Sequence[Statement], own: OwnEntries, request: _Request) 
     return tuple(dict.fromkeys(f"{problem.rule}: {problem.fact}" for problem in problems))
 
 
-def _write_proof(plan: ReleasePlan, own: OwnEntries, location: Location, path: Path | None) -> list[PlannedAttestation]:
+def _write_proof(
+    plan: ReleasePlan, session: LogSession, location: Location, path: Path | None
+) -> list[PlannedAttestation]:
     """Write the proof file, and return the attestations with their entries."""
+    own = session.own
     assert own.lookup is not None, "only a dry run has no log"
     root, planned = plan.measured.content_root, compare_with_log(plan.statements, own)
     entries = [item.logged for item in planned if item.logged is not None]
     if len(entries) < len(planned):
-        refuse("PUBLISH-08", "the node reports the attestations as published, but its log does not have them all")
+        fact = "the node reports the attestations as published, but its log does not have them all"
+        raise OperatingError(
+            "PUBLISH-08", fact, None if own.publisher is None else f"see why with `{session.status_command}`"
+        )
     lineage = [] if root is None else own.lookup.lineage(root, author=own.author)
     earlier: ModelProof | None = None
     with suppress(ProtocolError, OperatingError):  # it may have recipes whose source files are gone

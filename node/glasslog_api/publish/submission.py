@@ -10,10 +10,8 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from hashlib import sha256
 from pathlib import Path
-from typing import Any
 
-from glasslog.bundle.encoding import Bundle
-from glasslog.bundle.model_proof import BUNDLES_MAX, ModelProof
+from glasslog.bundle.model_proof import BUNDLES_MAX, ModelProof, merge_bundles
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import HEAD
 from glasslog.predicates.model import Model
@@ -21,6 +19,7 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment
 from glasslog.statement import Statement
 from glasslog.tensors import encode_list
+from glasslog_api.attest.publisher_references import name_author
 from glasslog_api.logged_releases import LoggedRelease, is_retracted, read_digest, select
 from glasslog_api.publish.plan import OwnEntries
 from glasslog_host.errors import OperatingError, refuse
@@ -39,7 +38,7 @@ class PlannedAttestation:
 
     Attributes:
         logged: Its entry, if the log already has one that counts.
-        retracted: The log indices of its earlier entries that were withdrawn as errors.
+        retracted: The log indices of its earlier entries that were disowned or withdrawn as errors.
     """
 
     statement: Statement
@@ -74,9 +73,13 @@ class LogSession:
     def __init__(self, client: Client, log: str, policy: Path | None, timeout: float, stack: ExitStack) -> None:
         self._client, self._log, self._policy, self._timeout, self._stack = client, log, policy, timeout, stack
         self._release_key = ""
-        name = _fetch_json(client, "/v1/status").get("name")
-        self.author = name if isinstance(name, str) else refuse("CLIENT-02", "the node's status has no member name")
-        self.own = OwnEntries(self.author, None)
+        self.name, self.publisher, _ = client.identity()
+        self.own = OwnEntries(self.name, None)
+
+    @property
+    def status_command(self) -> str:
+        """The command that tells why attestations are not published."""
+        return "glasslog node status --why" if self.publisher is None else "glasslog publisher status"
 
     def read_history(self, name: str, version: str) -> list[tuple[LoggedRelease, set[str]]]:
         """Return the releases of a version, after waiting for one that the node holds and has not yet published.
@@ -95,7 +98,7 @@ class LogSession:
             if key == self._release_key:
                 refuse("PUBLISH-08", f"the node has published a release of {name}@{version} that {self._log} lacks")
             self._release_key = key
-            if not _is_known(self._client, key):
+            if self._client.state(key) is None:
                 return history
             self._wait([key])
 
@@ -126,37 +129,18 @@ class LogSession:
         for key in keys:
             while True:
                 seconds = max(1, min(_POLL_SECONDS, int(deadline - time.monotonic())))
-                state = _fetch_json(self._client, f"/v1/submissions/{key}?wait=published&timeout={seconds}")
+                state = self._client.state(key, seconds) or refuse("PUBLISH-08", "the node has lost a submission")
                 if state.get("state") == "published":
                     size = max(size, int(state["checkpoint"]))
                     break
                 if time.monotonic() >= deadline:
                     fact = f"the node accepted the attestations, but they were not published within {self._timeout:g} s"
-                    refuse(
-                        "PUBLISH-08", fact, "see why with `glasslog node status --why`, then run the same command again"
-                    )
+                    refuse("PUBLISH-08", fact, f"see why with `{self.status_command}`, then run the same command again")
         self._open(size)
 
     def _open(self, at_least: int) -> None:
         lookup = self._stack.enter_context(open_lookup(self._log, self._policy, at_least=at_least))
-        self.own = OwnEntries(self.author, lookup)
-
-
-def _is_known(client: Client, key: str) -> bool:
-    try:
-        _fetch_json(client, f"/v1/submissions/{key}")
-    except ClientError as error:
-        if error.status != 404:
-            raise
-        return False
-    return True
-
-
-def _fetch_json(client: Client, path: str) -> dict[str, Any]:
-    try:
-        return dict(json.loads(client.fetch(path)))
-    except (TypeError, ValueError):
-        refuse("CLIENT-02", f"the response to {path.partition('?')[0]} is not that of a glasslog node")
+        self.own = OwnEntries(name_author(lookup, self.name, self.publisher), lookup, self.publisher)
 
 
 def make_proof(
@@ -167,16 +151,18 @@ def make_proof(
     Raises:
         OperatingError: PUBLISH-08 the lineage has too many attestations; as ``Lookup.bundle``.
     """
-    by_index = {entry.index: entry for entry in entries}
-    if len(by_index) > BUNDLES_MAX:
-        fact = f"the lineage has {len(by_index):,} attestations, and a proof file holds {BUNDLES_MAX:,}"
+    by_index = {entry.index: entry for entry in entries if entry.rejection is None and entry.disowned_at is None}
+    credited = [entry.credit for entry in by_index.values() if entry.credit is not None]
+    count = len({*by_index, *(at for credit in credited for at in (credit.admission_index, credit.key_set_index))})
+    if count > BUNDLES_MAX:
+        fact = f"the lineage has {count:,} attestations, and a proof file holds {BUNDLES_MAX:,}"
         refuse("PUBLISH-08", fact, "tell users to verify the model with --log instead of a proof file")
     models = [model for _, model in select(by_index.values(), Model)]
     cited = {read_digest(model.manifest, "sha256") for model in models}
     cited |= {read_digest(model.derivation.recipe, "sha256") for model in models if model.derivation is not None}
     return ModelProof(
         release=release.id,
-        bundles=tuple(Bundle.decode(lookup.bundle(index)) for index in sorted(by_index)),
+        bundles=merge_bundles(lookup.bundle(index) for index in sorted(by_index)),
         tensors=encode_list(measured.tensors) if measured.tensors else b"",
         attachments=tuple(sorted({data for data in attachments if sha256(data).digest() in cited})),
     )

@@ -134,6 +134,7 @@ def emit(
             SPOOL-nn, CLIENT-nn or the node's code if spooling or sending fails.
     """
     from glasslog.errors import ProtocolError
+    from glasslog_api.attest.submission import check_citations
     from glasslog_host.entry_preview import describe_item
 
     if not statements:
@@ -144,16 +145,17 @@ def emit(
     except ProtocolError as error:
         raise OperatingError(error.code, error.fact, "correct the attestation's inputs") from error
     check_items(items, to)
+    restated = _encode(check_citations(statements, to.node, print_error), to)
     if to.show_public:
-        _show(items, to, beside or {})
+        _show([*items, *restated], to, beside or {})
         return
     _warn_of_contradictions(statements, to, apart=apart)
     if to.output is not None:
         write_atomically(to.output, _format(to.output.suffix.lower(), statements, items))
-    receipts = _send(items, to, apart=apart)
+    receipts = [*_send(items, to, apart=apart), *(_send(restated, to, apart=True) if restated else ())]
     _report_implicit_destination(receipts, to)
     if to.as_json:
-        described = [describe_item(item) for item in items]
+        described = [describe_item(item) for item in (*items, *restated)]
         print_json({"statements": described, **_describe_sending(receipts, to), **(beside or {})})
         return
     is_printed = to.output is None and not receipts

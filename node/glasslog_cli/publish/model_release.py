@@ -42,7 +42,11 @@ _RunOption = Annotated[
     typer.Option(help="The training run's journal or records folder. Default: search for glasslog-records."),
 ]
 _BaseOption = Annotated[
-    str | None, location_option("The base model. Default: the one that the run or the adapter names.")
+    str | None,
+    location_option("The base model, or its attestation's id or log index. Default: what the run or adapter names."),
+]
+_BasePublisherOption = Annotated[
+    str | None, typer.Option(metavar="NAME", help="Cite this member's or publisher's attestation of the base model.")
 ]
 _AdapterOption = Annotated[
     list[str] | None,
@@ -62,7 +66,7 @@ _NodeOption = Annotated[
 @with_headings(
     {
         "Release": "name license description evaluation harness fingerprint main proof",
-        "Lineage": "run no_run base adapter data data_source data_license",
+        "Lineage": "run no_run base base_publisher adapter data data_source data_license",
         "Node and log": "node token_file policy log as_is waive timeout",
     }
 )
@@ -79,6 +83,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     run: _RunOption = None,
     no_run: Annotated[bool, typer.Option("--no-run", help="Publish without a training run.")] = False,
     base: _BaseOption = None,
+    base_publisher: _BasePublisherOption = None,
     adapter: _AdapterOption = None,
     data: _DataOption = None,
     data_source: Annotated[str | None, typer.Option(help=f"Where the datasets come from: {_SOURCES}.")] = None,
@@ -121,7 +126,7 @@ def command(  # noqa: PLR0913  one parameter for each option
             data_license=data_license, fingerprint=fingerprint, main=main, proof=proof, node=node,
             token_file=token_file, policy=policy, log=log, dry_run=dry_run, as_is=as_is, timeout=timeout,
             waive=waive, ask=terminal.ask if sys.stdin is not None and sys.stdin.isatty() else None,
-            on_progress=terminal.show_progress, on_note=terminal.note,
+            on_progress=terminal.show_progress, on_note=terminal.note, base_publisher=base_publisher,
         )  # fmt: skip
     if json:
         print_json(publication.to_dict())

@@ -351,12 +351,17 @@ def replay(
     count: Annotated[int, typer.Option(help="The number of segments to replay.")] = 1,
     tolerance: Annotated[float, typer.Option(help="The largest deviation that still counts as a match.")] = 0.0,
     note: Annotated[str, typer.Option(help="A free-text note on how the replay was done.")] = "",
+    publisher: Annotated[
+        str | None, typer.Option(metavar="NAME", help="Whose run it is, if several publishers have attested it.")
+    ] = None,
     to: Destination,
 ) -> None:
     """Re-run randomly chosen segments of a training run, and attest whether they match the record.
 
     Exit status: 0 all replayed segments match, 1 otherwise.
     """
+    from glasslog_api.attest.publisher_references import cite_replayed
+
     chosen_by = _parse_digest(beacon, "REPLAY-03", "the beacon")
     journal = read_journal(path)
     outcome = replay_run(journal, load_function(function), beacon=chosen_by, count=count, tolerance=tolerance)
@@ -367,7 +372,7 @@ def replay(
     probability = format_probability(outcome.detection)
     print_error(f"{outcome.state}{where}: {len(outcome.sampled)} of {outcome.segments} segments replayed")
     print_error(f"this sample catches one falsified segment with probability {probability}")
-    emit([statement], to)
+    emit([cite_replayed(statement, to.node, publisher, print_error)], to)
     if outcome.state not in ("exact", "within-tolerance"):
         raise typer.Exit(EXIT_DIVERGED)
 

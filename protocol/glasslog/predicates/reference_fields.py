@@ -90,8 +90,11 @@ REPEATED: Mapping[PredicateType, str] = {
 }  # fmt: skip
 
 
-def refer_to(statement: Statement, accepted: ReferenceTarget) -> Resource:
+def refer_to(statement: Statement, accepted: ReferenceTarget, envelope: bytes | None = None) -> Resource:
     """Return a reference to a statement: by its content digest if it has one, else by its id.
+
+    For another author's attestation in an envelope, that ``envelope``'s id replaces its id and its head (I10). Only a
+    field that must name the run itself keeps the head.
 
     Raises:
         DecodeError: STMT-nn or PRED-nn, the statement is malformed.
@@ -102,7 +105,8 @@ def refer_to(statement: Statement, accepted: ReferenceTarget) -> Resource:
     digest = next(
         (subject.digest[algorithm] for subject in read_subjects(statement) if algorithm in subject.digest), None
     )
-    if algorithm == STATEMENT or not isinstance(digest, bytes):
-        algorithm, digest = STATEMENT, statement_id(statement)
-    cited = {STATEMENT: statement_id(statement)} if accepted.cites else {}
+    is_hidden = envelope is not None and algorithm == HEAD and accepted != _RUN
+    if algorithm == STATEMENT or is_hidden or not isinstance(digest, bytes):
+        algorithm, digest = STATEMENT, envelope or statement_id(statement)
+    cited = {STATEMENT: envelope or statement_id(statement)} if accepted.cites else {}
     return Resource(name=name if isinstance(name, str) else None, digest={algorithm: digest, **cited})
