@@ -30,6 +30,7 @@ from glasslog_host.contexts import (
     resolve_log,
     resolve_node,
     resolve_policy,
+    resolve_publisher,
     resolve_token_file,
 )
 from glasslog_host.errors import OperatingError, refuse
@@ -55,11 +56,21 @@ def add(
     token_file: Annotated[
         Path | None, typer.Option(metavar="FILE", help="The node's token. Default: the one its configuration names.")
     ] = None,
+    publisher: Annotated[
+        Path | None, typer.Option(metavar="DIR", help="A publisher's folder. Its sponsor is the node and the log.")
+    ] = None,
     replace: Annotated[bool, typer.Option("--replace", help="Replace the context if it exists.")] = False,
     json: JsonFlag = False,
 ) -> None:
     """Save a node, a log and a trust policy under a name. The first context becomes the current one."""
     check_name(name)
+    if publisher is not None:
+        from glasslog_lab._publisher.folder import PublisherFolder
+
+        if node is not None or token_file is not None:
+            refuse("CONTEXT-05", "a publisher's node is its sponsor", "leave out --node and --token-file")
+        node = PublisherFolder.read(publisher).url
+        log = log or node
     if node is None and log is None and policy is None:
         refuse("CONTEXT-05", "the context would be empty", "pass at least one of --node, --log and --policy")
     if token_file is not None and node is None:
@@ -67,8 +78,9 @@ def add(
     context = Context(
         node=None if node is None else _check_node(node),
         log=None if log is None else _check_log(log),
-        policy=None if policy is None else _check_policy(policy),
+        policy=None if policy is None else check_policy(policy),
         token_file=None if token_file is None else _check_token_file(token_file),
+        publisher=None if publisher is None else _make_absolute(publisher),
     )
     settings = _list_stored(name, context)
     with edit_contexts() as contexts:
@@ -88,7 +100,7 @@ def add(
     if context.node is not None and settings["log"] is None:
         print_error("warning: a log cannot be read through a socket. Add --log, or give --node the configuration file")
     if is_current:
-        _warn_of_overrides(name)
+        warn_of_overrides(name)
 
 
 def use(
@@ -104,7 +116,7 @@ def use(
         print_json({"current": contexts.current})
     else:
         print_line("No context is current" if contexts.current is None else f"The current context is {name}")
-    _warn_of_overrides(name)
+    warn_of_overrides(name)
 
 
 def list_contexts(json: JsonFlag = False) -> None:
@@ -139,6 +151,8 @@ def show(
         node = resolve_node()
         token_file = resolve_token_file(None, node)
         settings = {"node": node, "log": resolve_log(), "policy": resolve_policy(), "token_file": token_file}
+        folder = None if node is None or token_file is not None else resolve_publisher(node.value)
+        settings["publisher"] = None if folder is None else Setting(str(folder), f"context {name}")
     else:
         settings = _list_stored(name, read_contexts().get(name))
     if json:
@@ -173,11 +187,12 @@ def _print_settings(settings: Mapping[str, Setting | None]) -> None:
         if setting is not None:
             source = f" (from {VARIABLES[kind]})" if setting.source == ENVIRONMENT else ""
             print_line(f"  {kind.replace('_', ' '):<10}  {setting.value}{source}")
-        elif kind != "token_file":
+        elif kind not in ("token_file", "publisher"):
             print_line(f"  {kind:<10}  none")
 
 
-def _warn_of_overrides(name: str) -> None:
+def warn_of_overrides(name: str) -> None:
+    """Warn of environment variables that take precedence over the current context."""
     if (os.environ.get(CONTEXT_VARIABLE) or name) != name:
         print_error(f"warning: {CONTEXT_VARIABLE} is set, and overrides the current context")
     for variable in VARIABLES.values() if name != NO_CONTEXT else ():
@@ -191,7 +206,8 @@ def _make_absolute(path: Path) -> str:
     return str(path.resolve() if path.name in ("", "..") else path.parent.resolve() / path.name)
 
 
-def _check_url(url: str, option: str) -> str:
+def check_url(url: str, option: str) -> str:
+    """Return a URL as a context stores it. Raises OperatingError CONTEXT-05."""
     try:
         parts = urlsplit(url)
         is_valid = bool(parts.hostname) and parts.port != 0 and not (parts.query or parts.fragment or " " in url)
@@ -206,7 +222,7 @@ def _check_url(url: str, option: str) -> str:
 
 def _check_node(node: str) -> str:
     if node.startswith(URL_PREFIXES):
-        return _check_url(node, "--node")
+        return check_url(node, "--node")
     step = "give --node the node's config.toml, http://HOST:PORT or unix:PATH"
     if node.startswith(UNIX_PREFIX):
         if node == UNIX_PREFIX:
@@ -225,7 +241,7 @@ def _check_log(log: str) -> str:
     from glasslog_reader._sources import open_source
 
     if log.startswith(URL_PREFIXES):
-        return _check_url(log, "--log")
+        return check_url(log, "--log")
     if log.startswith(UNIX_PREFIX) or "://" in log:
         refuse("CONTEXT-05", "a log is read from a folder or over HTTP", "give --log a folder or an http(s):// URL")
     path = _make_absolute(Path(log))
@@ -233,7 +249,8 @@ def _check_log(log: str) -> str:
         return path
 
 
-def _check_policy(policy: Path) -> str:
+def check_policy(policy: Path) -> str:
+    """Return the absolute path of a trust policy, after checking that it is valid."""
     from glasslog_reader._trust_files import load_policy
 
     path = _require_file(policy)

@@ -44,8 +44,8 @@ class ClientError(OperatingError):
 
     @property
     def is_offline(self) -> bool:
-        """Whether the failure is temporary, so that a retry may succeed."""
-        return self.status == 0 or self.status in _TEMPORARY
+        """Whether the failure is temporary, so that a retry may succeed. A used-up daily quota is not."""
+        return self.status == 0 or (self.status in _TEMPORARY and self.code != "RELAY-03")
 
     @property
     def is_for_good(self) -> bool:

@@ -100,8 +100,8 @@ class Receipt:
         """Return the shell command that fetches the proof of the attestation at zero-based ``position``."""
         entry = f"{self.submission}/{position}"
         if self.publisher is not None:  # the sponsor does not know a publisher's idempotency keys
-            index = self.index(position)
-            return format_command("log", "prove", self.ids[position] if index is None else index, "-o", "bundle")
+            index, known = self.index(position), self.ids[position] if self.ids else "INDEX"
+            return format_command("log", "prove", known if index is None else index, "-o", "bundle")
         if self.node is None:
             return format_node_command("log", "prove", entry, "-o", "bundle")
         return format_command("log", "prove", entry, "-o", "bundle", node=self.node)

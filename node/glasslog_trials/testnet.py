@@ -3,6 +3,7 @@
     DIR/genesis   DIR/policy   DIR/copies   DIR/receipt-keys
     DIR/institute-de.example/{config.toml, token, keys/, data/, data.mark, node.log}
     DIR/institute-de.example.governance/governance.key
+    DIR/publishers/publisher-1/
 
 This is only for testing, because one person has every key. Independent institutes bootstrap a real network with the
 same functions, by exchanging files (specs/guides/operators/bootstrap.md).
@@ -22,10 +23,12 @@ from glasslog.entry import Role
 from glasslog.limits import HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX, VALIDATORS_MIN
 from glasslog.reconfiguration.bootstrap import Card, list_founders
 from glasslog.scitt.receipt_keys import format_keyring
+from glasslog_api.publishers.creation import create_publisher
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import cannot_write
 from glasslog_host.genesis_file import NetworkGenesis, load_genesis
 from glasslog_host.shell_commands import format_command
+from glasslog_lab._publisher.folder import PublisherFolder
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.bootstrap import (
     MemberDetails,
@@ -42,6 +45,8 @@ JURISDICTIONS = (
     "IT", "ES", "NG", "AR", "ID", "NO", "CH", "PL", "TH", "UY", "GH", "FI", "VN", "PT", "MA", "IE",
 )  # fmt: skip
 PORTS = range(16_000, 32_000)  # below Linux's ephemeral ports, which start at 32,768
+PUBLISHERS_MAX = 100
+RELAYS = 2  # the second is for key changes through another member, and for moves
 LABS_MAX = 16  # so that each lab's quota per height still fits a full block
 
 
@@ -89,6 +94,15 @@ class Testnet:
         """The nodes of the labs, which only submit attestations."""
         return tuple(node for node in self.nodes if node.role is Role.AUTHOR)
 
+    @property
+    def relays(self) -> dict[str, TestnetNode]:
+        """The nodes that relay for publishers, by the URL of their public process."""
+        return {f"http://{node.config.http.public_bind}": node for node in self.nodes if node.config.http.relay}
+
+    def list_publishers(self) -> list[PublisherFolder]:
+        """Return the publishers that were created with the testnet."""
+        return [PublisherFolder.read(path) for path in sorted(self.folder.absolute().glob("publishers/publisher-*"))]
+
 
 @dataclass(frozen=True, slots=True)
 class _Plan:
@@ -108,11 +122,13 @@ def new_testnet(
     network: str = "testnet.example",
     base_port: int | None = None,
     explorer: bool = False,
+    publishers: int = 0,
 ) -> Testnet:
     """Create a testnet in ``folder``, which must be empty or not exist.
 
     With ``explorer``, the nodes list each other as copies, and maintain and attest a search index. That costs time and
-    adds log entries, so benchmarks leave it off.
+    adds log entries, so benchmarks leave it off. With ``publishers``, the first two validators relay, and the first is
+    their sponsor once it runs.
 
     Raises:
         OperatingError: TESTNET-01 if a count is out of range; TESTNET-02 if the folder is not empty; TESTNET-03 if
@@ -122,6 +138,8 @@ def new_testnet(
         fact = f"{validators} validators and {labs} labs"
         most = f"use --validators {VALIDATORS_MIN} to {2 * len(JURISDICTIONS)} and --labs 0 to {LABS_MAX}"
         raise OperatingError("TESTNET-01", fact, most)
+    if not 0 <= publishers <= PUBLISHERS_MAX:
+        raise OperatingError("TESTNET-01", f"{publishers} publishers", f"use --publishers 0 to {PUBLISHERS_MAX}")
     if not is_name(network):
         raise OperatingError("TESTNET-05", f"{network!r} is not a valid network name")
     try:
@@ -130,7 +148,7 @@ def new_testnet(
             raise OperatingError("TESTNET-02", f"{folder} is not empty")
     except OSError as error:
         raise cannot_write(folder, error) from error
-    ports = iter(_free_ports(2 * (validators + labs), base_port))
+    ports = iter(_free_ports(2 * (validators + labs) + (RELAYS if publishers else 0), base_port))
     plans = [_Plan(*who, next(ports), next(ports)) for who in _list_members(validators, labs)]
     cards = {plan.name: _create_member(folder, plan, labs, time_ms) for plan in plans}
     genesis = make_genesis(network, [*cards.values()])
@@ -148,7 +166,18 @@ def new_testnet(
         for node in genesis.membership.validators
     }
     (folder / "receipt-keys").write_bytes(format_keyring(receipt_keys))
+    _create_publishers(folder, genesis, dict(zip(cards, ports, strict=False)), publishers)
     return load_testnet(folder)
+
+
+def _create_publishers(folder: Path, genesis: NetworkGenesis, relays: dict[str, int], count: int) -> None:
+    """Let members relay on these ports, and create publishers that ask the first of them for admission."""
+    for name, port in relays.items():
+        with (folder / name / "config.toml").open("a", encoding="utf-8") as config:  # it ends with the table [http]
+            config.write(f'public_bind = "127.0.0.1:{port}"\nrelay = true\n')
+    for number in range(1, count + 1):
+        (sponsor, port), label = next(iter(relays.items())), f"publisher-{number}"
+        create_publisher(folder / "publishers" / label, f"{label}@{sponsor}", genesis.hash, f"http://127.0.0.1:{port}")
 
 
 def load_testnet(folder: Path) -> Testnet:

@@ -27,6 +27,7 @@ from glasslog_trials.testnet import Testnet, TestnetNode
 STOP_SECONDS = 10.0
 ASK_SECONDS = 2.0
 LOG_FILE = "node.log"
+RELAY = " relay"  # follows a node's name in the name of its public process
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,9 +51,12 @@ class Fleet:
         self._clients: dict[str, httpx.AsyncClient] = {}
 
     async def start(
-        self, node: TestnetNode, installation: Installation | None = None, mode: str = "run"
+        self, node: TestnetNode, installation: Installation | None = None, mode: str = "run", name: str | None = None
     ) -> trio.Process:
-        """Start one node, by default with the fleet's installation; its output goes to ``node.log`` in its folder."""
+        """Start one node, by default with the fleet's installation; its output goes to ``node.log`` in its folder.
+
+        ``name`` is the process's key in ``processes``, by default the node's name.
+        """
         installation = installation or self.installation
         command = [*installation.command, "node", mode, "--with-parent"]
         with (node.folder / LOG_FILE).open("ab") as log:
@@ -65,7 +69,7 @@ class Fleet:
                 start_new_session=True,
                 env={**(installation.environment or os.environ), "PYTHONUNBUFFERED": "1"},
             )
-        self.processes[node.name] = process
+        self.processes[name or node.name] = process
         return process
 
     async def kill(self, name: str) -> None:
@@ -139,6 +143,7 @@ class Fleet:
             OperatingError: FLEET-01 if a node exited; FLEET-03 on timeout.
         """
         running = {name for name, process in self.processes.items() if process.poll() is None}
+        running &= {node.name for node in self.testnet.nodes}
         with trio.move_on_after(seconds) as timeout:
             for node in self.testnet.nodes:
                 while node.name in running:
@@ -155,7 +160,7 @@ class Fleet:
     def check_alive(self) -> None:
         """Raise ``OperatingError`` FLEET-01 if a node has exited."""
         for name, status in self.ended().items():
-            node = next(node for node in self.testnet.nodes if node.name == name)
+            node = next(node for node in self.testnet.nodes if node.name == name.removesuffix(RELAY))
             words = " / ".join(self.tail_log(node, 1))
             fact = f"{name} ended with status {status}: {words[:300]}"
             raise OperatingError("FLEET-01", fact, f"read {node.folder / LOG_FILE}")
@@ -181,6 +186,8 @@ async def open_fleet(
         if start:
             for node in testnet.nodes:
                 await fleet.start(node)
+            for node in testnet.relays.values():
+                await fleet.start(node, mode="serve-public", name=node.name + RELAY)
         yield fleet
     finally:
         await fleet.stop()

@@ -19,10 +19,13 @@ from support.command_line import COMMAND
 
 @contextmanager
 def run_testnet(
-    folder: Path, configure: Callable[[testnets.Testnet], None] | None = None, labs: int = 1
+    folder: Path, configure: Callable[[testnets.Testnet], None] | None = None, labs: int = 1, publishers: int = 0
 ) -> Generator[testnets.Testnet]:
-    """Four validators and the labs, configured before they start, and settled; they have ended when this ends."""
-    made = testnets.new_testnet(folder, validators=4, labs=labs, time_ms=1_000)
+    """Four validators and the labs, configured before they start, and settled; they have ended when this ends.
+
+    With ``publishers``, ``relays`` and ``list_publishers()`` of the result are ready for use.
+    """
+    made = testnets.new_testnet(folder, validators=4, labs=labs, time_ms=1_000, publishers=publishers)
     if configure is not None:
         configure(made)
         made = testnets.load_testnet(folder)
@@ -31,6 +34,7 @@ def run_testnet(
         process = subprocess.Popen([*COMMAND, "testnet", "up", str(made.folder)], stdout=file, stderr=file)
     try:
         wait_until(lambda: has_settled(made))
+        wait_until(lambda: not any(folder.request for folder in made.list_publishers()))  # they are admitted
         yield made
     finally:
         process.send_signal(signal.SIGINT)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -13,13 +13,17 @@ from glasslog.gate.rejections_and_waivers import format_query, read_waivers
 from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog_cli.node.client import NodeClient, connect_to_submit, locate
 from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, OptionalConfig, TokenOption, UrlOption, Waivers
-from glasslog_cli.output import print_error, print_json, print_line
+from glasslog_cli.output import print_error, print_json, print_line, print_result
+from glasslog_host.contexts import resolve_publisher
 from glasslog_host.entry_preview import AS_IS_ENDING, describe_item, show_entry
 from glasslog_host.errors import RequestError, as_operating
 from glasslog_host.node_address import ConfiguredNode
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8
 from glasslog_node.submission.request_body_parser import PresubmissionError, list_items, run_presubmission_check
+
+if TYPE_CHECKING:
+    from glasslog_lab.spool import Waiting
 
 POLL_SECONDS = 30
 _SUFFIXES = {
@@ -76,6 +80,9 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         submit_spool(Path(file), NodeAddress(address, token, admin), wait=wait, json=json, as_is=as_is, waive=waivers)
         return
     body, media_type = _read(file)
+    if url is not None and token_file is None and resolve_publisher(url) is not None:
+        _submit_as_publisher(url, _pack(body, media_type, key, waivers, as_is=as_is), wait=wait, json=json)
+        return
     headers = {"content-type": media_type, **({} if key is None else {"idempotency-key": key})}
     with connect_to_submit(config, url, token_file, body) as node:
         if not as_is:
@@ -93,6 +100,25 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         runs = ", ".join(_format_run(run["index"], run["count"]) for run in answer["runs"])
         print_line(f"published by the checkpoint of size {answer['checkpoint']}; log index {runs}")
         print_line(f"Next: {format_command('log', 'prove', f'{submission}/0', '-o', 'bundle', node=config or url)}")
+
+
+def _pack(body: bytes, media_type: str, key: str | None, waivers: frozenset[str], *, as_is: bool) -> Waiting:
+    from hashlib import sha256
+
+    from glasslog_lab.spool import Waiting
+
+    items = list_items(body, media_type)
+    media_type, body = _SUFFIXES[".cbor"] if "json" in media_type else media_type, b"".join(items)
+    ids = tuple(sha256(item).hexdigest() for item in items) if media_type == _SUFFIXES[".cbor"] else ()
+    return Waiting(key or sha256(body).hexdigest(), body, media_type, ids, as_is, waivers)
+
+
+def _submit_as_publisher(url: str, item: Waiting, *, wait: bool, json: bool) -> None:
+    from glasslog_lab.client import Client
+
+    with Client(url) as client:
+        receipt = client.submit_packed(item, wait=wait)
+    print_result(receipt.describe(), receipt.lines(), json=json)
 
 
 def _format_run(first: int, count: int) -> str:

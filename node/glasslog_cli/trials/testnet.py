@@ -6,6 +6,7 @@ import signal
 import sys
 import time
 from contextlib import nullcontext
+from dataclasses import replace
 from itertools import compress
 from pathlib import Path
 from typing import Annotated, Any
@@ -17,13 +18,14 @@ from rich.console import Console
 from rich.live import Live
 from rich.table import Table
 
+from glasslog_cli.node.publishers import admit_request
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_json, print_line
 from glasslog_host.errors import OperatingError
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
 from glasslog_trials.testnet import TestnetNode, load_testnet, new_testnet
-from glasslog_trials.testnet_runner import LOG_FILE, Fleet, open_fleet
+from glasslog_trials.testnet_runner import LOG_FILE, RELAY, Fleet, open_fleet
 
 REFRESH_SECONDS = 0.5
 WIDE_COLUMNS = 104
@@ -33,8 +35,12 @@ _COLUMNS = ("node", "role", "in", "state", "height", "leaves", "published", "vie
 
 def new(
     folder: Annotated[Path, typer.Argument(metavar="DIR", help="A folder that does not exist yet.")],
+    *,
     validators: Annotated[int, typer.Option(help="The number of validators.")] = 4,
     labs: Annotated[int, typer.Option(help="The number of labs.")] = 1,
+    publishers: Annotated[
+        int, typer.Option(help="The number of publishers, which `testnet up` admits. Two validators then relay.")
+    ] = 0,
     network: Annotated[str, typer.Option(help="The network's name.")] = "testnet.example",
     base_port: Annotated[
         int | None, typer.Option(help="The first port; each node uses two. Default: any free ports.")
@@ -44,8 +50,10 @@ def new(
     """Create a testnet's keys, genesis, trust policy and configurations. For trials only: you hold every key."""
     now = time.time_ns() // 1_000_000
     testnet = new_testnet(
-        folder, validators=validators, labs=labs, time_ms=now, network=network, base_port=base_port, explorer=True
-    )
+        folder, validators=validators, labs=labs, time_ms=now, network=network, base_port=base_port, explorer=True,
+        publishers=publishers,
+    )  # fmt: skip
+    made = testnet.list_publishers()
     if json:
         nodes = [
             {
@@ -57,10 +65,18 @@ def new(
             }
             for node in testnet.nodes
         ]
-        print_json({"genesis": testnet.genesis.hash.hex(), "policy": str(testnet.policy_path), "nodes": nodes})
+        value = {"genesis": testnet.genesis.hash.hex(), "policy": str(testnet.policy_path), "nodes": nodes}
+        listed = [{"name": item.name, "publisher": item.id.hex(), "folder": str(item.path)} for item in made]
+        relays = {node.name: url for url, node in testnet.relays.items()}
+        print_json(value | ({"publishers": listed, "relays": relays} if made else {}))
         return
     for node in testnet.nodes:
         print_line(f"{node.name} ({node.role.name.lower()}, {node.jurisdiction}) http://{node.config.http.bind}")
+    for url, node in testnet.relays.items():
+        print_line(f"{node.name} relays for publishers at {url}")
+    for item in made:
+        add = format_command("context", "add", item.path.name, publisher=item.path, policy=testnet.policy_path)
+        print_line(f"{item.name} (publisher): {add}")
     print_line(f"Next: {format_command('network', 'testnet', 'up', folder)}")
 
 
@@ -81,6 +97,7 @@ def up(
             with trio.move_on_after(float("inf") if seconds is None else seconds):
                 async with trio.open_nursery() as nursery:
                     nursery.start_soon(_until_signal, nursery.cancel_scope)
+                    nursery.start_soon(_admit_publishers, fleet)
                     await _watch(fleet)
                     nursery.cancel_scope.cancel()
         print_line("all nodes have stopped")
@@ -95,12 +112,27 @@ async def _until_signal(scope: trio.CancelScope) -> None:
             return
 
 
+async def _admit_publishers(fleet: Fleet) -> None:
+    """Admit the publishers that were created with the testnet, unless an earlier run did."""
+    for folder in fleet.testnet.list_publishers():
+        if folder.request is None or (sponsor := fleet.testnet.relays.get(folder.url)) is None:
+            continue
+        while await fleet.status(sponsor) is None:  # noqa: ASYNC110 - the node is another process
+            await trio.sleep(REFRESH_SECONDS)
+        try:
+            await trio.to_thread.run_sync(admit_request, sponsor.config_path, folder.request, abandon_on_cancel=True)
+            replace(folder, request=None).save()
+            print_line(f"{folder.name} is admitted, and publishes through {folder.url}")
+        except OperatingError as error:
+            print_line(f"{folder.name} is not admitted: {error}")
+
+
 async def _watch(fleet: Fleet) -> None:
     """Show the nodes' status until all have exited, and report each exit once."""
     reported: set[str] = set()
     console, nodes, shown = Console(), fleet.testnet.nodes, ""
     with Live(console=console, auto_refresh=False) if sys.stdout.isatty() else nullcontext() as live:
-        while len(reported) < len(nodes):
+        while not reported >= {node.name for node in nodes}:
             rows = [_row(node, await fleet.status(node), ended=node.name in fleet.ended()) for node in nodes]
             if live is not None:
                 live.update(_table(rows, console.width), refresh=True)
@@ -109,16 +141,16 @@ async def _watch(fleet: Fleet) -> None:
                 shown = line
             ended = fleet.ended()
             for node in nodes:
-                if node.name in ended and node.name not in reported:
-                    reported.add(node.name)
-                    _report_exit(fleet, node, ended[node.name])
+                for name in sorted({node.name, node.name + RELAY} & ended.keys() - reported):
+                    reported.add(name)
+                    _report_exit(fleet, node, name, ended[name])
             await trio.sleep(REFRESH_SECONDS)
     raise OperatingError("FLEET-01", "every node has exited", f"read {LOG_FILE} in the nodes' folders")
 
 
-def _report_exit(fleet: Fleet, node: TestnetNode, status: int) -> None:
+def _report_exit(fleet: Fleet, node: TestnetNode, name: str, status: int) -> None:
     how = f"signal {-status}" if status < 0 else f"status {status}"
-    print_line(f"{node.name} ended with {how}; it is not restarted. The end of its log ({node.folder / LOG_FILE}):")
+    print_line(f"{name} ended with {how}; it is not restarted. The end of its log ({node.folder / LOG_FILE}):")
     for line in fleet.tail_log(node):
         print_line(f"  {line}")
 

@@ -22,6 +22,7 @@ from glasslog_host.file_io import read_small, write_private
 from glasslog_host.key_files import Purpose, SecretKey, create_keys_folder, encode_key, key_path, read_key
 
 SETTINGS_FILE = "publisher.json"
+NEXT_KEY = "next"
 _VERSION = 1
 
 

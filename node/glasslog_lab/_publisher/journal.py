@@ -38,12 +38,12 @@ class Batch:
         signer: The public signing key.
         seq: The first number.
         count: The number of attestations.
-        digest: The SHA-256 of ``body``.
+        digest: The SHA-256 of the caller's submission.
         body: The attestations in CBOR; empty once they are verified in the log.
-        query: The request's waivers, as a query string.
+        query: The requests' waivers, as a query string.
         name: The name under which they were last signed.
         moved: Whether they were also signed under another name.
-        submission: The ID under which that name's sponsor accepted all of them.
+        submission: The IDs of the requests in which that name's sponsor accepted all of them, separated by spaces.
         outcome: From the verified log: the submission's final state in JSON, or ``CANCELLED``.
     """
 

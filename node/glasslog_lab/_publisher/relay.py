@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -14,6 +14,8 @@ from glasslog.gate.rejections_and_waivers import format_query
 from glasslog.identity import Ed25519Key
 from glasslog.publishers.statements import encode_key, sign_envelope
 from glasslog.rule_versions import NEWEST
+from glasslog.sealing.commitments import SEALED_ITEM
+from glasslog.sealing.publisher_commitments import attest_item
 from glasslog.statement import decode_statement, encode_statement
 from glasslog_host.errors import refuse
 from glasslog_lab._node_address import NodeAddress
@@ -25,6 +27,7 @@ from glasslog_lab.spool import MEDIA_TYPES, Waiting, cut_items
 _CBOR = MEDIA_TYPES[".cbor"]
 _DENIED, _REJECTED = 403, 422  # a spool keeps what is denied, and sets aside what is rejected
 _RENUMBERINGS_MAX = 5
+_REQUEST_BYTES_MAX = 256 << 10  # fewer than the 1,000 envelopes and half a block that a relay accepts
 _SEQ_MAX = 1 << 62
 _NOT_ABOUT_CONTENT = frozenset(f"ENVELOPE-0{number}" for number in range(3, 10))
 
@@ -61,13 +64,23 @@ class RelayConnection(NodeConnection):
             if batch.submission is None or batch.name != self.publisher.name:
                 self._send_due(journal, self.publisher.read_key())
                 batch = journal.find(key) or batch
-        state = None
-        if batch.submission is not None and batch.name == self.publisher.name:
-            state = self._fetch_state(f"/v1/relay/submissions/{batch.submission}", wait_seconds)
-        if state is None:
-            fact = f"{self.name} has no record of submission {key}, which was signed as {batch.name}"
+        fact = f"{self.name} has no record of submission {key}, which was signed as {batch.name}"
+        if batch.submission is None or batch.name != self.publisher.name:
             raise ClientError("PUBLISHER-06", fact, status=_DENIED)
-        return {**state, "submission": key}
+        merged: dict[str, Any] = {"runs": []}
+        for request in batch.submission.split():
+            if (state := self.fetch_submission(request, wait_seconds)) is None:
+                raise ClientError("PUBLISHER-06", fact, status=_DENIED)
+            if not isinstance(runs := state.get("runs", []), list):
+                raise unexpected_response(self.name, 200)
+            merged = {**state, "submission": key, "count": batch.count, "runs": merged["runs"] + runs}
+            if state.get("state") != "published":
+                break
+        return merged
+
+    def fetch_submission(self, request: str, wait_seconds: int) -> Mapping[str, Any] | None:
+        """Return the state of a request that ``post_signed`` sent; None if the relay does not know it."""
+        return self._fetch_state(f"/v1/relay/submissions/{request}", wait_seconds)
 
     def wait_published(self, key: str, poll_seconds: int) -> Mapping[str, Any]:
         """Poll until the sponsor reports the submission as published, and return its state."""
@@ -79,9 +92,7 @@ class RelayConnection(NodeConnection):
 
     def post(self, item: Waiting, *, as_is: bool) -> None:
         """Number, journal, sign and send a submission, after all earlier ones that the sponsor lacks."""
-        if item.media_type != _CBOR:
-            fact = "a publisher cannot submit a member's commitments or a third party's signed statement"
-            raise ClientError("ENVELOPE-02", fact, "ask a member of the network to submit it", status=_REJECTED)
+        items = self._list_attestations(item)
         digest, query = sha256(item.body).digest(), format_query(item.waivers, as_is=as_is)
         with open_journal(self.publisher.path) as journal:
             known, key = journal.find(item.key), self.publisher.read_key()
@@ -96,8 +107,8 @@ class RelayConnection(NodeConnection):
             if known is not None:
                 return
             seq = max(journal.next_seq(key.public), standing.next)
-            batch = Batch(item.key, key.public, seq, len(item.ids), digest, item.body, query, self.publisher.name)
-            size = len(self._sign(batch, key, seq))
+            batch = Batch(item.key, key.public, seq, len(items), digest, b"".join(items), query, self.publisher.name)
+            size = sum(map(len, self._sign(batch, key, seq)))
             if batch.count > standing.entries_per_day or size > standing.bytes_per_day:  # it would block the key
                 fact = (
                     f"{batch.count:,} attestation(s) of {size:,} bytes exceed the whole daily quota of {batch.name}: "
@@ -105,6 +116,20 @@ class RelayConnection(NodeConnection):
                 )
                 raise ClientError("PUBLISHER-07", fact, status=_DENIED)
             self._send(journal, batch, key, seq, is_callers=True)
+
+    def _list_attestations(self, item: Waiting) -> list[bytes]:
+        """Return a submission's attestations. A sealed item becomes a commitment, so its salt stays here (I9)."""
+        who = self.publisher
+        if item.media_type == MEDIA_TYPES[".cose"]:
+            fact = "a publisher cannot submit a third party's signed statement"
+            raise ClientError("ENVELOPE-02", fact, "ask a member of the network to submit it", status=_REJECTED)
+        try:
+            return [
+                encode_statement(attest_item(part, who.genesis_hash, who.id)) if part.startswith(SEALED_ITEM) else part
+                for part in cut_items(item.body, item.media_type)
+            ]
+        except ProtocolError as error:
+            raise ClientError(error.code, error.fact, error.next_step, status=_REJECTED) from error
 
     def resend(self) -> None:
         """Send every journalled attestation that the sponsor lacks."""
@@ -127,29 +152,31 @@ class RelayConnection(NodeConnection):
             batch.name, batch.moved, batch.submission = self.publisher.name, True, None
         for attempt in range(_RENUMBERINGS_MAX + 1):
             journal.save(batch)
+            accepted = list[str]()
             try:
-                submission = self.post_signed(self._sign(batch, key, first), batch.query)
+                for body in _pack_requests(self._sign(batch, key, first)):
+                    accepted.append(self.post_signed(body, batch.query))
                 break
             except ClientError as error:
                 is_last = batch.seq + batch.count >= journal.next_seq(key.public)
-                is_free = is_last and not batch.moved and batch.submission is None  # no sponsor has accepted it
+                is_free = is_last and not (batch.moved or batch.submission or accepted)  # no sponsor has any of it
                 may_renumber = is_free and error.code == "ENVELOPE-09" and attempt < _RENUMBERINGS_MAX
                 if not may_renumber or (first := self._fetch_standing(key).next) <= batch.seq:
                     raise _settle(journal, batch, error, is_free=is_free, is_callers=is_callers) from error
                 batch.seq = first  # another holder of the key has used the number
-        batch.submission = submission if first == batch.seq else None
+        batch.submission = " ".join(accepted) if first == batch.seq else None
         journal.save(batch)
 
-    def _sign(self, batch: Batch, key: Ed25519Key, first: int) -> bytes:
+    def _sign(self, batch: Batch, key: Ed25519Key, first: int) -> list[bytes]:
         who = self.publisher
         try:
-            return b"".join(
+            return [
                 encode_statement(
                     sign_envelope(who.genesis_hash, who.name, who.id, key, seq, decode_statement(item, NEWEST)), NEWEST
                 )
                 for seq, item in enumerate(cut_items(batch.body, _CBOR), batch.seq)
                 if seq >= first
-            )
+            ]
         except ProtocolError as error:
             raise ClientError(error.code, error.fact, error.next_step, status=_REJECTED) from error
 
@@ -186,6 +213,17 @@ class RelayConnection(NodeConnection):
         if type(expected) is not int or not 0 <= expected < _SEQ_MAX:
             raise unexpected_response(self.name, 200)
         return Standing(expected, *limits)
+
+
+def _pack_requests(envelopes: Sequence[bytes]) -> Iterator[bytes]:
+    """Yield request bodies. The same envelopes give the same bodies, so that the relay recognises a retry."""
+    body = bytearray()
+    for envelope in envelopes:
+        if len(body) + len(envelope) > _REQUEST_BYTES_MAX:
+            yield bytes(body)
+            body.clear()
+        body += envelope
+    yield bytes(body)
 
 
 def _settle(journal: Journal, batch: Batch, error: ClientError, *, is_free: bool, is_callers: bool) -> ClientError:

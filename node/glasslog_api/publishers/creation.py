@@ -1,0 +1,156 @@
+"""Create a publisher's folder: with a new identity, or from the secret of a key for another machine."""
+
+from __future__ import annotations
+
+import json
+import secrets
+from base64 import b64decode, b64encode
+from pathlib import Path
+from typing import NamedTuple
+
+from glasslog.bundle.builder import read_epoch_history
+from glasslog.codec import is_name
+from glasslog.entry import MEMBERSHIP_START
+from glasslog.identity import Ed25519Key
+from glasslog.limits import NAME_BYTES_MAX
+from glasslog.membership import Membership, read_genesis
+from glasslog.predicates.publishers import is_publisher_name
+from glasslog.publishers.request import encode_request
+from glasslog.publishers.statements import encode_key, publisher_id, sign_key_set
+from glasslog_api.publishers.status import PublisherStatus, check_publisher, read_status
+from glasslog_host.errors import OperatingError, as_operating, refuse
+from glasslog_host.file_io import write_private
+from glasslog_host.key_files import SEED_BYTES, KeyEncryption, Purpose, SecretKey, create_keys_folder, key_path
+from glasslog_host.key_files import encode_key as encode_key_file
+from glasslog_host.text_files import quote
+from glasslog_lab._publisher.folder import SETTINGS_FILE, PublisherFolder
+from glasslog_lab._publisher.relay import describe_relay
+from glasslog_lab.client import PATIENCE_SECONDS
+from glasslog_reader._lookup import Lookup, open_lookup
+from glasslog_reader._searching.verified_bundle_reader import ProvedLog
+from glasslog_reader._trust_files import read_policy_file
+
+SECRET_PREFIX = "glasslog-publisher-key:"  # noqa: S105 - only the prefix
+POLICY_FILE = "policy"
+
+
+def make_name(label: str, sponsor: str) -> str:
+    """Return ``label@sponsor``. Raises OperatingError PUBLISHER-05 for an invalid label."""
+    if not is_name(label):
+        step = f"use up to {NAME_BYTES_MAX} lower-case letters, digits, dots and hyphens, such as acme"
+        refuse("PUBLISHER-05", f"{quote(label)} is not a valid label", step)
+    return f"{label}@{sponsor}"
+
+
+def find_sponsor(url: str, lookup: Lookup) -> str:
+    """Return the member that relays at ``url``, after checking what the relay claims against the verified log.
+
+    Raises:
+        OperatingError: PUBLISHER-02 it does not relay, or not for this network, or not as a member; CLIENT-nn.
+    """
+    sponsor, genesis = describe_relay(url, PATIENCE_SECONDS)
+    if genesis != lookup.genesis_hash.hex():
+        refuse("PUBLISHER-02", f"{url} relays for another network than that of the trust policy")
+    with as_operating():
+        if _read_membership(lookup).author_key(sponsor) is None:
+            refuse("PUBLISHER-02", f"{url} claims to be {quote(sponsor)}, which may not add entries to {lookup.origin}")
+    return sponsor
+
+
+def _read_membership(lookup: Lookup) -> Membership:
+    log = ProvedLog(lookup.source)
+    if history := read_epoch_history(log, lookup.size):
+        return history[-1].members
+    leaves = [log.entry(0) or b""]
+    while (leaf := log.entry(len(leaves))) is not None and leaf.startswith(MEMBERSHIP_START):
+        leaves.append(leaf)
+    return read_genesis(leaves)[1]
+
+
+def require_free(lookup: Lookup, name: str, publisher: bytes | None, command: str) -> None:
+    """Raise OperatingError ENVELOPE-05 if the log has given a name to another publisher."""
+    if (holder := lookup.publisher(name)) is not None and holder.id != publisher:
+        refuse(
+            "ENVELOPE-05", f"{name} already belongs to the publisher {holder.id.hex()}", f"use another label: {command}"
+        )
+
+
+def create_publisher(
+    path: Path, name: str, genesis_hash: bytes, url: str, root_file: Path | None = None,
+    lock: KeyEncryption | None = None,
+) -> PublisherFolder:  # fmt: skip
+    """Create a root key, a signing key and an admission request. Nothing is sent.
+
+    Raises:
+        OperatingError: FILE-10 the root key's file exists; FILE-08; KEY-03.
+    """
+    root_seed, seed = secrets.token_bytes(SEED_BYTES), secrets.token_bytes(SEED_BYTES)
+    root = Ed25519Key(root_seed)
+    request = encode_request(sign_key_set(genesis_hash, root, 0, [name], [Ed25519Key(seed).public]))
+    folder = PublisherFolder(path, name, publisher_id(root.public), genesis_hash, url, request)
+    create_keys_folder(path)
+    text = encode_key_file(SecretKey(Purpose.PUBLISHER_ROOT, folder.id.hex(), root_seed), lock)
+    write_private(root_file or key_path(path, Purpose.PUBLISHER_ROOT), text.encode())
+    folder.write_key(seed)
+    folder.save()
+    return folder
+
+
+class Secret(NamedTuple):
+    """All that a machine needs to publish with a key of its own."""
+
+    name: str
+    publisher: bytes
+    genesis_hash: bytes
+    url: str
+    seed: bytes
+    policy: bytes
+
+
+def encode_secret(folder: PublisherFolder, seed: bytes, policy: Path) -> str:
+    """Return a ``Secret`` as one line of text, which fits a CI system's secret variable."""
+    fields = [folder.name, folder.id.hex(), folder.genesis_hash.hex(), folder.url, seed.hex()]
+    return f"{SECRET_PREFIX}{b64encode(json.dumps([*fields, read_policy_file(policy).decode()]).encode()).decode()}\n"
+
+
+def decode_secret(data: bytes) -> Secret:
+    """Parse the text of ``encode_secret``. Raises OperatingError PUBLISHER-05, which never quotes the text."""
+    try:
+        line = b"".join(data.split()).removeprefix(SECRET_PREFIX.encode())
+        name, publisher, genesis, url, seed, policy = map(str, json.loads(b64decode(line, validate=True)))
+        secret = Secret(
+            name, bytes.fromhex(publisher), bytes.fromhex(genesis), url, bytes.fromhex(seed), policy.encode()
+        )
+        if is_publisher_name(name) and len(secret.seed) == SEED_BYTES and url.startswith(("http://", "https://")):
+            return secret
+    except (ValueError, TypeError):
+        pass
+    step = "give the complete line that `glasslog publisher keys --add FILE` wrote"
+    raise OperatingError("PUBLISHER-05", "the input is not a publisher's key, or is incomplete", step)
+
+
+def import_secret(path: Path, secret: Secret, url: str) -> tuple[PublisherFolder, PublisherStatus]:
+    """Set a folder up with a secret's key and the sponsor at ``url``, if the verified log lists both.
+
+    Raises:
+        OperatingError: PUBLISHER-05 the folder is another publisher's; ENVELOPE-07; as ``find_sponsor``.
+    """
+    if (path / SETTINGS_FILE).exists() and PublisherFolder.read(path).id != secret.publisher:
+        refuse("PUBLISHER-05", f"{path} belongs to another publisher", "choose another name with --context NAME")
+    create_keys_folder(path)
+    if not (policy := path / POLICY_FILE).exists() or not (path / SETTINGS_FILE).exists():
+        write_private(policy, secret.policy, replace=True)
+    with open_lookup(url, policy) as lookup:
+        sponsor, key_set = find_sponsor(url, lookup), read_status(lookup, secret.publisher).key_set
+    key = Ed25519Key(secret.seed).public
+    if key_set is None or key not in key_set.keys:
+        step = "create another with `glasslog publisher keys --add FILE`"
+        refuse("ENVELOPE-07", f"the key set of {secret.name} does not list the key {encode_key(key)}", step)
+    names = [name for name in key_set.names if name.endswith(f"@{sponsor}")]
+    if not names:
+        refuse("ENVELOPE-07", f"{sponsor} is not a sponsor of {secret.name}", "give a sponsor with --sponsor URL")
+    name = secret.name if secret.name in names else names[0]
+    folder = PublisherFolder(path, name, secret.publisher, secret.genesis_hash, url)
+    folder.write_key(secret.seed)
+    folder.save()
+    return folder, check_publisher(folder, url, policy)

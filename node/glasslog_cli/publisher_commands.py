@@ -1,0 +1,328 @@
+"""``glasslog publisher``: the commands of a lab that publishes through a sponsor, without a node (I16)."""
+
+from __future__ import annotations
+
+import os
+import sys
+from base64 import b64decode
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from glasslog.predicates.publishers import Admission
+from glasslog.publishers.statements import encode_key
+from glasslog_api.publishers import changes, creation
+from glasslog_api.publishers.status import PublisherStatus, admitted_name, ask_quota_use, check_publisher, read_status
+from glasslog_cli.context_commands import check_policy, check_url, warn_of_overrides
+from glasslog_cli.options import POLICY_HELP, JsonFlag, LogOption
+from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, print_result
+from glasslog_host import contexts
+from glasslog_host.errors import refuse
+from glasslog_host.file_io import read_small
+from glasslog_host.key_files import KeyEncryption, Purpose, key_path
+from glasslog_host.passphrases import FILE_VARIABLE, ask_new_passphrase, read_passphrase
+from glasslog_host.shell_commands import format_command
+from glasslog_lab._publisher.folder import SETTINGS_FILE, PublisherFolder
+from glasslog_lab._publisher.relay import RelayConnection
+from glasslog_lab.client import PATIENCE_SECONDS
+from glasslog_reader._lookup import open_lookup
+
+Policy = Annotated[Path, typer.Option(metavar="FILE", help=POLICY_HELP)]
+ContextName = Annotated[
+    str | None, typer.Option("--context", metavar="NAME", help="The name of the context to create. Default: the label.")
+]
+RootFile = Annotated[
+    Path | None, typer.Option("--root", metavar="FILE", help="The root key's file. Default: in the publisher's folder.")
+]
+
+_SECRET_BYTES_MAX = 4 << 20
+_SHOWN_MAX = 10
+
+
+def new(
+    label: Annotated[str, typer.Argument(metavar="LABEL", help="Your organisation's name, such as acme.")],
+    *,
+    sponsor: Annotated[str, typer.Option(metavar="URL", help="The address of the sponsor's relay.")],
+    policy: Policy,
+    context: ContextName = None,
+    root: RootFile = None,
+    encrypt: Annotated[
+        bool, typer.Option("--encrypt", help=f"Encrypt the root key. The passphrase is asked, or in {FILE_VARIABLE}.")
+    ] = False,
+    json: JsonFlag = False,
+) -> None:
+    """Create a publisher's root key, signing key and context, and print the request to send to its sponsor."""
+    creation.make_name(label, "")  # checks the label before any request
+    url, policy, context = _check_relay(sponsor, "--sponsor"), Path(check_policy(policy)), context or label
+    path = _find_free_folder(context)
+    if (path / SETTINGS_FILE).exists():
+        step = f"use it: {format_command('context', 'add', context, publisher=path, policy=policy)}"
+        refuse("CONTEXT-04", f"{path} already has a publisher", f"choose another name with --context NAME, or {step}")
+    with open_lookup(url, policy) as lookup:
+        name, genesis_hash = creation.make_name(label, creation.find_sponsor(url, lookup)), lookup.genesis_hash
+        creation.require_free(
+            lookup, name, None, format_command("publisher", "new", "LABEL", sponsor=url, policy=policy)
+        )
+    given = os.environ.get(FILE_VARIABLE)
+    lock = KeyEncryption(read_passphrase(Path(given)) if given else ask_new_passphrase()) if encrypt else None
+    folder = creation.create_publisher(path, name, genesis_hash, url, root, lock)
+    root = root or key_path(path, Purpose.PUBLISHER_ROOT)
+    saved, lines = _save_context(context, folder, policy)
+    offline = f"Root key: {root}. Move it offline: only key changes and moves need it, and it cannot be replaced"
+    print_result({**saved, "root": str(root)}, [*lines, offline, *_describe_request(folder)], json=json)
+
+
+def import_key(
+    file: Annotated[str, typer.Argument(metavar="FILE", help="The file from `keys --add`, or - for standard input.")],
+    *,
+    sponsor: Annotated[
+        str | None, typer.Option(metavar="URL", help="The sponsor's relay. Default: the one when the key was made.")
+    ] = None,
+    context: ContextName = None,
+    json: JsonFlag = False,
+) -> None:
+    """Set up another machine or a CI job from the secret that `publisher keys --add` wrote."""
+    data = sys.stdin.buffer.read(_SECRET_BYTES_MAX) if file == "-" else read_small(Path(file), _SECRET_BYTES_MAX)
+    secret = creation.decode_secret(data)
+    context = context or secret.name.partition("@")[0]
+    path = _find_free_folder(context)
+    folder, _ = creation.import_secret(path, secret, _check_relay(sponsor or secret.url, "--sponsor"))
+    saved, lines = _save_context(context, folder, path / creation.POLICY_FILE)
+    key = encode_key(folder.read_key().public)
+    print_result({**saved, "key": key}, [*lines, f"Signing key: {key}"], json=json)
+
+
+def join(
+    url: Annotated[str, typer.Argument(metavar="URL", help="The address of the new sponsor's relay.")],
+    *,
+    label: Annotated[str | None, typer.Option(help="The label to ask for. Default: your current one.")] = None,
+    root: RootFile = None,
+    policy: Policy,
+    json: JsonFlag = False,
+) -> None:
+    """Send later attestations through another sponsor. After its admission, run this again to send withheld ones."""
+    context, folder = _find_publisher()
+    folder, found = changes.join_sponsor(folder, _check_relay(url, "the address"), label, root, policy)
+    with contexts.edit_contexts() as stored:
+        old = stored.get(context)
+        stored.named[context] = old._replace(node=folder.url, log=folder.url if old.log == old.node else old.log)
+    lines, resent = [f"Context {context} now publishes as {folder.name}, through {folder.url}"], list[str]()
+    if folder.request is not None:
+        lines += _describe_request(folder)
+        if found.withheld:
+            lines.append(f"Then send the withheld attestations: {format_command('publisher', 'join', folder.url)}")
+    elif resent := found.withheld:
+        with closing(RelayConnection(folder.path, None, PATIENCE_SECONDS)) as relay:
+            relay.resend()
+        lines.append(f"The sponsor has accepted {len(resent)} withheld attestation(s). Next: glasslog publisher status")
+    print_result({**_describe_folder(folder), "context": context, "resent": resent}, lines, json=json)
+
+
+def keys(  # noqa: PLR0913 - a command's options
+    *,
+    rotate: Annotated[bool, typer.Option("--rotate", help="Replace this machine's signing key.")] = False,
+    add: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="Add a key for another machine or a CI job, and write its secret to FILE."),
+    ] = None,
+    revoke: Annotated[list[str] | None, typer.Option(metavar="KEY", help="Revoke a signing key.")] = None,
+    from_index: Annotated[
+        int | None,
+        typer.Option(
+            "--from", metavar="INDEX", min=0, help="With --revoke: disown its entries from this log index on."
+        ),
+    ] = None,
+    via: Annotated[
+        str | None, typer.Option(metavar="URL", help="Use this member's relay and log instead of the sponsor's.")
+    ] = None,
+    root: RootFile = None,
+    log: LogOption,
+    policy: Policy,
+    json: JsonFlag = False,
+) -> None:
+    """List your signing keys, or change them with the root key. A change takes effect as soon as it is logged."""
+    _, folder = _find_publisher()
+    if from_index is not None and not revoke:
+        refuse("PUBLISHER-05", "--from needs --revoke", "add --revoke KEY")
+    via = None if via is None else _check_relay(via, "--via")
+    change, lines = changes.KeyChange(rotate, add, revoke or (), from_index), list[str]()
+    if change == changes.KeyChange():
+        found = check_publisher(folder, via or log, policy)
+    else:
+        found = changes.change_keys(folder, change, root, via, via or log, policy)
+    value = _describe(found, folder)
+    lines += _format_keys(value)
+    if add is not None:
+        lines.append(f"Next: move {add} to the other machine, and run `glasslog publisher import FILE` there")
+    shown = {name: value[name] for name in ("publisher", "serial", "key_set_index", "keys", "cancelled")}
+    print_result(shown, lines, json=json)
+
+
+def status(
+    publisher: Annotated[
+        str | None, typer.Argument(metavar="NAME|ID", help="Another publisher. Default: that of your context.")
+    ] = None,
+    *,
+    log: LogOption,
+    policy: Policy,
+    json: JsonFlag = False,
+) -> None:
+    """Check a publisher's names and keys in the verified log, and that the log has all that this machine signed.
+
+    Exits with 1 if a sponsor gave a name to another ID or an attestation was displaced, and 2 if something is missing.
+    """
+    folder = None if publisher is not None else _find_publisher()[1]
+    if folder is not None:
+        found = check_publisher(folder, log, policy)
+    else:
+        with open_lookup(log, policy) as lookup:
+            if (record := lookup.publisher(publisher or "")) is None:
+                refuse("PUBLISHER-05", f"the log has no publisher {publisher}", "give label@sponsor, or an ID")
+            found = read_status(lookup, record.id)
+    value, problems = _describe(found, folder), [*_list_problems(found, folder)]
+    value |= {"quota_use": folder and ask_quota_use(folder), "problems": [text for _, text in problems]}
+    lines = [*_format_status(value), *value["problems"]]
+    if folder is not None and found.name_status(folder.name) == "not admitted" and folder.request is not None:
+        lines += _describe_request(folder)
+        value["request"] = folder.request
+    print_result(value, lines, json=json)
+    if problems:
+        raise typer.Exit(min(code for code, _ in problems))
+
+
+def _check_relay(url: str, option: str) -> str:
+    if not url.startswith(contexts.URL_PREFIXES):
+        refuse("PUBLISHER-05", f"{option} is not a URL", "give the relay's address as https://HOST or http://HOST:PORT")
+    return check_url(url, option)
+
+
+def _find_publisher() -> tuple[str, PublisherFolder]:
+    name, context = contexts.find_selected() or refuse("PUBLISHER-03", "no context is selected")
+    if context.publisher is None:
+        refuse("PUBLISHER-03", f"the context {name} has no publisher")
+    return name, PublisherFolder.read(Path(context.publisher))
+
+
+def _find_free_folder(context: str) -> Path:
+    """Return the folder for a context's publisher, unless the context exists for something else."""
+    contexts.check_name(context)
+    file = contexts.find_contexts_file() or refuse("CONTEXT-06", "neither XDG_CONFIG_HOME nor HOME is an absolute path")
+    path, existing = file.parent / "publishers" / context, contexts.read_contexts().named.get(context)
+    if existing is not None and existing.publisher != str(path):
+        refuse("CONTEXT-04", f"the context {context} exists already", "choose another name with --context NAME")
+    return path
+
+
+def _save_context(name: str, folder: PublisherFolder, policy: Path) -> tuple[dict[str, Any], list[str]]:
+    with contexts.edit_contexts() as stored:
+        stored.current = stored.current or name
+        stored.named[name] = contexts.Context(folder.url, folder.url, str(policy), publisher=str(folder.path))
+    is_current = stored.current == name
+    if is_current:
+        warn_of_overrides(name)
+    use = ", which is the current one" if is_current else f". Select it: {format_command('context', 'use', name)}"
+    lines = [f"Publisher {folder.name}", f"ID: {folder.id.hex()}", f"Saved context {name}{use}"]
+    return {**_describe_folder(folder), "context": name, "current": is_current}, lines
+
+
+def _describe_folder(folder: PublisherFolder) -> dict[str, Any]:
+    return {"name": folder.name, "publisher": folder.id.hex(), "folder": str(folder.path), "request": folder.request}
+
+
+def _describe_request(folder: PublisherFolder) -> list[str]:
+    sponsor = folder.name.partition("@")[2]
+    label = folder.name.partition("@")[0]
+    domain = [f"Serve the ID at https://{label}/.well-known/glasslog-publisher"] if "." in label else []
+    step = f"Next: send this request to {sponsor}, then check the admission with `glasslog publisher status`"
+    return [*domain, step, folder.request or ""]
+
+
+def _describe(found: PublisherStatus, folder: PublisherFolder | None) -> dict[str, Any]:
+    record, key_set = found.record, found.key_set
+    names: list[dict[str, Any]] = []
+    for name in dict.fromkeys([*record.names, *([] if folder is None else [folder.name])]):
+        state = record.registry.name(name) if name in record.names else None
+        quota = state and {"entries_per_day": state.entries_per_day, "bytes_per_day": state.bytes_per_day}
+        names.append({"name": name, "status": found.name_status(name), "quota": quota})
+    admissions = [
+        {
+            "index": at, "sponsor": entry.author, "name": admitted_name(entry), "rejection": entry.rejection,
+            "publisher": (entry.claimed_publisher or b"").hex(),
+            "status": entry.predicate.status if isinstance(entry.predicate, Admission) else None,
+        }
+        for at, entry in sorted({entry.index: entry for entry in (*record.admissions, *found.conflicts)}.items())
+    ]  # fmt: skip
+    listed = [
+        {
+            "key": key, "current": is_current, "this_machine": b64decode(key) == found.key,
+            "attestations": record.registry.next_seq(record.id, b64decode(key)),
+        }
+        for key, is_current in found.list_keys().items()
+    ]  # fmt: skip
+    return {
+        "publisher": record.id.hex(), "name": folder and folder.name, "checkpoint": found.size, "names": names,
+        "admissions": admissions, "serial": key_set and key_set.serial, "key_set_index": key_set and key_set.at,
+        "keys": listed, "withheld": found.withheld, "displaced": found.displaced, "cancelled": found.cancelled,
+    }  # fmt: skip
+
+
+def _format_status(value: dict[str, Any]) -> Iterator[str]:
+    yield f"Publisher {value['publisher']}, in the verified log of {value['checkpoint']:,} entries"
+    for item in value["names"]:
+        quota = item["quota"]
+        limits = (
+            f"; {quota['entries_per_day']:,} attestations and {quota['bytes_per_day']:,} bytes a day" if quota else ""
+        )
+        yield f"  {item['name']}  {item['status']}{' (in use)' if item['name'] == value['name'] else ''}{limits}"
+    if use := value["quota_use"]:
+        yield f"  used, according to the sponsor: {use['entries_used']:,} attestations and {use['bytes_used']:,} bytes"
+    if value["admissions"]:
+        yield "Admissions"
+    for item in value["admissions"]:
+        other = "" if item["publisher"] == value["publisher"] else f" for another ID, {item['publisher']}"
+        void = f"; does not count ({item['rejection']})" if item["rejection"] else ""
+        yield f"  log index {item['index']}: {item['name']} {item['status']}{other}, signed by {item['sponsor']}{void}"
+    yield from _format_keys(value)
+
+
+def _format_keys(value: dict[str, Any]) -> Iterator[str]:
+    serial = value["serial"]
+    yield "The log has no key set" if serial is None else f"Key set {serial}, at log index {value['key_set_index']}"
+    for item in value["keys"]:
+        state = ("current" if item["current"] else "revoked") + (", this machine" if item["this_machine"] else "")
+        yield f"  {item['key']}  {state}; {item['attestations']:,} attestation(s)"
+    if value["cancelled"]:
+        yield f"Cancelled, because their key was revoked before they were logged: {_format_ids(value['cancelled'])}"
+
+
+def _list_problems(found: PublisherStatus, folder: PublisherFolder | None) -> Iterator[tuple[int, str]]:
+    """Yield the exit status and the sentence of each problem."""
+    move = format_command("publisher", "join", "URL")
+    for entry in found.conflicts:
+        fact = f"{entry.author} admitted {admitted_name(entry)} for another ID at log index {entry.index}"
+        proof = format_command("log", "prove", entry.index, "-o", "admission.bundle")
+        yield EXIT_BROKEN, f"CONFLICT: {fact}. Next: keep the proof ({proof}), and have readers check the publisher ID"
+    if folder is None:
+        return
+    if (state := found.name_status(folder.name)) != "active":
+        step = "" if state == "not admitted" and folder.request else f". Next: ask the sponsor, or move: {move}"
+        yield EXIT_UNABLE, f"You cannot publish: {folder.name} is {state}{step}"
+    elif found.key_set is None or folder.name not in found.key_set.names:
+        again = format_command("publisher", "join", folder.url)
+        yield EXIT_UNABLE, f"You cannot publish: no current key set lists {folder.name}. Next: {again}"
+    if found.key_set is not None and found.key not in found.key_set.keys:
+        yield EXIT_UNABLE, "You cannot publish: this machine's key is revoked. Next: glasslog publisher keys --rotate"
+    if found.displaced:
+        fact = f"the log has other attestations under the numbers of {_format_ids(found.displaced)}"
+        yield EXIT_BROKEN, f"DISPLACED: {fact}. Next: run `glasslog publisher keys --rotate`, and submit them again"
+    if found.withheld:
+        step = f"if this lasts, send them again through your sponsor or another: {move}"
+        yield EXIT_UNABLE, f"Signed here, but not in the log: {_format_ids(found.withheld)}. Next: {step}"
+
+
+def _format_ids(ids: list[str]) -> str:
+    more = f" and {len(ids) - _SHOWN_MAX:,} more" if len(ids) > _SHOWN_MAX else ""
+    return ", ".join(ids[:_SHOWN_MAX]) + more
