@@ -20,7 +20,7 @@ from glasslog.publishers.statements import (
     sponsor_of,
 )
 
-_NAME, _KEY_SET, _FIRST_NAME, _SEQUENCE, _DISOWNED = b"n", b"k", b"f", b"s", b"d"
+_NAME, _KEY_SET, _FIRST_NAME, _SEQUENCE, _DISOWNED, _SPONSORS = b"n", b"k", b"f", b"s", b"d", b"a"
 
 
 class Table(Protocol):
