@@ -109,6 +109,10 @@ class Registry:
         data = self._table.get(_FIRST_NAME + publisher)
         return None if data is None else data.decode()
 
+    def sponsors(self, publisher: bytes) -> list[str]:
+        """Return every member that has admitted a publisher, whether or not the name is still active."""
+        return (self._table.get(_SPONSORS + publisher) or b"").decode().split()
+
     def next_seq(self, publisher: bytes, key: bytes) -> int:
         """Return the number that the next envelope of a publisher's key must have."""
         return int.from_bytes(self._table.get(_SEQUENCE + publisher + key) or b"")
