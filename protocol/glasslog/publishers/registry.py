@@ -135,6 +135,8 @@ class Registry:
         is_active = admission.predicate.status == "active"
         record = NameRecord(admission.publisher, is_active, first, index, quota.entries_per_day, quota.bytes_per_day)
         self._table[_NAME + name.encode()] = cbor2.dumps(record)
+        if author not in (sponsors := self.sponsors(admission.publisher)):
+            self._table[_SPONSORS + admission.publisher] = " ".join([*sponsors, author]).encode()
 
     def _replace_keys(self, index: int, key_set: VerifiedKeySet) -> None:
         publisher, current = key_set.publisher, self.key_set(key_set.publisher)
