@@ -45,8 +45,8 @@ def unpack(packed: bytes) -> object:
 class PackingReader(ClaimsReader):
     """A collector of attestations during an audit, which compresses its batches to save memory."""
 
-    def __init__(self, up_to: int | None = None) -> None:
-        super().__init__(up_to)
+    def __init__(self, up_to: int | None = None, genesis_hash: bytes | None = None) -> None:
+        super().__init__(up_to, genesis_hash)
         self._packed: list[bytes] = []
 
     def take_block(self, block: AuditedBlock) -> None:

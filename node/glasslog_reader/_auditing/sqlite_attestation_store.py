@@ -11,8 +11,12 @@ import sqlite3
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+import cbor2
+
 from glasslog.claims.claim_store import Batch, Digest, Height, StoreCounts
+from glasslog.claims.typed_attestation import Attribution
 from glasslog.predicates.field_types import STATEMENT
+from glasslog.publishers.registry import Credit
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS statement (idx INTEGER PRIMARY KEY, type TEXT, id BLOB, leaf BLOB);
@@ -24,6 +28,9 @@ CREATE TABLE IF NOT EXISTS opened (commitment BLOB, author TEXT, idx INTEGER);
 CREATE TABLE IF NOT EXISTS unreadable (idx INTEGER PRIMARY KEY, fact TEXT);
 CREATE TABLE IF NOT EXISTS height (size INTEGER PRIMARY KEY, time BLOB, root BLOB);
 CREATE TABLE IF NOT EXISTS others (count INTEGER);
+CREATE TABLE IF NOT EXISTS attribution (idx INTEGER PRIMARY KEY, author TEXT, type TEXT, envelope BLOB, record BLOB);
+CREATE TABLE IF NOT EXISTS rejected (idx INTEGER PRIMARY KEY, fact TEXT);
+CREATE TABLE IF NOT EXISTS registry (key BLOB PRIMARY KEY, value BLOB) WITHOUT ROWID;
 """
 _INDEXES = (
     "type ON statement (type, idx)",
@@ -33,9 +40,25 @@ _INDEXES = (
     "sealed_commitment ON sealed (commitment, author, idx)",
     "opened_commitment ON opened (commitment, author, idx)",
     "height_root ON height (root)",
+    "publisher ON attribution (author, type, idx)",
+    "envelope ON attribution (envelope)",
 )
 CACHE_KIB = 32 << 10
 _TIME_BYTES = 8  # stored as bytes: a height's time is an unsigned 64-bit number, and SQLite's integers are signed
+
+
+class _RegistryTable:
+    """The publisher registry's table. It is committed with the attestations, so that an audit can resume."""
+
+    def __init__(self, database: sqlite3.Connection) -> None:
+        self._db = database
+
+    def get(self, key: bytes, /) -> bytes | None:
+        row = self._db.execute("SELECT value FROM registry WHERE key = ?", (key,)).fetchone()
+        return None if row is None else bytes(row[0])
+
+    def __setitem__(self, key: bytes, value: bytes, /) -> None:
+        self._db.execute("INSERT OR REPLACE INTO registry VALUES (?, ?)", (key, value))
 
 
 class SqliteClaimStore:
@@ -43,6 +66,7 @@ class SqliteClaimStore:
 
     def __init__(self, database: sqlite3.Connection) -> None:
         self._db = database
+        self.registry = _RegistryTable(database)
         self._indexed = False
         database.execute(f"PRAGMA cache_size = -{CACHE_KIB}")
         database.execute("PRAGMA temp_store = FILE")  # an index is sorted on disk, not in memory
@@ -51,6 +75,7 @@ class SqliteClaimStore:
     def _create(self) -> None:
         for table in filter(str.strip, _TABLES.split(";")):
             self._db.execute(table)
+        self._has_publishers = self._db.execute("SELECT 1 FROM attribution LIMIT 1").fetchone() is not None
 
     def add(self, batch: Batch) -> None:
         """See ``ClaimStore``."""
@@ -63,6 +88,13 @@ class SqliteClaimStore:
         many("INSERT INTO sealed VALUES (?, ?, ?)", ((s.commitment, s.author, s.at) for s in batch.sealed))
         many("INSERT INTO opened VALUES (?, ?, ?)", ((s.commitment, s.author, s.at) for s in batch.opened))
         many("INSERT INTO unreadable VALUES (?, ?)", batch.unreadable)
+        credited = [
+            (s.at, by.author, s.type, by.envelope, cbor2.dumps(by)) for s in batch.statements if (by := s.attribution)
+        ]
+        many("INSERT INTO attribution VALUES (?, ?, ?, ?, ?)", credited)
+        self._has_publishers |= bool(credited)
+        many("INSERT INTO rejected VALUES (?, ?)", batch.rejected)
+        self.add_foreign(dict.fromkeys(batch.foreign, True))
         heights = ((size, time.to_bytes(_TIME_BYTES), root) for size, time, root in batch.heights)
         many("INSERT INTO height VALUES (?, ?, ?)", heights)
         if batch.others:
@@ -90,18 +122,40 @@ class SqliteClaimStore:
         """See ``ClaimStore``."""
         return bytes(self._first_row("SELECT leaf FROM statement WHERE idx = ?", index)[0])
 
-    def every(self, type_uri: str | None = None) -> Iterator[int]:
+    def attribution(self, index: int) -> Attribution | None:
+        """See ``ClaimStore``."""
+        query = "SELECT record FROM attribution WHERE idx = ?"
+        if not self._has_publishers or (row := self._db.execute(query, (index,)).fetchone()) is None:
+            return None
+        author, credit, *rest = cbor2.loads(row[0])
+        return Attribution(author, credit and Credit(*credit), *rest)
+
+    def count_publishers(self) -> tuple[int, int]:
+        """See ``ClaimStore``."""
+        publishers, attestations = self._first_row("SELECT count(DISTINCT author), count(*) FROM attribution")
+        return publishers, attestations
+
+    def rejected(self) -> Iterator[tuple[int, str]]:
+        """See ``ClaimStore``."""
+        yield from self._db.execute("SELECT idx, fact FROM rejected ORDER BY idx")
+
+    def every(self, type_uri: str | None = None, publisher: str | None = None) -> Iterator[int]:
         """See ``ClaimStore``."""
         self._index()
-        if type_uri is None:
-            rows = self._db.execute("SELECT idx FROM statement ORDER BY idx")
-        else:
-            rows = self._db.execute("SELECT idx FROM statement WHERE type = ? ORDER BY idx", (type_uri,))
-        yield from (index for (index,) in rows)
+        table, conditions = "statement", ["1" if type_uri is None else "type = :type"]
+        if publisher:
+            table, conditions = "attribution", [*conditions, "author = :author"]
+        elif publisher is not None and self._has_publishers:
+            conditions.append("idx NOT IN (SELECT idx FROM attribution)")
+        query = f"SELECT idx FROM {table} WHERE {' AND '.join(conditions)} ORDER BY idx"  # noqa: S608 - our tables
+        yield from (index for (index,) in self._db.execute(query, {"type": type_uri, "author": publisher}))
 
     def named(self, statement: bytes) -> Sequence[int]:
         """See ``ClaimStore``."""
-        return [index for (index,) in self._all("SELECT idx FROM statement WHERE id = ? ORDER BY idx", statement)]
+        found = self._all("SELECT idx FROM statement WHERE id = ? ORDER BY idx", statement)
+        if not found and self._has_publishers:
+            found = self._all("SELECT idx FROM attribution WHERE envelope = ? ORDER BY idx", statement)
+        return [index for (index,) in found]
 
     def about(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
         """See ``ClaimStore``."""
@@ -116,10 +170,11 @@ class SqliteClaimStore:
         self._index()
         rows = self._db.execute(
             """
-            SELECT DISTINCT digest FROM mention m
+            SELECT digest FROM mention m
             WHERE algorithm = ? AND NOT EXISTS (SELECT 1 FROM statement WHERE id = m.digest)
             AND NOT EXISTS (SELECT 1 FROM foreign_statement WHERE id = m.digest)
-            ORDER BY digest
+            AND NOT EXISTS (SELECT 1 FROM attribution WHERE envelope = m.digest)
+            GROUP BY digest ORDER BY min(idx IN (SELECT idx FROM attribution)), digest
             """,
             (STATEMENT,),
         )

@@ -104,10 +104,12 @@ class _AuditRun:
         """Reuse each pre-audited range whose start state matches, and scan the others, until the first finding."""
         founding = read_genesis_leaves(self.source)
         try:
-            _, founders = read_genesis(founding)
+            genesis, founders = read_genesis(founding)
         except (ProtocolError, IndexError):
             return  # the sequential scan reports what is wrong
         listener = None if self._listener is None else cast("SplittableListener", self._listener).part()
+        if listener is not None:
+            listener.founded(genesis, founders)
         checkpoint = self.published.checkpoint
         marked = 0 if checkpoint is None else checkpoint.size
         membership_hashes = list_membership_hashes(self.epoch_history or (EpochMembership(founders),))

@@ -2,107 +2,39 @@
 
 from __future__ import annotations
 
+import heapq
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from hashlib import sha256
 from itertools import islice
-from typing import cast
+from typing import TypeAlias, cast
 
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
-from glasslog.claims.claim_store import Batch, ClaimStore, Digest, Height, SealedCommitment, StoredClaim
+from glasslog.claims.attestation_reader import ClaimsReader, credit_relayed
+from glasslog.claims.claim_store import Batch, ClaimStore, Height
 from glasslog.claims.digest_search import StatementSearch
-from glasslog.claims.typed_attestation import Claim, P, digest_of, list_mentions, read_claim, read_entry
-from glasslog.entry import SEALED_START, STATEMENT_START, Genesis, LeafKind, entry_prefix
-from glasslog.errors import ProtocolError
+from glasslog.claims.typed_attestation import Attribution, Claim, P, read_claim, read_entry
+from glasslog.entry import Genesis
 from glasslog.membership import Membership
-from glasslog.predicates.base import TYPE_PREFIX, Predicate, Subject, read_subjects
+from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import EvaluationBar
-from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS, Resource
+from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, STEPS, TENSORS, Resource
 from glasslog.predicates.model import Model, PinnedBase, read_pin
 from glasslog.predicates.network_members import CompromiseNotice, SearchIndex, ValidatorRules
-from glasslog.predicates.registry import BY_TYPE
-from glasslog.predicates.schema import load_record
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.usage_terms_and_reports import Rights
 from glasslog.predicates.withdrawal import Key, Withdrawal, list_keys, list_targets, reaches
+from glasslog.publishers.registry import Registry
+from glasslog.publishers.statements import sponsor_of, unwrap
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.statement import Statement
 
+__all__ = ["Claims", "ClaimsReader", "DigestDescription", "count_unrevealed", "identify"]
+
+_Errors: TypeAlias = Mapping[tuple[str, Key], Sequence[int]]  # the log indices of withdrawals as an error
 _SOUGHT_MAX = 10_000  # ids of foreign attestations to search for: any author can cite arbitrarily many
 _BUFFERED = 1_024  # attestations buffered before a write: on-disk stores are faster in batches
-_OURS = TYPE_PREFIX.encode()  # only entries that contain this prefix are decoded
-_COMMITMENT_BYTES = 32
 _PINS_CACHED = 4_096  # content roots: thousands of runs may share one base
-
-
-class ClaimsReader(Listener):
-    """An audit listener that collects the attestations below log index ``up_to`` into a ``batch``."""
-
-    def __init__(self, up_to: int | None = None) -> None:
-        self.batch = Batch()
-        self._up_to = up_to
-
-    def take_block(self, block: AuditedBlock) -> None:
-        """Collect the attestations of the next block."""
-        if self._up_to is not None and block.first_index >= self._up_to:
-            return
-        kinds = {leaf[1] for leaf in block.entries}
-        if kinds == {LeafKind.STATEMENT} and _OURS not in b"".join(block.entries):
-            self.batch.others += len(block.entries)  # fast path: no glasslog predicate in the whole block
-            return
-        author, number = block.header.author, block.header.first
-        for place, leaf in enumerate(block.entries):
-            index = block.first_index + place
-            if self._up_to is not None and index >= self._up_to:
-                return
-            if leaf[:2] == STATEMENT_START and _OURS in leaf:
-                self._take(index, author, number + place, leaf)
-            elif leaf[:2] == SEALED_START:
-                self.batch.sealed.append(SealedCommitment(index, author, leaf[-_COMMITMENT_BYTES:]))
-            else:
-                self.batch.others += 1
-
-    def close_height(self, closed: ClosedHeight) -> None:
-        """Record a height's log size, time and root."""
-        if closed.ending is not None and (self._up_to is None or closed.size <= self._up_to):
-            self.batch.heights.append(Height(closed.size, closed.ending.time, closed.root))
-
-    def part(self) -> ClaimsReader:
-        """Return a reader for another range of the same log."""
-        return type(self)(self._up_to)
-
-    def batches(self) -> Iterator[Batch]:
-        """Yield the collected batches in log order."""
-        yield self.batch
-
-    def _take(self, index: int, author: str, number: int, leaf: bytes) -> None:
-        _, _, statement = read_entry(leaf)
-        name = str(statement["predicateType"])
-        predicate = BY_TYPE.get(name)
-        if predicate is None:  # a foreign type that only contains our prefix
-            self.batch.others += 1
-            return
-        try:
-            record = load_record(predicate, statement.get("predicate", {}), "predicate")
-        except ProtocolError as error:
-            self.batch.unreadable.append((index, str(error)))
-            return
-        for evidence in record.evidence:
-            commitment = digest_of(evidence, SEALED)
-            if commitment is not None:
-                self.batch.opened.append(SealedCommitment(index, author, commitment))
-        mentions = tuple(dict.fromkeys((mention.algorithm, mention.digest) for mention in list_mentions(record)))
-        subjects = _list_digests(read_subjects(statement))
-        body = leaf[len(entry_prefix(LeafKind.STATEMENT, author, number)) :]
-        self.batch.statements.append(StoredClaim(index, leaf, name, sha256(body).digest(), subjects, mentions))
-
-
-def _list_digests(subjects: Sequence[Subject]) -> tuple[Digest, ...]:
-    found = (
-        (name, value) for subject in subjects for name, value in subject.digest.items() if isinstance(value, bytes)
-    )
-    return tuple(dict.fromkeys(found))
 
 
 class Claims(Listener):
@@ -110,9 +42,18 @@ class Claims(Listener):
 
     ``reader`` is the listener class for parallel workers. ``effective`` and ``by`` return read-only views, which hide
     attestations withdrawn as errors, by other authors than ``author``, or logged at or after index ``before``.
+
+    Queries omit publishers' attestations, because anybody can have any number of publishers (I11). They include a
+    publisher's in the views ``by`` and ``trusting`` it, in ``with_publishers``, and when given its envelope's ID.
+    A reader that has only some of a publisher's envelopes passes ``checks_sequence=False``.
     """
 
-    def __init__(self, store: ClaimStore, up_to: int | None = None, reader: type[ClaimsReader] = ClaimsReader) -> None:
+    def __init__(
+        self, store: ClaimStore, up_to: int | None = None, reader: type[ClaimsReader] = ClaimsReader, *,
+        checks_sequence: bool = True,
+    ) -> None:  # fmt: skip
+        self._registry = Registry(store.registry, checks_sequence=checks_sequence)
+        self._publishers: Mapping[str, int | None] | None = {}  # those included, each below a log index; None: all
         self.epoch_history: EpochHistory = ()  # the membership of each epoch
         self._up_to = up_to
         self._store = store
@@ -123,7 +64,7 @@ class Claims(Listener):
             None,
         )  # the last leaf looked up and its height: lookups tend to be adjacent
         self._whole = self  # the unfiltered claims behind this view
-        self._errors: Mapping[tuple[str, Key], Sequence[int]] | None = None  # withdrawals as an error; set if effective
+        self._errors: dict[str, _Errors] | None = None  # by publisher, "" for the members; set if effective
         self._pins: dict[bytes, dict[str, list[tuple[Claim[Predicate], PinnedBase]]]] = {}  # a view's cache
         self.author: str | None = None
         self.before: int | None = None
@@ -132,7 +73,7 @@ class Claims(Listener):
 
     def founded(self, genesis: Genesis, membership: Membership) -> None:
         """Record the first epoch's members."""
-        del genesis
+        self._reader.founded(genesis, membership)
         self.epoch_history = (EpochMembership(membership),)
 
     def enter_epoch(self, epoch_info: EpochMembership) -> None:
@@ -162,12 +103,16 @@ class Claims(Listener):
         """Add the attestations that a worker collected from the next range."""
         self.flush()
         for batch in part.batches():
-            self._store.add(batch)
+            self.add(batch)
+
+    def add(self, batch: Batch) -> None:
+        """Store a reader's next batch, crediting its envelopes by the acceptance rule."""
+        self._store.add(credit_relayed(batch, self._registry))
 
     def flush(self, least: int = 1) -> None:
         """Write the buffered batch to the store if it has at least ``least`` items."""
         if len(self._reader.batch) >= least:
-            self._store.add(self._reader.batch)
+            self.add(self._reader.batch)
             self._reader.batch = Batch()
 
     def search_foreign(self) -> StatementSearch | None:
@@ -198,25 +143,35 @@ class Claims(Listener):
         self._whole.flush()
         return self._store
 
+    @property
+    def registry(self) -> Registry:
+        """The publishers' names and key sets at the end of the log."""
+        self._whole.flush()
+        return self._registry
+
     # --- views (Q6, Q14) ------------------------------------------------------------------------
 
     def effective(self) -> Claims:
-        """Return this view without the attestations that their authors withdrew as errors."""
+        """Return this view without the attestations that their authors withdrew as errors, or disowned."""
         if self._errors is not None:
             return self
-        errors: dict[tuple[str, Key], list[int]] = defaultdict(list)
-        for withdrawal in self._whole.every(Withdrawal):
-            if withdrawal.predicate.reason == "error":
-                for target in list_targets(withdrawal.predicate, withdrawal.subjects):
-                    errors[withdrawal.author, target].append(withdrawal.index)
         view = self._view(self.author, self.before)
-        view._errors = errors  # noqa: SLF001 - a copy of this object
+        view._errors = {"": self._list_errors("")}  # noqa: SLF001 - a copy of this object
         return view
+
+    def _list_errors(self, publisher: str) -> _Errors:
+        errors: dict[tuple[str, Key], list[int]] = defaultdict(list)
+        for withdrawal in map(self._read, self.store.every(Withdrawal.type_uri(), publisher)):
+            notice = cast("Withdrawal", withdrawal.predicate)
+            if notice.reason == "error" and withdrawal.disowned_at is None:
+                for target in list_targets(notice, withdrawal.subjects):
+                    errors[withdrawal.author, target].append(withdrawal.index)
+        return errors
 
     @property
     def logged(self) -> Claims:
-        """The same view, including attestations that were withdrawn as errors."""
-        if self.author is None and self.before is None:
+        """The same view, including attestations that were withdrawn as errors or disowned."""
+        if self.author is None and self.before is None and self._publishers == {}:
             return self._whole
         view = self._view(self.author, self.before)
         view._errors = None  # noqa: SLF001 - a copy of this object
@@ -232,24 +187,63 @@ class Claims(Listener):
 
     @property
     def everyone(self) -> Claims:
-        """The same view of the attestations, widened to all authors and to the end of the log."""
+        """The same view of the attestations, widened to all members and included publishers, and to the log's end."""
         return self._view(None, None)
+
+    @property
+    def with_publishers(self) -> Claims:
+        """The same view, including every publisher. No verdict on another author may depend on it."""
+        view = self._view(self.author, self.before)
+        view._publishers = None  # noqa: SLF001 - a copy of this object
+        return view
+
+    def trusting(self, authors: Iterable[str]) -> Claims:
+        """Return this view, in which the publishers among these authors count like members."""
+        view = self._view(self.author, self.before)
+        if self._publishers is not None:
+            added = dict.fromkeys(filter(sponsor_of, authors))
+            view._publishers = {**self._publishers, **added}  # noqa: SLF001 - a copy of this object
+        return view
+
+    def includes(self, author: str, index: int = 0) -> bool:
+        """Return whether an author is a member, or a publisher whose attestation at ``index`` queries return."""
+        if self._publishers is None or author == self.author or sponsor_of(author) is None:
+            return True
+        limit = self._publishers.get(author, 0)
+        return limit is None or index < limit
 
     def _view(self, author: str | None, before: int | None) -> Claims:
         view = object.__new__(Claims)
         vars(view).update(vars(self))
         view.author, view.before = author, before
+        if self._publishers is not None and self.author and author != self.author and sponsor_of(self.author):
+            view._publishers = {self.author: self.before, **self._publishers}  # a cited publisher, up to the citation
         view._pins = {} if self is self._whole else self._pins
         return view
 
+    def sponsors(self, author: str) -> set[str]:
+        """Return every member that admitted a publisher, under any name; none for a member."""
+        sponsor = sponsor_of(author)
+        if sponsor is None:
+            return set()
+        record = self.registry.name(author)
+        return {sponsor, *(() if record is None else self.registry.sponsors(record.publisher))}
+
     def counts(self, claim: Claim[Predicate]) -> bool:
-        """Return whether this view includes an attestation."""
+        """Return whether an attestation is by this view's author, within its range, and not withdrawn in it."""
         if self.author not in (None, claim.author) or not self._reaches(claim.index):
             return False
-        if not self._errors or _is_irrevocable(claim.predicate):
+        if claim.disowned_at is not None and isinstance(claim.predicate, Withdrawal):
+            return self._errors is None
+        publisher = claim.author if sponsor_of(claim.author) else ""
+        if self._errors is None or not (publisher or self._errors[""]) or _is_irrevocable(claim.predicate):
             return True
-        keys = list_keys(claim.predicate, claim.id, claim.subjects)
-        withdrawn = (index for key in keys for index in self._errors.get((claim.author, key), ()))
+        if claim.disowned_at is not None and self._reaches(claim.disowned_at):
+            return False
+        if publisher not in self._errors:
+            self._errors[publisher] = self._list_errors(publisher)
+        errors = self._errors[publisher]
+        withdrawn = (index for key in _list_keys(claim) for index in errors.get((claim.author, key), ()))
         return not any(claim.index < index and self._reaches(index) for index in withdrawn)
 
     def _reaches(self, index: int) -> bool:
@@ -257,8 +251,8 @@ class Claims(Listener):
 
     @property
     def has_errors(self) -> bool:
-        """Whether this view may hide attestations that their authors withdrew as errors."""
-        return bool(self._errors)
+        """Whether this view may hide attestations that their authors withdrew as errors, or disowned."""
+        return self._errors is not None and (bool(self._errors[""]) or self.store.count_publishers()[0] > 0)
 
     # --- queries ---
 
@@ -303,15 +297,20 @@ class Claims(Listener):
 
     def every(self, predicate: type[P]) -> Iterator[Claim[P]]:
         """Yield every attestation of one predicate type, in log order."""
-        return self._typed(self.store.every(predicate.type_uri()), predicate)
+        return self._typed(self._list_every(predicate.type_uri()), predicate)
 
     def by_id(self, statement: bytes | str | None) -> Claim[Predicate] | None:
         """Return the first attestation with this id."""
         return next(iter(self.entries_of(statement)), None)
 
     def entries_of(self, statement: bytes | str | None) -> list[Claim[Predicate]]:
-        """Return every attestation with this id: any author can log the same statement again."""
-        return list(self._read_all(self.store.named(statement) if isinstance(statement, bytes) else ()))
+        """Return every attestation with this id: any author can log the same statement again.
+
+        An envelope's ID finds the attestation in it, whoever its publisher is.
+        """
+        if not isinstance(statement, bytes):
+            return []
+        return list(self._read_all(self.store.named(statement), cited=statement))
 
     def at(self, index: int) -> Claim[Predicate] | None:
         """Return the attestation at a log index; None if it is another kind of entry, or outside this view."""
@@ -333,21 +332,22 @@ class Claims(Listener):
 
     def mentioning(self, predicate: type[P], algorithm: str, digest: bytes | str | None) -> list[Claim[P]]:
         """Return the attestations of one predicate type that refer to this digest, in log order."""
-        found = self.store.mentioning((algorithm, digest), predicate.type_uri()) if isinstance(digest, bytes) else ()
+        found = self._list_mentioning(algorithm, digest, predicate.type_uri()) if isinstance(digest, bytes) else ()
         return list(self._typed(found, predicate))
 
     def naming(self, algorithm: str, digest: bytes) -> list[Claim[Predicate]]:
         """Return the attestations of any type that refer to this digest, in log order."""
-        return list(self._read_all(self.store.mentioning((algorithm, digest))))
+        return list(self._read_all(self._list_mentioning(algorithm, digest)))
 
     def withdrawing(self, claim: Claim[Predicate]) -> list[Claim[Withdrawal]]:
         """Return the withdrawals that apply to an attestation (Q14), in the order of the log."""
-        keys = list_keys(claim.predicate, claim.id, claim.subjects)
+        own = self.trusting([claim.author])
         found = {
             withdrawal.index: withdrawal
-            for key in keys
-            for withdrawal in (*self.of(Withdrawal, *key), *self.mentioning(Withdrawal, *key))
+            for key in _list_keys(claim)
+            for withdrawal in (*own.of(Withdrawal, *key), *own.mentioning(Withdrawal, *key))
             if withdrawal.author == claim.author
+            and withdrawal.disowned_at is None
             and reaches(withdrawal.predicate, withdrawal.index, claim.index)
             and key in list_targets(withdrawal.predicate, withdrawal.subjects)
         }
@@ -358,10 +358,8 @@ class Claims(Listener):
         if root not in self._pins or self is self._whole:
             if len(self._pins) >= _PINS_CACHED:
                 self._pins.clear()
-            runs, models = (
-                self._whole.mentioning(TrainingRun, TENSORS, root),
-                self._whole.mentioning(Model, TENSORS, root),
-            )
+            whole = self._whole.with_publishers
+            runs, models = whole.mentioning(TrainingRun, TENSORS, root), whole.mentioning(Model, TENSORS, root)
             bases: list[tuple[Claim[Predicate], Resource | None]] = [(run, run.predicate.parent) for run in runs]
             bases += [(model, base) for model in models for base in model.predicate.base_model]
             self._pins[root] = {}
@@ -372,11 +370,16 @@ class Claims(Listener):
 
     def all(self) -> Iterator[Claim[Predicate]]:
         """Yield every attestation in this view, in log order."""
-        return self._read_all(self.store.every())
+        return self._read_all(self._list_every(None))
 
     def statement(self, claim: Claim[Predicate]) -> Statement:
         """Return an attestation's complete in-toto statement, including fields that its predicate does not declare."""
-        return read_entry(self.store.leaf(claim.index))[2]
+        statement = read_entry(self.store.leaf(claim.index))[2]
+        return statement if claim.credit is None else unwrap(statement)
+
+    def seals(self) -> Iterator[tuple[str, int, bool]]:
+        """Yield what ``ClaimStore.seals`` does, for the members and the included publishers."""
+        return (seal for seal in self.store.seals() if self.includes(*seal[:2]))
 
     def size_at(self, root: bytes | str | None) -> int | None:
         """Return the log size of the height that ended with this root; None if there is none."""
@@ -390,11 +393,39 @@ class Claims(Listener):
             )
             yield cast("Claim[P]", claim)
 
-    def _read_all(self, indices: Iterable[int]) -> Iterator[Claim[Predicate]]:
-        return filter(self.counts, map(self._read, filter(self._reaches, indices)))
+    def _list_every(self, type_uri: str | None) -> Iterator[int]:
+        if self.author and sponsor_of(self.author):
+            return self.store.every(type_uri, self.author)
+        if self._publishers is None:
+            return self.store.every(type_uri)
+        return heapq.merge(*(self.store.every(type_uri, publisher) for publisher in ("", *self._publishers)))
+
+    def _list_mentioning(self, algorithm: str, digest: bytes, type_uri: str | None = None) -> Sequence[int]:
+        """Return the attestations that refer to a digest. An included publisher's is cited by either of its IDs."""
+        store, digests = self.store, {digest}
+        for index in store.named(digest) if algorithm == STATEMENT else ():
+            by = store.attribution(index)
+            digests.update(filter(None, (by.id, by.envelope)) if by and self.includes(by.author, index) else ())
+        return sorted({index for each in digests for index in store.mentioning((algorithm, each), type_uri)})
+
+    def _read_all(self, indices: Iterable[int], cited: bytes = b"") -> Iterator[Claim[Predicate]]:
+        for index in filter(self._reaches, indices):
+            by = self._store.attribution(index)
+            is_included = by is None or by.envelope == cited or self.includes(by.author, index)
+            if is_included and self.counts(claim := self._read(index)):
+                yield claim
 
     def _read(self, index: int) -> Claim[Predicate]:
-        return read_claim(index, self.store.leaf(index), self.time_of(index))
+        by: Attribution | None = self.store.attribution(index)
+        if by is not None and by.credit is not None and by.disowned_at is None:
+            by = by._replace(disowned_at=self._registry.disowned_at(by.credit.publisher, by.credit.key, index))
+        return read_claim(index, self._store.leaf(index), self.time_of(index), by)
+
+
+def _list_keys(claim: Claim[Predicate]) -> list[Key]:
+    """Return the digests by which a withdrawal can name an attestation."""
+    identifiers = filter(None, (claim.id, claim.envelope))
+    return list(dict.fromkeys(key for each in identifiers for key in list_keys(claim.predicate, each, claim.subjects)))
 
 
 def _is_irrevocable(predicate: Predicate) -> bool:
@@ -406,7 +437,7 @@ def _is_irrevocable(predicate: Predicate) -> bool:
 def count_unrevealed(claims: Claims) -> Sequence[tuple[str, int, int]]:
     """Return, for each author with unrevealed sealed entries, its name, their count and the first log index."""
     found: dict[str, tuple[int, int]] = {}
-    for author, index, is_open in claims.store.seals():
+    for author, index, is_open in claims.seals():
         if not is_open:
             count, first = found.get(author, (0, index))
             found[author] = (count + 1, min(first, index))

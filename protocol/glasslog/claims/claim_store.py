@@ -11,7 +11,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol, TypeAlias
 
+from glasslog.claims.typed_attestation import Attribution
 from glasslog.predicates.field_types import STATEMENT
+from glasslog.publishers.registry import Table
+from glasslog.publishers.statements import PublisherEntry
 
 Digest: TypeAlias = tuple[str, bytes]  # algorithm, value
 
@@ -25,6 +28,7 @@ class StoredClaim(NamedTuple):
     id: bytes
     subjects: tuple[Digest, ...]
     mentions: tuple[Digest, ...]
+    attribution: Attribution | None = None
 
 
 class SealedCommitment(NamedTuple):
@@ -43,9 +47,26 @@ class Height(NamedTuple):
     root: bytes
 
 
+class Relayed(NamedTuple):
+    """An admission, key set or envelope that awaits the acceptance rule; ``entry`` is a text if it is invalid.
+
+    ``rows`` are those that an envelope's attestation adds if it is credited.
+    """
+
+    at: int
+    sponsor: str
+    id: bytes
+    entry: PublisherEntry | str
+    rows: Batch | None = None
+
+
 @dataclass(slots=True)
 class Batch:
-    """The rows that a range of leaves adds to a claim store, in log order. ``others`` counts third-party types."""
+    """The rows that a range of leaves adds to a claim store, in log order. ``others`` counts third-party types.
+
+    ``Claims.add`` turns ``relayed`` into other rows, such as ``rejected``, before a store sees the batch. ``foreign``
+    are the IDs of logged statements that are not stored.
+    """
 
     statements: list[StoredClaim] = field(default_factory=list[StoredClaim])
     sealed: list[SealedCommitment] = field(default_factory=list[SealedCommitment])
@@ -53,11 +74,14 @@ class Batch:
     unreadable: list[tuple[int, str]] = field(default_factory=list[tuple[int, str]])
     heights: list[Height] = field(default_factory=list[Height])
     others: int = 0
+    relayed: list[Relayed] = field(default_factory=list[Relayed])
+    rejected: list[tuple[int, str]] = field(default_factory=list[tuple[int, str]])
+    foreign: list[bytes] = field(default_factory=list[bytes])
 
     def __len__(self) -> int:
         """Return the number of rows."""
         listed = len(self.statements) + len(self.sealed) + len(self.opened) + len(self.unreadable) + len(self.heights)
-        return listed + (self.others > 0)
+        return listed + len(self.relayed) + len(self.foreign) + (self.others > 0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +96,11 @@ class StoreCounts:
 
 class ClaimStore(Protocol):
     """A searchable store of attestations. Batches must be added in log order; results are log indices in log order."""
+
+    @property
+    def registry(self) -> Table:
+        """The table of the publisher registry."""
+        ...
 
     def add(self, batch: Batch) -> None:
         """Append the next batch."""
@@ -89,12 +118,24 @@ class ClaimStore(Protocol):
         """Return the leaf of a stored attestation."""
         ...
 
-    def every(self, type_uri: str | None = None) -> Iterator[int]:
-        """Yield all attestations, or those of one type."""
+    def attribution(self, index: int) -> Attribution | None:
+        """Return the publisher of a stored attestation; None if it is a member's."""
+        ...
+
+    def count_publishers(self) -> tuple[int, int]:
+        """Count the publishers that have stored attestations, and those attestations."""
+        ...
+
+    def rejected(self) -> Iterator[tuple[int, str]]:
+        """Yield the log index of each admission, key set and envelope that does not count, and the reason."""
+        ...
+
+    def every(self, type_uri: str | None = None, publisher: str | None = None) -> Iterator[int]:
+        """Yield all attestations, or those of one type; with ``publisher`` only its own, or for "" the members'."""
         ...
 
     def named(self, statement: bytes) -> Sequence[int]:
-        """Return the attestations with this statement id."""
+        """Return the attestations with this statement id, or in the envelope with this id."""
         ...
 
     def about(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
@@ -106,7 +147,10 @@ class ClaimStore(Protocol):
         ...
 
     def unknown(self) -> Iterator[bytes]:
-        """Yield the cited statement ids that are neither stored nor yet searched for among third-party types."""
+        """Yield the cited statement ids that are neither stored nor yet searched for among third-party types.
+
+        Those that members cite come first, so that publishers cannot displace them.
+        """
         ...
 
     def add_foreign(self, ids: Mapping[bytes, bool]) -> None:
@@ -146,6 +190,9 @@ class MemoryClaimStore:
     """A claim store in dictionaries, for small logs and for parts of large ones."""
 
     def __init__(self) -> None:
+        self.registry: dict[bytes, bytes] = {}
+        self._attributions: dict[int, Attribution] = {}
+        self._rejected: list[tuple[int, str]] = []
         self._leaves: dict[int, bytes] = {}
         self._types: dict[int, str] = {}
         self._by_type: dict[str, list[int]] = defaultdict(list)
@@ -167,6 +214,10 @@ class MemoryClaimStore:
             self._types[stored.at] = stored.type
             self._by_type[stored.type].append(stored.at)
             self._ids[stored.id].append(stored.at)
+            if stored.attribution is not None:
+                self._attributions[stored.at] = stored.attribution
+                if stored.attribution.envelope is not None:
+                    self._ids[stored.attribution.envelope].append(stored.at)
             for digest in stored.subjects:
                 self._subjects[digest].append(stored.at)
             for digest in stored.mentions:
@@ -175,6 +226,8 @@ class MemoryClaimStore:
             self._sealed.setdefault((sealed.author, sealed.commitment), sealed.at)
         self._opened.update((opening.author, opening.commitment) for opening in batch.opened)
         self._unreadable += batch.unreadable
+        self._rejected += batch.rejected
+        self._foreign.update(dict.fromkeys(batch.foreign, True))
         self._heights += batch.heights
         self._roots.update({height.root: height for height in batch.heights})
         self._others += batch.others
@@ -191,9 +244,24 @@ class MemoryClaimStore:
         """See ``ClaimStore``."""
         return self._leaves[index]
 
-    def every(self, type_uri: str | None = None) -> Iterator[int]:
+    def attribution(self, index: int) -> Attribution | None:
         """See ``ClaimStore``."""
-        yield from self._leaves if type_uri is None else self._by_type.get(type_uri, ())
+        return self._attributions.get(index)
+
+    def count_publishers(self) -> tuple[int, int]:
+        """See ``ClaimStore``."""
+        return len({found.author for found in self._attributions.values()}), len(self._attributions)
+
+    def rejected(self) -> Iterator[tuple[int, str]]:
+        """See ``ClaimStore``."""
+        yield from self._rejected
+
+    def every(self, type_uri: str | None = None, publisher: str | None = None) -> Iterator[int]:
+        """See ``ClaimStore``."""
+        for index in self._leaves if type_uri is None else self._by_type.get(type_uri, ()):
+            found = self._attributions.get(index)
+            if publisher in (None, "" if found is None else found.author):
+                yield index
 
     def named(self, statement: bytes) -> Sequence[int]:
         """See ``ClaimStore``."""
@@ -210,7 +278,12 @@ class MemoryClaimStore:
     def unknown(self) -> Iterator[bytes]:
         """See ``ClaimStore``."""
         known = self._ids.keys() | self._foreign.keys()
-        yield from sorted(digest for name, digest in self._mentions if name == STATEMENT and digest not in known)
+        cited = (
+            (all(index in self._attributions for index in indices), digest)
+            for (name, digest), indices in self._mentions.items()
+            if name == STATEMENT and digest not in known
+        )
+        yield from (digest for _, digest in sorted(cited))
 
     def add_foreign(self, ids: Mapping[bytes, bool]) -> None:
         """See ``ClaimStore``."""

@@ -21,6 +21,8 @@ from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, C
 from glasslog.predicates.model import read_pin
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import ListKind, RecordKind, list_members, rebuild_record
+from glasslog.publishers.registry import Credit
+from glasslog.publishers.statements import unwrap
 from glasslog.statement import Statement
 from glasslog.timestamps import day_of
 
@@ -31,11 +33,23 @@ P = TypeVar("P", bound=Predicate)
 P_co = TypeVar("P_co", bound=Predicate, covariant=True)
 
 
+class Attribution(NamedTuple):
+    """The publisher of a stored attestation; see ``Claim``. One that is not yet in an envelope has only ``author``."""
+
+    author: str
+    credit: Credit | None = None
+    envelope: bytes | None = None
+    id: bytes | None = None
+    disowned_at: int | None = None
+
+
 @dataclass(frozen=True, slots=True)
 class Claim(Generic[P_co]):
     """A logged attestation of one of glasslog's predicate types.
 
     ``number`` is the author's entry number. ``time`` is the time of its height, in milliseconds since 1970 (O4).
+    A publisher's attestation has a ``credit`` (I8), its sequence number as ``number``, and its envelope's statement ID
+    as ``envelope``. ``disowned_at`` is the log index of the key set in which the publisher denies it (I7).
     """
 
     index: int
@@ -45,6 +59,9 @@ class Claim(Generic[P_co]):
     id: bytes
     subjects: tuple[Subject, ...]
     predicate: P_co
+    credit: Credit | None = None
+    envelope: bytes | None = None
+    disowned_at: int | None = None
 
     @property
     def day(self) -> str:
@@ -62,18 +79,22 @@ class Claim(Generic[P_co]):
         return [digest for digest in found if isinstance(digest, bytes)]
 
 
-def read_claim(index: int, leaf: bytes, time: int) -> Claim[Predicate]:
+def read_claim(index: int, leaf: bytes, time: int, attribution: Attribution | None = None) -> Claim[Predicate]:
     """Return the attestation in a leaf that has already been validated against its predicate type."""
     read = _read_claim if len(leaf) <= _CACHED_LEAF_BYTES_MAX else _read_claim.__wrapped__
-    return read(index, leaf, time)
+    return read(index, leaf, time, attribution)
 
 
 @lru_cache(_CACHED)
-def _read_claim(index: int, leaf: bytes, time: int) -> Claim[Predicate]:
+def _read_claim(index: int, leaf: bytes, time: int, attribution: Attribution | None) -> Claim[Predicate]:
     author, number, statement = read_entry(leaf)
-    body = leaf[len(entry_prefix(LeafKind.STATEMENT, author, number)) :]
+    _, credit, envelope, identifier, disowned_at = attribution or Attribution(author)
+    identifier = identifier or sha256(leaf[len(entry_prefix(LeafKind.STATEMENT, author, number)) :]).digest()
+    if credit is not None:
+        author, number, statement = credit.author, credit.seq, unwrap(statement)
     predicate = rebuild_record(BY_TYPE[str(statement["predicateType"])], cast("Map", statement.get("predicate", {})))
-    return Claim(index, author, number, time, sha256(body).digest(), tuple(read_subjects(statement)), predicate)
+    subjects = tuple(read_subjects(statement))
+    return Claim(index, author, number, time, identifier, subjects, predicate, credit, envelope, disowned_at)
 
 
 def read_entry(leaf: bytes) -> tuple[str, int, Statement]:
