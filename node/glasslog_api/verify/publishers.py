@@ -8,13 +8,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from glasslog.errors import ProofError
+from glasslog.errors import ProofError, ProtocolError
 from glasslog.predicates.publishers import KeySet
 from glasslog.publishers.registry import Registry
-from glasslog.publishers.statements import ENVELOPE_TYPE, sponsor_of, unwrap
+from glasslog.publishers.statements import ENVELOPE_TYPE, sponsor_of, unwrap, verify_publisher_entry
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import refuse
-from glasslog_reader._searching.publisher_history import apply_entry
 from glasslog_reader._searching.query import Entry
 
 if TYPE_CHECKING:
@@ -46,8 +45,14 @@ def credit_entries(bundles: Sequence[Verified]) -> list[Entry]:
     """
     registry, entries = Registry(checks_sequence=False), list[Entry]()
     for index, bundle in sorted({bundle.index: bundle for bundle in bundles}.items()):
-        if (entry := Entry.parse(index, bundle.leaf)) is not None:
-            entries.append(apply_entry(registry, entry, bundle.genesis_hash))
+        if (entry := Entry.parse(index, bundle.leaf)) is None:
+            continue
+        try:
+            parsed = verify_publisher_entry(entry.statement, bundle.genesis_hash)
+            credit = None if parsed is None else registry.apply(index, entry.author, parsed)
+            entries.append(entry if credit is None else entry.credited(credit))
+        except ProtocolError as error:
+            entries.append(replace(entry, rejection=f"{error.code}: {error.fact}"))
     return [
         entry
         if (credit := entry.credit) is None
