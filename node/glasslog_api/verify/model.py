@@ -129,7 +129,7 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
             _check_policy_location(setting.path, location)
             files = ModelFiles(location, on_progress or ignore_progress)
             if log is None:
-                evidence = _open_proof(location, proof, setting.path, publisher)
+                evidence = _open_proof(location, proof, setting.path, demands.publisher)
             else:
                 evidence = _search_log(files, proof, log, setting.path, demands)
             released = _choose(files, evidence, demands, weights_only=weights_only, is_offline=log is None)
