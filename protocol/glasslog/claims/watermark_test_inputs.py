@@ -116,7 +116,7 @@ def count_attempts(
             )
     announced = None if case.publisher is None else everyone.at(case.announced.verified.index)
     owner = case.owner if announced is None else announced.author
-    own, sponsors = claims.trusting([owner]), _list_sponsors(claims, case, owner)
+    own, sponsors = claims.trusting([owner]), {*case.announced.sponsors, *claims.sponsors(owner)}
     owners = {case.owner, *_list_owners(own, {owner, *sponsors})}
     shown = min(_list_reveals(everyone, case), default=None)
     until = claims.size if shown is None else shown
@@ -145,16 +145,6 @@ def count_attempts(
         sponsors=frozenset(sponsors),
         is_disowned=announced is not None and announced.disowned_at is not None,
     )
-
-
-def _list_sponsors(claims: Claims, case: VerifiedCase, owner: str) -> set[str]:
-    """Return the sponsors of the names that a publisher has attested under, or lists now or in the case's key set."""
-    if case.publisher is None:
-        return set()
-    key_set = claims.registry.key_set(case.publisher)
-    names = {claim.credit.name for claim in claims.by(owner).all() if claim.credit is not None}
-    names.update(() if key_set is None else key_set.names)
-    return {*case.announced.sponsors, *filter(None, map(sponsor_of, names))}
 
 
 def _count_tables(claims: Claims, case: VerifiedCase, until: int) -> int:

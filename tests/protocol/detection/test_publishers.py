@@ -178,7 +178,7 @@ def test_a_sponsors_beacon_cannot_be_used():
     trial, coins, table = begin_as_publisher()
     trial.state_model()
     trial.log_finding(table, coins)
-    trial.say(SPONSOR, trial.publishers[ACME].key_set(names=[ACME, f"acme@{INSTITUTE}"]))
+    trial.say(INSTITUTE, trial.publishers[ACME].admission(f"acme@{INSTITUTE}"))
     result = trial.judge(table, coins, **trust(trial))
     assert (result.outcome, broken(result)) == ("unable", ["COINS-07"])
     assert f"{INSTITUTE} sponsors {ACME}" in result.says

@@ -16,7 +16,6 @@ from glasslog.detection.watermark.key_commitment_proof import Announcement
 from glasslog.detection.watermark.multiple_testing import KEYS
 from glasslog.policy import Policy
 from glasslog.predicates.field_types import STATEMENT
-from glasslog.predicates.publishers import KeySet
 from glasslog.publishers.statements import sponsor_of
 from glasslog.timestamps import format_timestamp
 from glasslog_cli.node.client import find_policy
@@ -220,15 +219,15 @@ def _prove(log: str, publisher: bytes, index: int) -> bytes:
 
 
 def _list_sponsors(client: Client, log: str) -> set[str | None]:
-    """Return the sponsors of all names that the client's publisher has ever listed; none for a member."""
+    """Return the members that admitted the client's publisher, or that its key set names; none for a member."""
     name, publisher, _ = client.identity()
     if publisher is None:
         return set()
     with open_lookup(log, None) as lookup:
         record = lookup.publisher(publisher)
-    key_sets = () if record is None else (entry.predicate for entry in record.key_sets if entry.rejection is None)
-    names = (listed for key_set in key_sets if isinstance(key_set, KeySet) for listed in key_set.names)
-    return set(map(sponsor_of, (name, *names)))
+    if record is None or (key_set := record.registry.key_set(publisher)) is None:
+        return {sponsor_of(name)}
+    return {*record.registry.sponsors(publisher), *map(sponsor_of, key_set.names)}
 
 
 def _load_policy(node: str, policy: Path | None) -> Policy:
