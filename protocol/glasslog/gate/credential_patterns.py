@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from functools import lru_cache, partial
+from functools import cache, lru_cache, partial
 from typing import Literal, NamedTuple, TypeAlias
 
 # The kind of secret that a field name suggests. A ``key`` may also be a lookup key, and a ``token`` a tokenizer's.
 Role: TypeAlias = Literal["password", "secret", "token", "key"]
+_compile = cache(re.compile)  # for long patterns, which most commands never need
 
 
 class Credential(NamedTuple):
@@ -187,7 +188,7 @@ def redact(text: str, role: Role | None = None) -> tuple[str, list[Credential]]:
     text = remove(_TOKEN, _classify_token, text)
     for kind, needs, pattern in _FORMATS:
         if needs in lowered:
-            text = remove(re.compile(pattern), partial(_classify_format, kind), text)
+            text = remove(_compile(pattern), partial(_classify_format, kind), text)
     if _SOUNDS.search(lowered):
         text = _redact_assignments(text, found)
     if role is not None and not (found and role == "password") and _fits(role, text):
@@ -207,13 +208,13 @@ def _classify_token(match: re.Match[str]) -> Credential | None:
 
 
 def _classify_format(kind: str, match: re.Match[str]) -> Credential | None:
-    if match.lastgroup == "password" and _PLACEHOLDER.fullmatch(match["password"]):
+    if match.lastgroup == "password" and _compile(_PLACEHOLDER).fullmatch(match["password"]):
         return None
     return None if match.lastgroup == "random" and not _is_generated(match["random"]) else Credential(kind)
 
 
 def _classify_forty(match: re.Match[str]) -> Credential | None:
-    is_key = not _REFERENCE.fullmatch(match[0]) and _is_generated(match[0], _FORTY_NOISE)
+    is_key = not _compile(_REFERENCE).fullmatch(match[0]) and _is_generated(match[0], _FORTY_NOISE)
     return Credential("an AWS secret key or another API key") if is_key else None
 
 
@@ -236,8 +237,8 @@ _ACCOUNTS = "db|database|mysql|postgres|pg|mongo|redis|smtp|admin|root"
 _NAMED_BY_PARENT = ("key", "value", "values", "default", "api", "login")
 # Patterns over a name's lowercase words, joined by spaces; the first match decides. The last word counts most:
 # ``tokenizer``, ``token_count`` and ``password_policy`` name no secrets.
-_ROLES: tuple[tuple[Role | None, re.Pattern[str]], ...] = tuple(
-    (role, re.compile(pattern + _QUALIFIERS))
+_ROLES: tuple[tuple[Role | None, str], ...] = tuple(
+    (role, pattern + _QUALIFIERS)
     for role, pattern in tuple[tuple[Role | None, str], ...]((
         ("password", r"(?:passwords?|passwd|passphrase|\bpwd)"),
         ("password", rf"\b(?:(?:{_ACCOUNTS}) ?pw|(?:password|passwd|pwd?) (?:{_ACCOUNTS}))"),
@@ -257,7 +258,7 @@ _CONTAINER = re.compile(r"(?i)(?:secrets|credentials|keys|tokens)$")
 _IDENTIFIER = re.compile(r"(?i)(?:ids?|name|commit|revision|version|sha\d*|hash|digest|fingerprint)$")
 _NAME_MAX = 100
 
-_PLACEHOLDER = re.compile(
+_PLACEHOLDER = (
     r"(?i)[*x.#…-]+|<.*>|\$\{.*|\$\(.*|\$(?-i:[A-Z_0-9]+|[a-z_]+)(?:/.*)?|\{.*\}|%.*%|%\(?\w*\)?s|\[.*\]|"
     r"redacted|hidden|masked|removed|omitted|none|null|nil|true|false|yes|no|unset|unknown|empty|required|optional|"
     r"(?:not|no|from|see|asked) .*|os\.(?:environ|getenv).*|(?:env|file|vault|ssm|ref|arn)[:.].*|\d{4}-\d\d-\d\d.*|"
@@ -265,7 +266,7 @@ _PLACEHOLDER = re.compile(
     r"(?-i:[A-Z_]{1,40}_(?:PASSWORD|TOKEN|KEY))|(?-i:/[A-Za-z][a-z0-9_.-]{0,20})/[\w./-]*"  # a shell's PWD
 )
 # Says where a secret is kept: a URL, a path, a resource name, a digest.
-_REFERENCE = re.compile(
+_REFERENCE = (
     r"[A-Za-z][A-Za-z0-9+.-]{0,20}://\S*|(?:arn|sha\d+|file|vault|ssm|ref):\S*|(?:~|\.\.?|\$\{?\w+\}?)/\S*|"
     r"/(?:[a-z_.-]{3,}|Users)(?:/[^\s+]*(?<!=))?|(?:projects|secrets?)/\S*|[A-Z]:\\.*|"
     r"\S*\.(?:json|pem|key|txt|ya?ml|env|pub)"
@@ -277,7 +278,7 @@ _SIGN = (
     r": ?str ?= ?|\s{1,40}+value: {1,4}+| {0,40}+(?:=>|:=|[:=])\s{0,40}+|"
     r" is |(?<=[\"']), ?(?=[\"'])|>|[ \t]{1,40}+(?:\\\n\s{0,40}+)?"
 )
-_ASSIGNMENT = re.compile(
+_ASSIGNMENT = (
     r"(?i)(?:key|token|secret|pass|pw|cred|auth|cookie|wandb|pat\b|sas\b)[\w-]{0,24}+"
     rf"(?=[\"'\\\]]{{0,4}}+(?P<sign>{_SIGN})(?P<quote>[\"'\\]{{0,4}}+)"
     r"(?:(?:token|api-?key|key) )?(?P<value>(?!--[a-z])[^\s\"'\\,;&]{4,200}+))"
@@ -296,7 +297,7 @@ def _find_role(name: str, parent: str) -> Role | None:
     if (is_joined := name.lower() in _NAMED_BY_PARENT) or _SOUNDS.search(name.lower()):
         words = " ".join(_NAME_WORD.findall(f"{parent} {name}" if is_joined else name)).lower()
         for role, pattern in _ROLES:
-            if pattern.search(words):
+            if _compile(pattern).search(words):
                 return "token" if role == "key" and _CONTAINER.search(parent) and _is_secret(parent) else role
     if _CONTAINER.search(parent) and not _IDENTIFIER.search(name) and (role := _find_role(parent, "")):
         return "token" if _is_secret(parent) else "key"  # api_keys: {"judge": ...}
@@ -310,10 +311,10 @@ def _is_secret(name: str) -> bool:
 def _fits(role: Role, value: str) -> bool:
     """Return whether a value looks like the kind of secret that its field name suggests."""
     value = value.strip()
-    if len(value) < 4 or _REFERENCE.fullmatch(value):
+    if len(value) < 4 or _compile(_REFERENCE).fullmatch(value):
         return False
     if role == "password":
-        return _PLACEHOLDER.fullmatch(value) is None
+        return _compile(_PLACEHOLDER).fullmatch(value) is None
     if role == "key":
         return _KEY.fullmatch(value) is not None and _is_generated(value)
     runs: list[str] = _RUN.findall(value)
@@ -324,7 +325,7 @@ def _fits(role: Role, value: str) -> bool:
 def _redact_assignments(text: str, found: list[Credential]) -> str:
     """Mask the secrets in assignments such as ``token=...``, and add them to ``found``."""
     kept, done = list[str](), 0
-    for match in _ASSIGNMENT.finditer(text):
+    for match in _compile(_ASSIGNMENT).finditer(text):
         if match.start() < done:
             continue
         start = max(done, match.start() - 40)

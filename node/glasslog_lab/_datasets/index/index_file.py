@@ -244,13 +244,14 @@ def make_manifest(files: Iterable[DatasetFile], blinding: Blinding | None) -> by
     """Return the manifest of a dataset's files in ``sha256sum`` format, salted if the dataset is blinded (D8)."""
     salt = b"" if blinding is None else hmac.digest(blinding.secret, _SALT, "sha256")
     lines = [f"# glasslog files v1 {salt.hex()}".rstrip()]
-    lines += [_escape(f"{file.sha256.hex()}  {file.name}") for file in files]
+    lines += [f"{file.sha256.hex()}  {file.name}" for file in files]
+    if _needs_escape("".join(lines)):
+        lines = ["\\" + line.translate(_ESCAPES) if _needs_escape(line) else line for line in lines]
     return "\n".join([*lines, ""]).encode()
 
 
-def _escape(line: str) -> str:
-    """Escape a manifest line whose file name has a backslash or a line break."""
-    return "\\" + line.translate(_ESCAPES) if "\\" in line or "\n" in line or "\r" in line else line
+def _needs_escape(text: str) -> bool:
+    return "\\" in text or "\n" in text or "\r" in text
 
 
 def keep_manifest(path: Path, digest: bytes, files: Iterable[DatasetFile], blinding: Blinding | None) -> None:
