@@ -9,6 +9,7 @@ import { byStrength, type Examination } from "./findings.ts";
 import { describeOrigin, displayName, formatPin, sentenceKey, truncate, withdrawalValues } from "./formatting.ts";
 import { describeGrant, describeLicences, describeSource, listRights } from "./licences.ts";
 import { type Edge, type Lineage, listNodes, type Reference } from "./lineage.ts";
+import { listSponsors } from "./publishers.ts";
 import type { Answer, CitedSentence } from "./types.ts";
 
 export type Check = Claim<"evaluation:v1" | "finding:v1" | "audit-report:v1" | "replay:v1">;
@@ -232,6 +233,7 @@ function answerChecked(known: ModelFacts): Answer {
   const owners = new Set([
     ...filterKinds(stated, "model:v1", "release:v1").map((claim) => claim.author),
     ...lineage.parts.filter((part) => part.kind === "run").map(authorOf),
+    ...(first.entry.relayed ? [first.author, ...listSponsors(first)] : []),
   ]);
   const parts = new Set(lineage.parts.map(artifactKey));
   const checks = filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1");
@@ -247,7 +249,7 @@ function answerChecked(known: ModelFacts): Answer {
     ...[...replays, ...checks]
       .filter((check) => !owners.has(check.author))
       .map((check) => ({ sentence: describeCheck(check, known), indices: [check.index] })),
-    ...describeTests(ofOwners.filter(({ claim }) => claim.author !== first.author)),
+    ...describeTests(ofOwners.filter(({ claim }) => ![first.author, ...listSponsors(first)].includes(claim.author))),
   ];
   const answer = buildAnswer(say("model.checked"), sentences, isCut);
   if (answer.isAnswered) return answer;

@@ -3,6 +3,8 @@
  * This mirrors the Python implementation; tests/explorer/attribution_vectors.json keeps the two in step.
  */
 
+import { equal } from "../verifier/bytes.ts";
+import { sponsorOf } from "../verifier/publishers.ts";
 import { type Artifact, type ArtifactClaim, artifactOf, readArtifactClaim } from "./artifact.ts";
 import {
   ALGORITHMS,
@@ -93,6 +95,8 @@ export async function findArtifact(
   ]);
   const attestations = inLogOrder<Claim>([...attested, ...segments]);
   const author = publisher ?? ((await listClaimants(claims, kind, digest))[0] ?? attestations[0])?.author;
+  const relaying = author === undefined && (await findFirstPublisher(claims, kind, digest));
+  if (relaying) return findArtifact(claims, kind, digest, relaying);
   const own = attestations.filter((claim) => claim.author === author);
   const logged = filterKinds(own, "model:v1", "dataset:v1");
   const stated = await claims.effective(logged);
@@ -105,12 +109,34 @@ export async function findArtifact(
   };
 }
 
+/** Return the publisher that stands for a digest that no member attested: the first whose attestation counts (I11). */
+async function findFirstPublisher(claims: Claims, kind: ArtifactKind, digest: Uint8Array): Promise<string | undefined> {
+  const types =
+    kind === "model" ? (["model:v1", "release:v1", "training-segment:v1"] as const) : (["dataset:v1"] as const);
+  const logged = inLogOrder(
+    await flatMapAsync(types, (type): Promise<Claim[]> => claims.apart().ofPublishers(type, ALGORITHMS[kind], digest)),
+  );
+  for (const { author } of distinct(logged, (claim) => claim.author)) {
+    if ((await listClaimants(claims.apart(), kind, digest, author)).length) return author;
+  }
+  return logged[0]?.author;
+}
+
 /** Like `findArtifact`, for a reader's query, which may also be an attestation ID that selects its author. */
 export async function findRequested(claims: Claims, kind: ArtifactKind, digest: Uint8Array, publisher?: string) {
   const part = await findArtifact(claims, kind, digest, publisher);
   if (part.entry) return part;
   const [entry] = (await claims.find({ by: "digest", digest, as: ["id"] }, { most: 1 })).entries;
-  const work = entry && readArtifactClaim(entry);
+  const relayed = entry
+    ? []
+    : (
+        await claims.find(
+          { by: "digest", digest, as: ["mention"], from: sponsorOf(publisher) ? publisher : "publishers" },
+          { most: 4 },
+        )
+      ).entries;
+  const found = entry ?? relayed.find(({ statement }) => statement && equal(statement.id, digest));
+  const work = found && readArtifactClaim(found);
   if (work?.kind !== `${kind}:v1`) return part;
   const named = artifactOf(work);
   return named.isRootless ? named : findArtifact(claims, kind, named.digest, publisher ?? work.author);
@@ -161,7 +187,7 @@ export async function resolve(
 
 /** Return the attestations whose id a reference carries, or their corrections if they were withdrawn as errors. */
 async function findCited(claims: Claims, by: Claim, kind: ArtifactKind, what: Resource, horizon: number) {
-  const named = filterKinds(await claims.entriesOf(digestOf(what, STATEMENT)), `${kind}:v1`);
+  const named = filterKinds(await claims.entriesOf(digestOf(what, STATEMENT), by.author), `${kind}:v1`);
   const entries = named.filter(({ author, index }) => index < (author === by.author ? horizon : by.index));
   const digest = digestOf(what, ALGORITHMS[kind]) ?? (entries[0] && subjectOf(entries[0], ALGORITHMS[kind]));
   if (!digest || !entries[0]?.subjects.some((subject) => hasDigest(subject, ALGORITHMS[kind], digest))) return null;

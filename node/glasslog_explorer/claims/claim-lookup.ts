@@ -2,13 +2,17 @@
 
 import type { Finder, Paging, Query, SearchResult } from "../search/types.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
+import { sponsorOf } from "../verifier/publishers.ts";
 import {
   type Claim,
+  cites,
   digestOf,
+  distinct,
   filterKinds,
   flatMapAsync,
   HEAD,
   hasDigest,
+  idsOf,
   inLogOrder,
   prioritize,
   RECORDS,
@@ -32,7 +36,7 @@ const CONTENT: Partial<Record<Kind, string>> = {
   "training-segment:v1": HEAD,
 };
 
-/** The cached look-ups for one page. */
+/** The cached look-ups for one page. They omit publishers' claims, unless that publisher or envelope is asked for (I11). */
 export class Claims {
   readonly #finder: Finder;
   readonly #shared: { asked: Map<string, Promise<SearchResult>>; isUncovered: boolean };
@@ -83,7 +87,7 @@ export class Claims {
   /** Return the readable attestations of one kind that match a query. */
   async read<K extends Kind>(kind: K, query: Query, paging: Paging = { most: HITS_MAX }): Promise<Claim<K>[]> {
     const found = await this.find({ ...query, type: TYPE_PREFIX + kind }, paging);
-    if (found.hasMore) this.cut();
+    if (isIncomplete(found)) this.cut();
     return filterKinds(readAll(found), kind);
   }
 
@@ -98,10 +102,15 @@ export class Claims {
    */
   async of<K extends Kind>(kind: K, algorithm: string, digest: Uint8Array | null, author?: string | null) {
     if (digest === null) return [];
-    const few = await this.#findLimited(digest);
-    const found = few.hasMore
-      ? await this.#findAny(kind, digest, ["subject"], author)
-      : filterKinds(readAll(few), kind);
+    const few = sponsorOf(author) ? null : await this.#findLimited(digest);
+    const found =
+      few && !few.hasMore ? filterKinds(readAll(few), kind) : await this.#findAny(kind, digest, ["subject"], author);
+    return found.filter((claim) => isAbout(claim, algorithm, digest));
+  }
+
+  /** Return the first attestations of a digest by any publisher. Whoever has no member's attestation may need them. */
+  async ofPublishers<K extends Kind>(kind: K, algorithm: string, digest: Uint8Array): Promise<Claim<K>[]> {
+    const found = await this.read(kind, { by: "digest", digest, as: ["subject"], from: "publishers" });
     return found.filter((claim) => isAbout(claim, algorithm, digest));
   }
 
@@ -111,29 +120,36 @@ export class Claims {
   }
 
   /** Return the first entry of a glasslog attestation, by its ID. */
-  async byId(id: Uint8Array | null): Promise<Claim | null> {
-    return (await this.apart().entriesOf(id, 1))[0] ?? null;
+  async byId(id: Uint8Array | null, citing: string): Promise<Claim | null> {
+    return (await this.apart().entriesOf(id, citing, 1))[0] ?? null;
   }
 
-  /** Return all entries of an attestation, by its ID: any author can submit the same attestation again. */
-  async entriesOf(id: Uint8Array | null, most = FEW): Promise<Claim[]> {
+  /**
+   * Return all entries of an attestation, by its ID: any author can submit the same attestation again.
+   * A publisher's is found by its envelope's ID, and by its own ID only if that publisher is `citing` it (I10).
+   */
+  async entriesOf(id: Uint8Array | null, citing: string, most = FEW): Promise<Claim[]> {
     if (id === null) return [];
-    const found = await this.find({ by: "digest", digest: id, as: ["id"] }, { most });
-    if (found.hasMore) this.cut();
-    return readAll(found).filter((claim) => equal(claim.id, id));
+    const [found, own] = await Promise.all([
+      this.find({ by: "digest", digest: id, as: ["id"] }, { most }),
+      sponsorOf(citing) ? this.find({ by: "digest", digest: id, as: ["mention"], from: citing }, { most: FEW }) : null,
+    ]);
+    if (isIncomplete(found)) this.cut();
+    const all = [...(own ? readAll(own) : []), ...readAll(found)];
+    return distinct(all, ({ index }) => index).filter((claim) => idsOf(claim).some((other) => equal(other, id)));
   }
 
   /** Return the withdrawals that apply to an attestation (Q14), in log order. */
   async withdrawing(claim: Claim): Promise<Claim<"withdrawal:v1">[]> {
-    const { id, author, index } = claim;
+    const { author, index } = claim;
     const algorithm = CONTENT[claim.kind];
     const [byId, byContent] = await Promise.all([
-      this.#findAny("withdrawal:v1", id, ["subject", "mention"], author),
+      flatMapAsync(idsOf(claim), (id) => this.#findAny("withdrawal:v1", id, ["subject", "mention"], author)),
       algorithm ? this.of("withdrawal:v1", algorithm, subjectOf(claim, algorithm), author) : [],
     ]);
     const found = inLogOrder([
-      ...byId.filter(
-        (withdrawal) => isAbout(withdrawal, STATEMENT, id) || hasDigest(withdrawal.predicate.target, STATEMENT, id),
+      ...byId.filter((withdrawal) =>
+        [...withdrawal.subjects, withdrawal.predicate.target].some((what) => cites(what, claim)),
       ),
       ...byContent.filter(
         (withdrawal) => !subjectOf(withdrawal, STATEMENT) && !digestOf(withdrawal.predicate.target, STATEMENT),
@@ -145,11 +161,12 @@ export class Claims {
     );
   }
 
-  /** Return the attestations that count in the log before an index: those not withdrawn as errors (Q14). */
+  /** Return the attestations that count in the log before an index: those not withdrawn as errors or disowned (Q14, I7). */
   effective<T extends Claim>(claims: readonly T[], before = Infinity): Promise<T[]> {
     return flatMapAsync(claims, async (claim) => {
       if (claim.index >= before) return [];
       const isContract = claim.kind === "rights:v1" && claim.predicate.kind === "agreement";
+      if (!isContract && (claim.entry.relayed?.disownedAt ?? Infinity) < before) return [];
       const withdrawals = isContract ? [] : await this.withdrawing(claim);
       return withdrawals.some(({ predicate, index }) => predicate.reason === "error" && index < before) ? [] : [claim];
     });
@@ -163,12 +180,15 @@ export class Claims {
   }
 
   #findLimited(digest: Uint8Array): Promise<SearchResult> {
-    return this.find({ by: "digest", digest, as: ["subject"] }, { most: FEW });
+    return this.find({ by: "digest", digest, as: ["subject"], from: "members" }, { most: FEW });
   }
 
   async #findAny<K extends Kind>(kind: K, digest: Uint8Array, as: ("subject" | "mention")[], author?: string | null) {
     const view = this.within();
     const found = await view.read(kind, { by: "digest", digest, as });
+    if (author && sponsorOf(author)) {
+      return inLogOrder([...found, ...(await this.read(kind, { by: "digest", digest, as, from: author }))]);
+    }
     if (!view.#isCut) return found;
     const own = await flatMapAsync(author ? [author] : [], (name) =>
       this.read(kind, { by: "author", author: name }, { most: HITS_MAX, newestFirst: true }),
@@ -177,8 +197,14 @@ export class Claims {
   }
 }
 
+/** A disowned withdrawal does not count (I7). */
 function readAll(found: SearchResult): Claim[] {
-  return found.entries.flatMap((entry) => readClaim(entry) ?? []);
+  const claims = found.entries.flatMap((entry) => readClaim(entry) ?? []);
+  return claims.filter(({ kind, entry }) => kind !== "withdrawal:v1" || (entry.relayed?.disownedAt ?? null) === null);
+}
+
+function isIncomplete({ entries, hasMore }: SearchResult): boolean {
+  return hasMore || entries.some(({ rejection }) => rejection?.reason === "limit");
 }
 
 function isAbout(claim: { subjects: Claim["subjects"] }, algorithm: string, digest: Uint8Array): boolean {

@@ -1,6 +1,8 @@
 /** A claim: one parsed glasslog attestation with its log index and author (specs/protocol/claims.md, Q4). */
 
+import type { CreditedEntry } from "../search/types.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
+import { sponsorOf } from "../verifier/publishers.ts";
 import type { Entry, Subject } from "../verifier/types.ts";
 import type { Digests, Predicates, Resource } from "./declarations.ts";
 import { type Kind, kindOf, readPredicate } from "./predicate-parser.ts";
@@ -22,7 +24,7 @@ export type Claim<K extends Kind = Kind> = {
     author: string;
     id: Uint8Array;
     subjects: Subject[];
-    entry: Entry;
+    entry: CreditedEntry;
   };
 }[K];
 
@@ -42,6 +44,21 @@ export function readClaim(entry: Entry): Claim | null {
     READ.set(entry, claim && ({ ...claim, subjects: statement?.subjects } as Claim));
   }
   return READ.get(entry) ?? null;
+}
+
+/** Return the IDs by which a claim can be cited: its own, and for a publisher's also its envelope's (I10). */
+export function idsOf({ id, entry: { relayed } }: Claim): Uint8Array[] {
+  return relayed ? [id, relayed.envelope.id] : [id];
+}
+
+/** Return whether a reference or subject has one of a claim's IDs. */
+export function cites(what: HasDigests, claim: Claim): boolean {
+  return idsOf(claim).some((id) => hasDigest(what, STATEMENT, id));
+}
+
+/** Return an author if it is a publisher, whose claims a look-up omits unless it is named. */
+export function onlyPublisher(author: string | null): string | null {
+  return sponsorOf(author) ? author : null;
 }
 
 export function filterKinds<K extends Kind>(claims: readonly Claim[], ...kinds: K[]): Claim<K>[] {

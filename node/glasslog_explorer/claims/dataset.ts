@@ -15,6 +15,7 @@ import { formatDate, joinSentences, resourceName } from "./formatting.ts";
 import { describeGrant, describeLicences, describeSource, listRights } from "./licences.ts";
 import { trace } from "./lineage.ts";
 import { warnOfLinks } from "./model.ts";
+import { toAuthor } from "./publishers.ts";
 import { listNames, summarizeClaim } from "./summaries.ts";
 import type { Answer, CitedSentence, DatasetPage, MissingClaim } from "./types.ts";
 import { warnOfKeys, warnWithdrawn } from "./warnings.ts";
@@ -29,9 +30,9 @@ export async function describeDataset(
   finder: Finder,
   digest: Uint8Array,
   log: Log,
-  publisher?: string,
+  requested?: string,
 ): Promise<DatasetPage | MissingClaim | null> {
-  const claims = new Claims(finder);
+  const [claims, publisher] = [new Claims(finder), await toAuthor(finder, requested)];
   const [found] = await Promise.all([findRequested(claims, "dataset", digest, publisher), claims.cover()]);
   const part = asShown(found);
   const competing = await describeClaims(claims, part, authorOf(part) ?? undefined);

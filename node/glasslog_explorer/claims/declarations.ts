@@ -159,6 +159,15 @@ export interface WeightFingerprint { method: string; epoch: string; of: "trained
 export interface MatrixSize { rows: number | bigint; columns: number | bigint; }
 export interface MatricesLeftOut { rows: number | bigint; columns: number | bigint; count: number | bigint; }
 export interface SearchIndex { size: number | bigint; evidence: Resource[]; }
+export interface Admission { status: "active" | "suspended"; quota: Quota; organisation?: Organisation;
+    domainChecked?: string; evidence: Resource[]; }
+export interface Quota { entriesPerDay: number | bigint; bytesPerDay: number | bigint; }
+export interface KeySet { root: string; serial: number | bigint; names: string[]; keys: string[];
+    disowned: DisownedKey[]; signature: string; evidence: Resource[]; }
+export interface DisownedKey { key: string; fromIndex: number | bigint; }
+export interface Envelope { name: string; publisher: Commitment; key: string; seq: number | bigint;
+    statement: Commitment; predicateType: string; predicate?: ValueMap; signature: string; evidence: Resource[]; }
+export interface Sealed { evidence: Resource[]; }
 
 /** By what follows `urn:glasslog:predicate:` in their type. */
 export interface Predicates { "author:v1": Author; "model:v1": Model; "dataset:v1": Dataset; "rights:v1": Rights;
@@ -169,15 +178,17 @@ export interface Predicates { "author:v1": Author; "model:v1": Model; "dataset:v
     "receipt-key:v1": DeclaredReceiptKey; "validator-rules:v1": ValidatorRules; "import-record:v1": ImportRecord;
     "beacon:v1": Beacon; "coins-plan:v1": WatermarkPlan; "coins:v1": WatermarkCommitment;
     "coins-secret:v1": WatermarkSecret; "finding:v2": GradedFinding; "imprint:v1": WeightFingerprint;
-    "search-index:v1": SearchIndex; }
+    "search-index:v1": SearchIndex; "publisher:v1": Admission; "publisher-keys:v1": KeySet; "relayed:v1": Envelope;
+    "sealed:v1": Sealed; }
 
 /** Records whose members have to go together. */
-export interface Conditioned { Resource: Resource; Period: Period; EvaluationBar: EvaluationBar; }
+export interface Conditioned { Resource: Resource; Period: Period; EvaluationBar: EvaluationBar; KeySet: KeySet; }
 
 /** Texts of which a pattern cannot say all. */
 export type Judged =
   | "a date (RFC 3339 full-date)"
   | "a legal entity identifier with its check digits (ISO 17442)"
+  | "a publisher name, label@sponsor"
   | "a time in UTC to the second (RFC 3339)";
 
 export const LIST_ITEMS_MAX = 4096;
@@ -190,7 +201,8 @@ export const RECORD_OF: Record<keyof Predicates, string> = { "author:v1": "Autho
     "disclosure:v1": "Disclosure", "receipt-key:v1": "DeclaredReceiptKey", "validator-rules:v1": "ValidatorRules",
     "import-record:v1": "ImportRecord", "beacon:v1": "Beacon", "coins-plan:v1": "WatermarkPlan",
     "coins:v1": "WatermarkCommitment", "coins-secret:v1": "WatermarkSecret", "finding:v2": "GradedFinding",
-    "imprint:v1": "WeightFingerprint", "search-index:v1": "SearchIndex", };
+    "imprint:v1": "WeightFingerprint", "search-index:v1": "SearchIndex", "publisher:v1": "Admission",
+    "publisher-keys:v1": "KeySet", "relayed:v1": "Envelope", "sealed:v1": "Sealed", };
 
 export const TEXTS: [most: number, pattern?: RegExp, judged?: Judged][] = [
   [255],
@@ -209,6 +221,9 @@ export const TEXTS: [most: number, pattern?: RegExp, judged?: Judged][] = [
   [41, /^(?:0|[1-9][0-9]{0,40})$/],
   [1000, /^(?:pkg:[a-z][a-z0-9.+-]*\/[!-~]+)$/],
   [44, /^(?:[A-Za-z0-9+/]{43}=)$/],
+  [44, /^(?:[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=)$/],
+  [127, /^(?:[a-z0-9.-]+@[a-z0-9.-]+)$/, "a publisher name, label@sponsor"],
+  [88, /^(?:[A-Za-z0-9+/]{85}[AQgw]==)$/],
 ];
 
 /**
@@ -354,4 +369,13 @@ export const FORMS: Record<string, Record<string, string>> = {
   MatrixSize: { rows: "!#0", columns: "!#0", },
   MatricesLeftOut: { rows: "!#0", columns: "!#0", count: "!#0", },
   SearchIndex: { size: "!#0", evidence: "?*Resource", },
+  Admission: { status: "!=active|suspended", quota: "!Quota", organisation: "?Organisation", domainChecked: "?$10",
+    evidence: "?*Resource", },
+  Quota: { entriesPerDay: "!#0", bytesPerDay: "!#0", },
+  KeySet: { root: "!$16", serial: "!#0", names: "!*$17", keys: "?*$16", disowned: "?*DisownedKey", signature: "!$18",
+    evidence: "?*Resource", },
+  DisownedKey: { key: "!$16", fromIndex: "!#0", },
+  Envelope: { name: "!$17", publisher: "!Commitment", key: "!$16", seq: "!#0", statement: "!Commitment",
+    predicateType: "!$6", predicate: "?object", signature: "!$18", evidence: "?*Resource", },
+  Sealed: { evidence: "?*Resource", },
 };

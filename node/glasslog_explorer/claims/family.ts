@@ -3,7 +3,7 @@
 import { type Sentence, say } from "../sentences.ts";
 import { type Artifact, artifactKey, artifactOf, asLogged, authorOf, toArtifactRef } from "./artifact.ts";
 import { findArtifact } from "./attribution.ts";
-import { type Claim, distinct, HEAD, hasDigest, RECORDS, STATEMENT, subjectOf, TENSORS } from "./claim.ts";
+import { type Claim, cites, distinct, HEAD, hasDigest, RECORDS, subjectOf, TENSORS } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
 import { displayName, truncate } from "./formatting.ts";
@@ -88,7 +88,7 @@ export async function buildDescendantTree(claims: Claims, root: Artifact): Promi
 /** Describe that a descendant has the parent's digest as a source, but does not cite the claim that is shown. */
 function describeUncited(parent: Artifact, { part, by }: Child, what: Resource): Sentence | null {
   const owner = authorOf(parent);
-  const isCited = asLogged(parent).stated?.some(({ id }) => hasDigest(what, STATEMENT, id));
+  const isCited = asLogged(parent).stated?.some((claim) => cites(what, claim));
   if (owner === null || isCited || owner === by.author) return null;
   const kind = say(`site.thing.${part.kind}`);
   return say("site.tree.uncited", {

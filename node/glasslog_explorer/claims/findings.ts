@@ -2,7 +2,14 @@
 
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
-import { type Artifact, type ArtifactClaim, artifactKey, findAttestationsAbout, toArtifactRef } from "./artifact.ts";
+import {
+  type Artifact,
+  type ArtifactClaim,
+  artifactKey,
+  authorOf,
+  findAttestationsAbout,
+  toArtifactRef,
+} from "./artifact.ts";
 import {
   ALGORITHMS,
   type Claim,
@@ -10,6 +17,8 @@ import {
   distinct,
   flatMapAsync,
   hasDigest,
+  idsOf,
+  onlyPublisher,
   STATEMENT,
   subjectOf,
   TENSORS,
@@ -55,7 +64,9 @@ export interface Examination {
 export async function listExaminations(claims: Claims, parts: readonly Artifact[]): Promise<Examination[]> {
   const suspects = parts.filter((part) => part.kind !== "run" && part.stated !== null);
   const found = await Promise.all([
-    flatMapAsync(suspects, (part) => findAttestationsAbout(claims, part, "finding:v2", null)),
+    flatMapAsync(suspects, (part) =>
+      findAttestationsAbout(claims, part, "finding:v2", onlyPublisher(parts[0] ? authorOf(parts[0]) : null)),
+    ),
     flatMapAsync(suspects.slice(0, 1), (part) => listTestsFor(claims, part)),
   ]);
   const all = distinct(found.flat(), (finding) => finding.index);
@@ -86,10 +97,10 @@ export async function examine(claims: Claims, claim: FindingClaim, test?: number
   const [suspect, reference, named, [withdrawal]] = await Promise.all([
     findSide(claims, author, { ...predicate.suspect, name: predicate.suspect.name ?? claim.subjects[0]?.name }),
     findSide(claims, author, predicate.reference),
-    claims.byId(digestOf(predicate.reference, STATEMENT)),
+    claims.byId(digestOf(predicate.reference, STATEMENT), author),
     claims.withdrawing(claim),
   ]);
-  const supported = regrade(predicate);
+  const supported = regrade(predicate, !!claim.entry.relayed || !!named?.entry.relayed);
   const measured = { author, test: say(`finding.test.${predicate.test}`), suspect: suspect.name };
   const isOwn = (entry: Claim | null) => entry?.author === author;
   const sentence = joinSentences(
@@ -119,9 +130,9 @@ export async function examine(claims: Claims, claim: FindingClaim, test?: number
 
 /** Return the referenced model or dataset; for a watermark key, the model whose outputs carry the watermark. */
 async function findSide(claims: Claims, examiner: string, what: Resource): Promise<FindingSide> {
-  let named = await claims.byId(digestOf(what, STATEMENT));
+  let named = await claims.byId(digestOf(what, STATEMENT), examiner);
   if (named?.kind === "coins:v1") {
-    const plan = await claims.byId(digestOf(named.predicate.plan, STATEMENT));
+    const plan = await claims.byId(digestOf(named.predicate.plan, STATEMENT), named.author);
     named = plan?.kind === "coins-plan:v1" ? plan : null;
   }
   const digests = [
@@ -153,14 +164,14 @@ async function listTestsFor(claims: Claims, part: Artifact): Promise<FindingClai
   const { author } = toArtifactRef(part);
   const isOwn = (claim: Claim) => claim.author === author;
   const [naming, plans] = await Promise.all([
-    claims.mentioning("finding:v2", part.digest),
+    claims.mentioning("finding:v2", part.digest, onlyPublisher(author)),
     claims.of("coins-plan:v1", TENSORS, part.digest, author),
   ]);
   const secrets = await flatMapAsync(claims.bound(plans, SECRETS_MAX, isOwn), (plan) =>
-    claims.mentioning("coins:v1", plan.id),
+    claims.mentioning("coins:v1", plan.id, onlyPublisher(author)),
   );
   const byWatermark = await flatMapAsync(claims.bound(secrets, SECRETS_MAX, isOwn), (commitment) =>
-    claims.mentioning("finding:v2", commitment.id),
+    flatMapAsync(idsOf(commitment), (id) => claims.mentioning("finding:v2", id, onlyPublisher(author))),
   );
   return [
     ...naming.filter((finding) => hasDigest(finding.predicate.reference, ALGORITHMS[part.kind], part.digest)),

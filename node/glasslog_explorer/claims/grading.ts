@@ -28,7 +28,8 @@ const TESTS: Record<GradedFinding["test"], { atBest: Grade; rules: string[] }> =
   draws: { atBest: "lead", rules: [] },
 };
 
-export function regrade(predicate: GradedFinding): SupportedGrade {
+/** `isOfPublisher`: a publisher is the examiner or owns the reference, so the result is at most a lead (I13). */
+export function regrade(predicate: GradedFinding, isOfPublisher = false): SupportedGrade {
   const faults: Sentence[] = [];
   let log10Bound = predicate.log10Bound === undefined ? null : Number(predicate.log10Bound);
   if (predicate.test === "coins" && log10Bound !== null) {
@@ -41,6 +42,9 @@ export function regrade(predicate: GradedFinding): SupportedGrade {
   const fits = predicate.share === undefined || supportsInterval(predicate.share);
   if (!fits) faults.push(say("finding.fault.share"));
   const grade = computeGrade(predicate, log10Bound, fits);
+  if (isOfPublisher && grade === "evidence" && predicate.grade === "evidence") {
+    return { grade: "lead", log10Bound, faults: [say("site.publisher.lead"), ...faults] };
+  }
   if (WORTH[grade] >= WORTH[predicate.grade]) return { grade: predicate.grade, log10Bound, faults };
   const grades = { stated: say(`finding.grade.${predicate.grade}`), borne: say(`finding.grade.${grade}`) };
   return { grade, log10Bound, faults: [say("finding.fault.grade", grades), ...faults] };

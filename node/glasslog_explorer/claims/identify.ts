@@ -12,7 +12,7 @@ import {
   readArtifactClaim,
   toArtifactRef,
 } from "./artifact.ts";
-import { ALGORITHMS, distinct, flatMapAsync, hasDigest, inLogOrder, prioritize } from "./claim.ts";
+import { ALGORITHMS, distinct, flatMapAsync, hasDigest, idsOf, inLogOrder, prioritize } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims } from "./competing.ts";
 import { sentenceKey, truncate } from "./formatting.ts";
@@ -34,9 +34,20 @@ interface Match {
 /** The first round of look-ups finds the attestations, and the second their withdrawals. */
 export async function identify(finder: Finder, digests: Uint8Array[]): Promise<Identification> {
   const claims = new Claims(finder);
-  const sought = await Promise.all(distinct(digests, toHex).map((digest) => findEntries(claims, digest)));
-  const entries = inLogOrder(sought.flatMap((hits) => hits.entries));
-  const found = entries.flatMap((entry) => matchEntry(readArtifactClaim(entry), digests));
+  const search = async (from: string) => {
+    const results = await Promise.all(distinct(digests, toHex).map((digest) => findEntries(claims, digest, from)));
+    const entries = inLogOrder(results.flatMap((hits) => hits.entries));
+    return {
+      entries,
+      hasMore: results.some((hits) => hits.hasMore),
+      found: entries.flatMap((entry) => matchEntry(readArtifactClaim(entry), digests)),
+    };
+  };
+  // A publisher stands for a digest only if no member attested it (I11).
+  const ofMembers = await search("members");
+  const ofPublishers = ofMembers.found.length ? null : await search("publishers");
+  const { found } = ofPublishers ?? ofMembers;
+  const entries = [...ofMembers.entries, ...(ofPublishers?.entries ?? [])];
   const effective = found.length > 1 ? await claims.effective(found.map(({ work }) => work)) : [];
   const ranked = prioritize(found, ({ work }) => effective.includes(work));
   const matches = claims.bound(
@@ -61,14 +72,14 @@ export async function identify(finder: Finder, digests: Uint8Array[]): Promise<I
     competing,
     warnings: distinct(warnings, (sentence) => sentenceKey(sentence.sentence)),
     others: entries.filter((entry) => !seen.has(entry.index)),
-    hasMore: sought.some((hits) => hits.hasMore),
+    hasMore: ofMembers.hasMore || !!ofPublishers?.hasMore,
     isCut: claims.isCut,
   };
 }
 
 /** Include the first model and dataset attestations, however many other entries have the digest. */
-async function findEntries(claims: Claims, digest: Uint8Array): Promise<SearchResult> {
-  const query: Query = { by: "digest", digest, as: ["subject", "mention", "id"] };
+async function findEntries(claims: Claims, digest: Uint8Array, from: string): Promise<SearchResult> {
+  const query: Query = { by: "digest", digest, as: ["subject", "mention", "id"], from };
   const any = await claims.find(query, { most: HITS_MAX });
   if (!any.hasMore) return any;
   const narrowed = await flatMapAsync(["model:v1", "dataset:v1"], async (kind) => {
@@ -88,7 +99,9 @@ function matchEntry(work: ArtifactClaim | null, digests: readonly Uint8Array[]):
   const root = digests.find((digest) =>
     work.subjects.some((subject) => hasDigest(subject, ALGORITHMS[stated.kind], digest)),
   );
-  const whole = root ?? digests.find((digest) => equal(digest, work.id) || classifyDigest(work, digest) === "whole");
+  const whole =
+    root ??
+    digests.find((digest) => idsOf(work).some((id) => equal(digest, id)) || classifyDigest(work, digest) === "whole");
   const by = whole ?? digests.find((digest) => classifyDigest(work, digest) === "part");
   return by ? [{ work, part: { ...stated, digest: root ?? stated.digest }, by, isPart: by !== whole }] : [];
 }

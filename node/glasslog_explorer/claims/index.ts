@@ -6,4 +6,5 @@ export { describeEntry } from "./entry.ts";
 export { identify } from "./identify.ts";
 export { describeLab, listAlerts } from "./members.ts";
 export { describeModel } from "./model.ts";
+export { describeStanding, listUnweighed, listUnweighedAbout } from "./publishers.ts";
 export type * from "./types.ts";

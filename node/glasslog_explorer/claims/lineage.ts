@@ -4,7 +4,7 @@ import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import { type Artifact, artifactKey, artifactOf, authorOf, findAttestationsAbout, toArtifactRef } from "./artifact.ts";
 import { type Basis, type ResolvedReference, resolve } from "./attribution.ts";
-import { ALGORITHMS, type Claim, distinct, filterKinds, flatMapAsync } from "./claim.ts";
+import { ALGORITHMS, type Claim, distinct, filterKinds, flatMapAsync, onlyPublisher } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Model, Resource } from "./declarations.ts";
 import { findProducingRuns } from "./runs.ts";
@@ -86,7 +86,7 @@ class LineageWalk {
     };
     const { kind, digest } = lineage.root;
     // Gaps cannot be reported unless all of the root's own attestations were read.
-    if (kind !== "run") await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest);
+    if (kind !== "run") await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, onlyPublisher(authorOf(lineage.root)));
     for (const { part, binds } of await this.#findReleased()) queue(part, binds);
     while (cited.length || matched.length) {
       const left = Math.max(0, PARTS_MAX - lineage.parts.filter(authorOf).length);
@@ -228,9 +228,15 @@ class LineageWalk {
   async #describeGap(part: Artifact): Promise<CitedSentence> {
     const { kind, digest } = part;
     const edge = this.#lineage.edges.find(({ source }) => source === part);
-    const entered = kind === "run" ? [] : await this.#claims.of(`${kind}:v1`, ALGORITHMS[kind], digest);
+    const citing = onlyPublisher(edge?.by.author ?? authorOf(part));
+    const entered = kind === "run" ? [] : await this.#claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, citing);
+    // The gap stays whatever publishers attest, but the page must not say that nobody attested the digest.
+    const relayed =
+      kind === "run" ? [] : await this.#claims.apart().ofPublishers(`${kind}:v1`, ALGORITHMS[kind], digest);
     const values = { author: edge?.by.author ?? authorOf(part) ?? "", digest: toHex(digest).slice(0, 16) };
-    const isUncited = (await this.#claims.effective(entered)).length > 0;
+    const isUncited =
+      (await this.#claims.effective(entered)).length > 0 ||
+      relayed.some(({ author, entry }) => author !== citing || entry.relayed?.disownedAt);
     const reason = isUncited ? "uncited" : entered.length ? "withdrawn" : kind;
     const sentence =
       edge?.basis === "ambiguous"

@@ -2,6 +2,7 @@
 
 import type { Finder, Query } from "../search/types.ts";
 import { say } from "../sentences.ts";
+import { sponsorOf } from "../verifier/publishers.ts";
 import { describeReplay } from "./answers.ts";
 import { type Claim, flatMapAsync, inLogOrder, prioritize } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
@@ -26,7 +27,7 @@ export async function describeLab(finder: Finder, name: string): Promise<LabPage
   ];
   const [selves, own, others, evidence] = await Promise.all([
     claims.apart().read("author:v1", by, { most: 4, newestFirst: true }),
-    claims.read("compromise-notice:v1", by, NEWEST),
+    sponsorOf(name) ? [] : claims.read("compromise-notice:v1", by, NEWEST),
     claims.read("compromise-notice:v1", named, NEWEST),
     findEvidence(claims, named, NEWEST.most, name),
     claims.cover(),

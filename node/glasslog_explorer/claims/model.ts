@@ -14,13 +14,24 @@ import {
   toArtifactRef,
 } from "./artifact.ts";
 import { findRequested } from "./attribution.ts";
-import { type Claim, digestOf, filterKinds, flatMapAsync, HEAD, inLogOrder, STATEMENT, TENSORS } from "./claim.ts";
+import {
+  type Claim,
+  digestOf,
+  filterKinds,
+  flatMapAsync,
+  HEAD,
+  inLogOrder,
+  onlyPublisher,
+  STATEMENT,
+  TENSORS,
+} from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims, listClaimIndices } from "./competing.ts";
 import { buildAncestorTree, buildDescendantTree, listIndices } from "./family.ts";
 import { byStrength, describeExamination, type Examination, listExaminations } from "./findings.ts";
 import { joinSentences, truncate } from "./formatting.ts";
 import { type Lineage, trace } from "./lineage.ts";
+import { toAuthor } from "./publishers.ts";
 import { describeSteps } from "./runs.ts";
 import { describeKind, summarizeClaim } from "./summaries.ts";
 import type { CitedSentence, MissingClaim, ModelPage, TimelineEvent } from "./types.ts";
@@ -57,9 +68,9 @@ export async function describeModel(
   finder: Finder,
   digest: Uint8Array,
   log: Log,
-  publisher?: string,
+  requested?: string,
 ): Promise<ModelPage | MissingClaim | null> {
-  const claims = new Claims(finder);
+  const [claims, publisher] = [new Claims(finder), await toAuthor(finder, requested)];
   const [root] = await Promise.all([findRequested(claims, "model", digest, publisher), claims.cover()]);
   const competing = await describeClaims(claims, root, authorOf(root) ?? undefined);
   if (publisher !== undefined && authorOf(root) !== publisher) {
@@ -145,7 +156,7 @@ async function loadModelFacts(claims: Claims, root: Artifact, first: Claim, othe
   const [withdrawals, citedWithdrawn, replays, bars, examinations, rights, releases] = await Promise.all([
     listWithdrawals(claims, own),
     listCitedWithdrawn(claims, lineage),
-    flatMapAsync(runs, (run) => claims.of("replay:v1", HEAD, run.digest)),
+    flatMapAsync(runs, (run) => claims.of("replay:v1", HEAD, run.digest, onlyPublisher(first.author))),
     findThresholds(claims, stated, first.author),
     listExaminations(claims, lineage.parts),
     listTerms(claims, lineage),
@@ -190,8 +201,8 @@ async function findThresholds(claims: Claims, stated: readonly Claim[], author: 
     digestOf(evaluation.predicate.bar, STATEMENT),
   );
   const kept = claims.bound(answering, CHECKS_MAX, (evaluation) => evaluation.author === author);
-  const found = await flatMapAsync(kept, async ({ index, predicate }) => {
-    const threshold = await claims.byId(digestOf(predicate.bar, STATEMENT));
+  const found = await flatMapAsync(kept, async ({ index, predicate, author: citing }) => {
+    const threshold = await claims.byId(digestOf(predicate.bar, STATEMENT), citing);
     return threshold?.kind === "evaluation-bar:v1" ? [[index, threshold] as const] : [];
   });
   return new Map(found);

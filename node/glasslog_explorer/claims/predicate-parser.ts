@@ -1,6 +1,7 @@
 /** Parse a glasslog predicate against its schema. A declared field of the wrong type makes it unreadable (V2). */
 
 import { isFloat, isMap } from "../verifier/cbor.ts";
+import { isPublisherName } from "../verifier/fields.ts";
 import { areDigests } from "../verifier/statement.ts";
 import type { Statement, Value, ValueMap } from "../verifier/types.ts";
 import type { Conditioned, Judged, Predicates } from "./declarations.ts";
@@ -13,6 +14,12 @@ export type Kind = keyof Predicates;
 const CONDITIONS: { [Name in keyof Conditioned]: (record: Conditioned[Name]) => boolean } = {
   Resource: ({ digest, uri, name }) => (digest ?? uri ?? name) !== undefined,
   Period: ({ start, end }) => end === undefined || start <= end,
+  KeySet: ({ names, keys, disowned }) =>
+    names.length >= 1 &&
+    names.length <= 16 &&
+    keys.length <= 64 &&
+    disowned.length <= 256 &&
+    !disowned.some(({ key }) => keys.includes(key)),
   EvaluationBar: (threshold) => {
     const needed = [
       threshold.metric,
@@ -29,6 +36,7 @@ const CONDITIONS: { [Name in keyof Conditioned]: (record: Conditioned[Name]) => 
 
 const JUDGES: Record<Judged, (text: string) => boolean> = {
   "a date (RFC 3339 full-date)": isDay,
+  "a publisher name, label@sponsor": isPublisherName,
   "a time in UTC to the second (RFC 3339)": (text) => isDay(text.slice(0, 10)),
   "a legal entity identifier with its check digits (ISO 17442)": (text) =>
     BigInt([...text].map((letter) => Number.parseInt(letter, 36)).join("")) % 97n === 1n,

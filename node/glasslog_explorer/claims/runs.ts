@@ -14,6 +14,7 @@ import {
   flatMapAsync,
   HEAD,
   hasDigest,
+  onlyPublisher,
   subjectOf,
   TENSORS,
 } from "./claim.ts";
@@ -55,7 +56,9 @@ export async function findProducingRuns(claims: Claims, model: Artifact): Promis
   ];
   const sought = distinct(named, ({ by, head, state }) => state ?? `${by.kind} ${head && toHex(head)}`);
   const pairs = await flatMapAsync(claims.bound(sought, RUNS_MAX), async ({ by, head, state }) => {
-    const runs = await (state ? claims.of("training-run:v1", HEAD, head, author) : findRuns(claims, head));
+    const runs = await (state
+      ? claims.of("training-run:v1", HEAD, head, author)
+      : findRuns(claims, head, onlyPublisher(author)));
     const [ownRun] = await claims.effective(
       runs.filter((run) => run.author === author),
       model.before,
@@ -103,13 +106,13 @@ export async function describeSteps(claims: Claims, run: Run): Promise<CitedSent
 }
 
 /** Return the runs that a head digest identifies: a run's own head, or the head of one of its segments. */
-async function findRuns(claims: Claims, head: Uint8Array | null): Promise<Run[]> {
+async function findRuns(claims: Claims, head: Uint8Array | null, publisher: string | null): Promise<Run[]> {
   const [runs, segments] = await Promise.all([
-    claims.of("training-run:v1", HEAD, head),
-    claims.of("training-segment:v1", HEAD, head),
+    claims.of("training-run:v1", HEAD, head, publisher),
+    claims.of("training-segment:v1", HEAD, head, publisher),
   ]);
   const owners = await flatMapAsync(claims.bound(segments, 2), async (segment) => {
-    const found = await claims.of("training-run:v1", HEAD, digestOf(segment.predicate.run, HEAD));
+    const found = await claims.of("training-run:v1", HEAD, digestOf(segment.predicate.run, HEAD), publisher);
     return found.filter((run) => run.author === segment.author);
   });
   return distinct([...runs, ...owners], (run) => run.index);
@@ -121,7 +124,7 @@ async function reachedState(claims: Claims, run: Run, { step, paramsRoot }: Reco
   if (!step || root === null) return false;
   const hasRoot = ({ predicate, subjects }: Segment) =>
     [predicate.paramsRoot, predicate.checkpoint, ...subjects].some((resource) => hasDigest(resource, TENSORS, root));
-  const naming = await claims.mentioning("training-segment:v1", root);
+  const naming = await claims.mentioning("training-segment:v1", root, onlyPublisher(run.author));
   if ((await claims.effective(naming.filter((segment) => belongsToRun(segment, run) && hasRoot(segment)))).length)
     return true;
   const { segments, isWhole } = await listSegments(claims, run);
@@ -152,7 +155,11 @@ async function listSegments(claims: Claims, run: Run): Promise<{ segments: Segme
 async function readSegments(claims: Claims, run: Run, paging: { most: number; newestFirst?: boolean }) {
   const digest = subjectOf(run, HEAD);
   const found = digest
-    ? await claims.read("training-segment:v1", { by: "digest", digest, as: ["mention"] }, paging)
+    ? await claims.read(
+        "training-segment:v1",
+        { by: "digest", digest, as: ["mention"], from: onlyPublisher(run.author) ?? undefined },
+        paging,
+      )
     : [];
   return claims.effective(found.filter((segment) => belongsToRun(segment, run)));
 }

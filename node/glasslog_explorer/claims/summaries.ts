@@ -91,8 +91,8 @@ const SAYINGS: { [K in Kind]: (claim: Claim<K>) => Sentence } = {
       ...pair,
     });
   },
-  "finding:v2": ({ predicate, author, subjects }) => {
-    const supported = regrade(predicate);
+  "finding:v2": ({ predicate, author, subjects, entry }) => {
+    const supported = regrade(predicate, !!entry.relayed);
     const suspect = predicate.suspect.name ?? (subjects[0]?.name || resourceName(predicate.suspect));
     return joinSentences(
       describeFinding(predicate, author, supported, suspect),
@@ -134,6 +134,12 @@ const SAYINGS: { [K in Kind]: (claim: Claim<K>) => Sentence } = {
       name: displayName(first?.name, Object.values(first?.digest ?? {})[0]),
     }),
   "search-index:v1": ({ author, predicate }) => say("site.claims.said.search-index", { author, size: predicate.size }),
+  "publisher:v1": ({ author, predicate, subjects }) =>
+    say(`site.claims.said.publisher.${predicate.status}`, { author, name: truncate(subjects[0]?.name ?? "", 127) }),
+  "publisher-keys:v1": ({ author, predicate: { serial, names } }) =>
+    say("site.claims.said.publisher-keys", { author, serial, names: listNames(names) }),
+  "relayed:v1": ({ author, predicate: { name } }) => say("site.claims.said.relayed", { author, name }),
+  "sealed:v1": ({ author }) => say("site.claims.said.sealed", { author }),
 };
 
 export function summarizeClaim(claim: Claim): Sentence {

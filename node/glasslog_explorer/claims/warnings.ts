@@ -10,6 +10,7 @@ import type { Log } from "../verifier/log.ts";
 import { type Artifact, artifactKey, asLogged, findAttestationsAbout, toArtifactRef } from "./artifact.ts";
 import {
   type Claim,
+  cites,
   digestOf,
   distinct,
   filterKinds,
@@ -21,6 +22,7 @@ import {
 import type { Claims } from "./claim-lookup.ts";
 import { formatDate, joinSentences, truncate, withdrawalValues } from "./formatting.ts";
 import type { Lineage } from "./lineage.ts";
+import { describeStanding } from "./publishers.ts";
 import type { CitedSentence } from "./types.ts";
 
 type Notice = Claim<"compromise-notice:v1">;
@@ -45,8 +47,7 @@ export async function warnWithdrawn(claims: Claims, part: Artifact, own: readonl
   const sentences = await flatMapAsync(claims.bound(ofAuthor, STATEMENTS_MAX), async (withdrawal) => {
     const { predicate } = withdrawal;
     const id = digestOf(predicate.target, STATEMENT);
-    const target =
-      own.find((claim) => id && hasDigest(predicate.target, STATEMENT, claim.id)) ?? (await claims.byId(id));
+    const target = own.find((claim) => cites(predicate.target, claim)) ?? (await claims.byId(id, withdrawal.author));
     if (target && !filterKinds([target], "model:v1", "dataset:v1", "release:v1").length) return [];
     if (target && !own.some(({ id }) => equal(id, target.id)) && target.author !== withdrawal.author) return [];
     const peers = predicate.reason === "error" ? own.filter(({ kind }) => kind === (target ?? own[0])?.kind) : [];
@@ -93,8 +94,18 @@ export function warnOfErrors(claims: Claims, { edges, cited }: Lineage): Promise
   );
 }
 
-/** Describe the key compromise notices that affect these entries, if from the key's owner or from f + 1 members. */
+/** Describe doubts about the keys that signed these entries. A publisher's entry does not rest on its sponsor's key. */
 export async function warnOfKeys(claims: Claims, log: Log, relied: readonly Claim[]): Promise<CitedSentence[]> {
+  const disowned = inLogOrder(relied).flatMap(({ entry, index }) => {
+    const sentence = describeStanding(entry);
+    return sentence ? [{ sentence, indices: [index, entry.relayed?.disownedAt ?? index] }] : [];
+  });
+  const ofMembers = relied.filter(({ entry }) => !entry.relayed);
+  return [...disowned.slice(0, WARNINGS_MAX), ...(await warnOfNotices(claims, log, ofMembers))];
+}
+
+/** Describe the key compromise notices that affect these entries, if from the key's owner or from f + 1 members. */
+async function warnOfNotices(claims: Claims, log: Log, relied: readonly Claim[]): Promise<CitedSentence[]> {
   const signed = await flatMapAsync(inLogOrder(relied), async (claim) => {
     const key = await log.authorKey(claim.entry);
     return key ? [{ claim, key: sha256(key), name: toHex(key) }] : [];

@@ -2,6 +2,7 @@
 
 import type { Finder } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
+import { ENVELOPE_TYPE } from "../verifier/publishers.ts";
 import { type Exclusion, MatchEvaluator, type MatchResult, NEEDED } from "./exclusions.ts";
 import { FINGERPRINT, type LoggedFingerprint, readLoggedFingerprint } from "./logged-fingerprints.ts";
 import { MatrixMatcher } from "./matrix-matching.ts";
@@ -20,6 +21,7 @@ const WORKING_MS = 40;
 /** Describe what `compareFingerprints` would download. Throws the finder's `Refusal`. */
 export async function describeComparison(finder: Finder, limits = LIMITS): Promise<Sentence> {
   const [{ statements }, { read }] = await Promise.all([finder.count(QUERY), finder.coverage()]);
+  if (!statements && (await hasEnvelopes(finder))) return say("site.publisher.fingerprints");
   if (!statements) return say("site.file.fingerprint.absent");
   const count = Math.min(statements, limits.loaded);
   const bytes = count * FINGERPRINT_BYTES + Math.min(count, read / BUNDLE_LEAVES) * BUNDLE_BYTES;
@@ -76,12 +78,17 @@ export async function compareFingerprints(
     !isThorough && say("site.file.fingerprint.in-place"),
     !isWhole && say("site.file.fingerprint.partial"),
     incomparable > 0 && say("fingerprint.strange", { count: incomparable }),
+    (await hasEnvelopes(finder)) && say("site.publisher.fingerprints"),
     sealed > 0 && say("fingerprint.sealed", { count: sealed }),
     say("fingerprint.limits", { limits: say("fingerprint.does-not-show") }),
     say("site.file.fingerprint.trace"),
   ];
   const links = evaluated.map((result) => describeMatch(result, isWhole && (isThorough || !result.hasRivals)));
   return { links, compared: trained.length, hasMore, notes: sentences.filter((sentence) => sentence !== false) };
+}
+
+async function hasEnvelopes(finder: Finder): Promise<boolean> {
+  return (await finder.count({ by: "type", type: ENVELOPE_TYPE })).statements > 0;
 }
 
 /** Return the oldest fingerprints, since only older ones cause exclusions, and count the incomparable ones. */

@@ -1,11 +1,12 @@
 /** The dataset page: source, licence, grants and opt-outs, and who trained on it. */
 
-import { describeDataset } from "../claims/index.ts";
+import { describeDataset, listUnweighedAbout } from "../claims/index.ts";
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import { leadWithClaims, readClaimPlace, showUnclaimed, titleOf } from "./claims.ts";
 import { answer, aside, code, limits, paragraph, section, tree, warnings } from "./components.ts";
 import { element } from "./dom.ts";
+import { showUnweighed } from "./entries.ts";
 import { showSearch } from "./look-up.ts";
 import { describeByline } from "./model.ts";
 import { offerProofs } from "./proofs.ts";
@@ -26,7 +27,7 @@ export const showDataset: Page = async (screen, argument) => {
     title: titleOf(competing, thing.name, publisher),
     lead: [
       await leadWithClaims(opened.log, competing, thing.author),
-      await describeByline(opened.log, thing),
+      await describeByline(opened, thing),
       warnings(content.warnings),
     ],
     body: [
@@ -35,10 +36,11 @@ export const showDataset: Page = async (screen, argument) => {
       section(say("site.dataset.trained"), tree(content.trainedBy) ?? nobody),
       section(say("site.family.up"), tree(content.up)),
       section(say("site.family.down"), tree(content.down)),
+      await showUnweighed(opened, await listUnweighedAbout(opened.finder, content.up)),
       limits(say("site.limits.truth"), say("site.limits.licence"), say("site.limits.trained")),
       section(say("site.further"), [
         paragraph(element("a", { class: "go", href: href("text", thing.index ?? "") }, say("site.text-page.title"))),
-        offerProofs(screen, opened.log, content.indices),
+        offerProofs(screen, opened, content.indices),
         aside(say("site.fingerprint"), code(toHex(thing.digest))),
       ]),
     ],

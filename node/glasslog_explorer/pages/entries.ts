@@ -1,14 +1,16 @@
 /** Render paginated lists of entries. */
 
-import { describeCompeting, describeEntry } from "../claims/index.ts";
-import type { Finder, Query, SearchResult } from "../search/types.ts";
+import { describeCompeting, describeEntry, describeStanding } from "../claims/index.ts";
+import type { CreditedEntry, Finder, Query, SearchResult } from "../search/types.ts";
 import { say } from "../sentences.ts";
+import { toHex } from "../verifier/bytes.ts";
 import type { Entry } from "../verifier/types.ts";
 import { noteClaims } from "./claims.ts";
-import { button, sources } from "./components.ts";
+import { aside, button, code, list, paragraph, section, sources } from "./components.ts";
 import { type Child, element, fill, joined } from "./dom.ts";
 import { href, hrefOf } from "./routes.ts";
 import type { Screen } from "./screen.ts";
+import type { Visit } from "./session.ts";
 
 /** Each entry of a long log can cost one download, which matters on a phone. */
 const PAGE = 20;
@@ -19,17 +21,47 @@ export function typeOf(predicate: "model" | "dataset" | "release"): string {
 
 const OPENS_THING = (["model", "dataset", "release"] as const).map(typeOf);
 
-export async function entryRow(entry: Entry, finder: Finder): Promise<Child> {
+export async function entryRow(entry: CreditedEntry, finder: Finder): Promise<Child> {
   const { kind, title, sentence, things } = describeEntry(entry);
   const artifact = OPENS_THING.includes(entry.statement?.type ?? "") ? things[0] : undefined;
   const place = artifact && hrefOf({ ...artifact, author: entry.author.name });
   const link = element("a", { href: place ?? href("entry", entry.index) }, title || kind);
   const competing = await describeCompeting(finder, entry);
+  const standing = describeStanding(entry);
   const by = say("site.entry.by", { kind, author: entry.author.name });
   return [
     element("p", {}, link),
     element("p", { class: "soft" }, joined([by, sentence, sources([entry.index])])),
+    entry.relayed && aside(say("site.publisher.id"), code(toHex(entry.relayed.publisher.id))),
+    standing && paragraph(element("strong", {}, standing)),
     competing && noteClaims(competing, entry.author.name),
+  ];
+}
+
+/** Render the separate list of what publishers attest about another author's work. */
+export async function showUnweighed({ finder }: Visit, { entries, hasMore }: SearchResult): Promise<Child> {
+  const rows = list(await Promise.all(entries.map((entry) => entryRow(entry, finder))), "entries");
+  const rest = hasMore && paragraph(say("site.publisher.more"));
+  return section(
+    say("site.publisher.others"),
+    (rows || rest) && [aside(say("site.publisher.unweighed"), say("site.publisher.checked")), rows, rest],
+    "publishers",
+  );
+}
+
+/** Like `listEntries`, for members' entries and then, in a list of their own, publishers'. */
+export async function listByStanding(screen: Screen, finder: Finder, listing: Listing): Promise<Child> {
+  const [members, publishers] = await Promise.all(
+    ["members", "publishers"].map((from) =>
+      listEntries(screen, finder, { ...listing, query: { ...listing.query, from } }),
+    ),
+  );
+  if (!publishers) return members;
+  return [
+    members,
+    element("p", {}, element("b", {}, say("site.publisher.list"))),
+    aside(say("site.publisher.checked")),
+    publishers,
   ];
 }
 
@@ -57,7 +89,7 @@ export async function listEntries(screen: Screen, finder: Finder, listing: Listi
       });
     };
     rows.append(...added);
-    fill(next, hasMore && button(say("site.more"), loadMore));
+    fill(next, hasMore && (entries.length ? button(say("site.more"), loadMore) : say("site.publisher.more")));
     return added;
   };
   const first = await finder.find(query, { most, newestFirst });

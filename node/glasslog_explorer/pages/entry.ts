@@ -8,6 +8,7 @@ import { showClaims } from "./claims.ts";
 import { artifactLink, aside, code, labLink, limits, list, paragraph, preformatted, section } from "./components.ts";
 import { element, joined } from "./dom.ts";
 import { offerProof } from "./proofs.ts";
+import { describeSeat, showCredit } from "./publishers.ts";
 import type { Page } from "./screen.ts";
 import { visit } from "./session.ts";
 
@@ -33,15 +34,17 @@ export const showEntry: Page = async (screen, argument) => {
   if (index === null || index >= log.size) {
     return screen.show(opened, { body: paragraph(say("site.entry.beyond", { last: String(log.size - 1) })) });
   }
-  const entry = await log.entry(index);
+  const entry = await finder.entry(index);
   if (!entry) return screen.show(opened, { body: paragraph(say("site.entry.own")) });
   const { time, isBounded } = await log.date(index);
   const { kind, title, sentence, isUnreadable } = describeEntry(entry);
   const { author, statement } = entry;
+  const name = entry.relayed?.credit.name;
   const [artifacts, competing] = await Promise.all([listAbout(finder, entry), describeCompeting(finder, entry)]);
   await screen.show(opened, {
     lead: [
-      aside(joined([kind, labLink(author.name), { place: author.jurisdiction }], " · ")),
+      aside(joined([kind, labLink(author.name), name !== author.name && name, describeSeat(entry)], " · ")),
+      await showCredit(log, entry),
       await showClaims(log, competing, author.name),
     ],
     body: [
@@ -56,6 +59,7 @@ export const showEntry: Page = async (screen, argument) => {
         section(say("site.entry.statement"), [
           preformatted(writeJson(statement.value)),
           aside(say("site.fingerprint"), code(toHex(statement.id))),
+          entry.relayed && aside(say("site.publisher.envelope"), code(toHex(entry.relayed.envelope.id))),
         ]),
     ],
   });

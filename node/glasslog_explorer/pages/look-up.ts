@@ -2,10 +2,13 @@
 
 import { say } from "../sentences.ts";
 import { fromHex } from "../verifier/bytes.ts";
+import { isPublisherName } from "../verifier/fields.ts";
+import { ADMISSION_TYPE } from "../verifier/publishers.ts";
 import { aside, dropZone, labLink, list, paragraph, section, sources } from "./components.ts";
 import { type Child, element } from "./dom.ts";
-import { listEntries, typeOf } from "./entries.ts";
+import { listByStanding, typeOf } from "./entries.ts";
 import { takeFiles } from "./file.ts";
+import { publisherRow } from "./publishers.ts";
 import { goTo, href } from "./routes.ts";
 import type { Page, Screen } from "./screen.ts";
 import { describeIdentity } from "./search-result.ts";
@@ -17,6 +20,7 @@ const LISTS = ["release", "model", "dataset"] as const;
 const SHORT_LOG = 16_384;
 const QUERY_MAX = 500;
 const LABS_SHOWN = 50;
+const PUBLISHERS_SHOWN = 8;
 
 export function beginLookUp(screen: Screen, text = ""): void {
   const field = element("input", { type: "search", id: "query", dir: "auto", maxlength: String(QUERY_MAX) });
@@ -43,7 +47,7 @@ export const showLookUp: Page = async (screen) => {
   beginLookUp(screen);
   const opened = await visit();
   const listing = { query: { by: "type", type: typeOf("release") }, newestFirst: true, most: 5 } as const;
-  const releases = opened.log.size <= SHORT_LOG && (await listEntries(screen, opened.finder, listing));
+  const releases = opened.log.size <= SHORT_LOG && (await listByStanding(screen, opened.finder, listing));
   const lists = LISTS.map((kind) => element("a", { href: href("list", kind) }, say(`site.list.${kind}`)));
   const body = [section(say("site.list.release"), releases), section(say("site.list.all"), list(lists))];
   await screen.show(opened, { body });
@@ -54,7 +58,7 @@ export const showList: Page = async (screen, argument) => {
   screen.begin(say(`site.list.${kind}`));
   const opened = await visit();
   const query = { by: "type", type: typeOf(kind) } as const;
-  const found = await listEntries(screen, opened.finder, { query, newestFirst: true });
+  const found = await listByStanding(screen, opened.finder, { query, newestFirst: true });
   await screen.show(opened, { body: found ?? paragraph(say("site.list.empty")) });
 };
 
@@ -73,23 +77,38 @@ export const showSearch: Page = async (screen, argument) => {
   beginLookUp(screen, text);
   const opened = await visit();
   const digest = readDigest(text);
-  const lead = digest ? await describeIdentity(opened, { digests: [digest] }) : await searchNames(screen, opened, text);
+  const publisher = digest && (await publisherRow(opened, digest));
+  const lead = digest
+    ? [section(say("site.search.publishers"), publisher), await describeIdentity(opened, { digests: [digest] })]
+    : await searchNames(screen, opened, text);
   await screen.answer(opened, text, lead);
 };
 
 async function searchNames(screen: Screen, { log, finder }: Visit, text: string): Promise<Child> {
-  const named = (type?: string) => listEntries(screen, finder, { query: { by: "name", text, type } });
-  const [members, models, datasets] = await Promise.all([
+  const named = (type?: string) => listByStanding(screen, finder, { query: { by: "name", text, type } });
+  const [members, models, datasets, admissions] = await Promise.all([
     log.members(),
     named(typeOf("model")),
     named(typeOf("dataset")),
+    finder.find({ by: "name", text, type: ADMISSION_TYPE }, { most: PUBLISHERS_SHOWN }),
   ]);
   const labs = members.filter((member) => member.name.includes(text.toLowerCase())).slice(0, LABS_SHOWN);
+  const admitted = [
+    text.toLowerCase(),
+    ...admissions.entries.map(({ statement }) => statement?.subjects[0]?.name ?? ""),
+  ];
+  const publishers = await Promise.all(
+    [...new Set(admitted)].filter(isPublisherName).map((name) => publisherRow({ log, finder }, name)),
+  );
   const others = async () => (await named()) ?? paragraph(say("site.search.nothing", { text }));
   const hasArtifacts = models || datasets;
   return [
     /^\d{1,15}$/.test(text) && Number(text) < log.size && paragraph(sources([Number(text)])),
     section(say("site.search.labs"), list(labs.map(({ name }) => labLink(name)))),
+    section(
+      say("site.search.publishers"),
+      list([...publishers, admissions.hasMore && say("site.publisher.more")], "entries"),
+    ),
     section(say("site.search.models"), models),
     section(say("site.search.datasets"), datasets),
     hasArtifacts ? screen.action(say("site.search.all"), others) : section(say("site.search.entries"), await others()),

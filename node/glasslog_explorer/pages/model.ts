@@ -1,9 +1,10 @@
 /** The model page: four questions with their answers, then the timeline, the lineage and the limits. */
 
-import { type ArtifactRef, describeModel, type ModelPage } from "../claims/index.ts";
+import { type ArtifactRef, describeModel, listUnweighedAbout, type ModelPage } from "../claims/index.ts";
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
+import { sponsorOf } from "../verifier/publishers.ts";
 import { leadWithClaims, readClaimPlace, showUnclaimed, titleOf } from "./claims.ts";
 import {
   answer,
@@ -22,10 +23,12 @@ import {
   warnings,
 } from "./components.ts";
 import { type Child, element, joined, plainText, textNode } from "./dom.ts";
+import { showUnweighed } from "./entries.ts";
 import { showSearch } from "./look-up.ts";
 import { offerPolicy, offerProofs, POLICY_FILE } from "./proofs.ts";
+import { describeSeat, showPublisher } from "./publishers.ts";
 import type { Page, Screen } from "./screen.ts";
-import { visit } from "./session.ts";
+import { type Visit, visit } from "./session.ts";
 
 export const showModel: Page = async (screen, argument) => {
   screen.begin(say("site.model.title"));
@@ -36,10 +39,11 @@ export const showModel: Page = async (screen, argument) => {
   if (!content) return screen.isLive ? showSearch(screen, digest ? toHex(digest) : argument) : undefined;
   if ("publisher" in content) return showUnclaimed(screen, opened, content);
   const { thing, competing } = content;
-  const [claims, byline, timeline] = await Promise.all([
+  const [claims, byline, timeline, unweighed] = await Promise.all([
     leadWithClaims(log, competing, thing.author),
-    describeByline(log, thing),
+    describeByline(opened, thing),
     describeTimeline(log, content),
+    listUnweighedAbout(finder, content.up).then((found) => showUnweighed(opened, found)),
   ]);
   await screen.show(opened, {
     title: titleOf(competing, thing.name, publisher),
@@ -56,20 +60,21 @@ export const showModel: Page = async (screen, argument) => {
       section(say("site.family.up"), tree(content.up)),
       section(say("site.family.down"), tree(content.down)),
       section(say("site.model.missing"), list(content.missing.map(citedSentence))),
+      unweighed,
       limits(say("site.limits.truth"), say("limits.omission"), say("site.limits.service"), say("site.limits.rules")),
-      section(say("site.further"), offerMore(screen, log, content)),
+      section(say("site.further"), offerMore(screen, opened, content)),
     ],
   });
 };
 
 /** Describe who attested an artifact, in which jurisdiction, and when. */
-export async function describeByline(log: Log, { index }: ArtifactRef): Promise<Child> {
-  const entry = index === null ? null : await log.entry(index);
+export async function describeByline({ log, finder }: Visit, { index }: ArtifactRef): Promise<Child> {
+  const entry = index === null ? null : await finder.entry(index);
   if (!entry) return null;
   const { time, isBounded } = await log.date(entry.index);
   const date = say(isBounded ? "site.date.stated" : "site.date.stated-claimed", { day: { time } });
-  const parts = [labLink(entry.author.name), { place: entry.author.jurisdiction }, date, sources([entry.index])];
-  return aside(joined(parts, " · "));
+  const parts = [labLink(entry.author.name), describeSeat(entry), date, sources([entry.index])];
+  return [aside(joined(parts, " · ")), entry.relayed && (await showPublisher(log, entry.relayed.publisher))];
 }
 
 async function describeTimeline(log: Log, { timeline }: ModelPage): Promise<Child> {
@@ -82,11 +87,12 @@ async function describeTimeline(log: Log, { timeline }: ModelPage): Promise<Chil
   return moments.length > 0 && element("ol", { class: "timeline" }, await Promise.all(moments));
 }
 
-function offerMore(screen: Screen, log: Log, { thing, competing, same, indices }: ModelPage): Child {
+function offerMore(screen: Screen, opened: Visit, { thing, competing, same, indices }: ModelPage): Child {
+  const { log } = opened;
   const [copy, root] = [log.source.name, toHex(thing.digest)];
   const order = ["--policy", POLICY_FILE, "--policy-source", copy, "--question", plainText(say("site.model.question"))];
   const isClaim = competing.claims.length > 1 && competing.claims.some((claim) => claim.thing.author === thing.author);
-  const publisher = isClaim && thing.author ? ["--publisher", thing.author] : [];
+  const publisher = (isClaim || sponsorOf(thing.author)) && thing.author ? ["--publisher", thing.author] : [];
   const court = [
     paragraph(say("site.model.court.about")),
     offerPolicy(screen, log),
@@ -94,7 +100,7 @@ function offerMore(screen: Screen, log: Log, { thing, competing, same, indices }
   ];
   const folded = (label: Child, content: Child) => element("details", {}, element("summary", {}, label), content);
   return [
-    offerProofs(screen, log, indices),
+    offerProofs(screen, opened, indices),
     paragraph(button(say("site.print"), () => print())),
     folded(same.question, paragraph(same.says, ...same.more, sources(same.indices))),
     folded(say("site.model.court"), court),

@@ -1,6 +1,7 @@
 /** Offer proofs for download, with the commands that verify them without this page. */
 
 import { zipSync } from "fflate";
+import type { CreditedEntry } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { utf8 } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
@@ -8,6 +9,7 @@ import type { Entry } from "../verifier/types.ts";
 import { command, downloadFile, paragraph } from "./components.ts";
 import type { Child } from "./dom.ts";
 import type { Screen } from "./screen.ts";
+import type { Visit } from "./session.ts";
 
 /** The name that `glasslog log search --proofs` gives the same proof (specs/protocol/claims.md, Q9). */
 function nameProof({ index, author }: Entry): string {
@@ -21,8 +23,8 @@ export function offerPolicy(screen: Screen, log: Log): Child {
   return screen.action(say("site.proof.policy"), async () => void downloadFile(POLICY_FILE, utf8(log.policy)));
 }
 
-export function offerProof(screen: Screen, log: Log, entry: Entry): Child {
-  const save = async () => void downloadFile(nameProof(entry), await log.proof(entry.index));
+export function offerProof(screen: Screen, log: Log, entry: CreditedEntry): Child {
+  const save = async () => void downloadFile(nameProof(entry), await log.proof(entry.index, entry.relayed?.credit));
   return [
     paragraph(say("site.proof.about")),
     screen.action(say("site.proof.download"), save, "go"),
@@ -32,10 +34,12 @@ export function offerProof(screen: Screen, log: Log, entry: Entry): Child {
   ];
 }
 
-export function offerProofs(screen: Screen, log: Log, indices: readonly number[]): Child {
+export function offerProofs(screen: Screen, { log, finder }: Visit, indices: readonly number[]): Child {
   const save = async () => {
-    const entries = (await Promise.all(indices.map((index) => log.entry(index)))).filter((entry) => entry !== null);
-    const proofs = await Promise.all(entries.map(async (entry) => [nameProof(entry), await log.proof(entry.index)]));
+    const entries = (await Promise.all(indices.map((index) => finder.entry(index)))).filter((entry) => entry !== null);
+    const proofs = await Promise.all(
+      entries.map(async (entry) => [nameProof(entry), await log.proof(entry.index, entry.relayed?.credit)]),
+    );
     downloadFile("proofs.zip", zipSync({ ...Object.fromEntries(proofs), [POLICY_FILE]: utf8(log.policy) }));
     const commands = entries.slice(0, 1).map((entry) => command("verify", nameProof(entry), "--policy", POLICY_FILE));
     return [paragraph(say("site.proof.saved", { count: entries.length })), commands];

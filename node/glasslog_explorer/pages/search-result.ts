@@ -1,12 +1,13 @@
 /** Render the result of a search by digest, including how much of the log a negative result covers. */
 
-import { type Identification, identify } from "../claims/index.ts";
+import { type Identification, identify, listUnweighed } from "../claims/index.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { equal } from "../verifier/bytes.ts";
 import { showClaims } from "./claims.ts";
 import { artifactLink, aside, list, paragraph, sources, warnings } from "./components.ts";
 import { type Child, element } from "./dom.ts";
-import { entryRow } from "./entries.ts";
+import { entryRow, showUnweighed } from "./entries.ts";
+import { showCredit } from "./publishers.ts";
 import { hrefOf } from "./routes.ts";
 import type { Visit } from "./session.ts";
 import { describeCoverage } from "./verification-state.ts";
@@ -19,7 +20,8 @@ export interface SearchTarget {
 
 type KnownArtifact = Identification["things"][number];
 
-export async function describeIdentity({ log, finder }: Visit, sought: SearchTarget): Promise<Child> {
+export async function describeIdentity(opened: Visit, sought: SearchTarget): Promise<Child> {
+  const { log, finder } = opened;
   const [{ things, competing, warnings: warned, others, hasMore, isCut }, coverage] = await Promise.all([
     identify(finder, sought.digests),
     finder.coverage(),
@@ -27,12 +29,12 @@ export async function describeIdentity({ log, finder }: Visit, sought: SearchTar
   const [first, ...further] = things;
   if (!first) {
     const mentions = list(await Promise.all(others.map((entry) => entryRow(entry, finder))), "entries");
-    const isSearched = coverage.read === coverage.indexed;
+    const isSearched = coverage.read === coverage.indexed && !hasMore;
     const what = others.length ? "mentioned" : !isSearched ? "unsure" : sought.measured?.root ? "weights" : "digest";
     return [
       element("h2", {}, say(`site.unknown.${what}`)),
       others.length ? mentions : paragraph(say("site.unknown.no-accusation")),
-      hasMore && paragraph(say("site.unknown.more")),
+      hasMore && others.length > 0 && paragraph(say("site.unknown.more")),
       aside(...describeCoverage(coverage)),
     ];
   }
@@ -43,6 +45,8 @@ export async function describeIdentity({ log, finder }: Visit, sought: SearchTar
   ];
   const [says, how] = describeMatch(first, sought);
   const claims = await showClaims(log, competing);
+  const unweighed = await listUnweighed(finder, [first.by], first.author);
+  const isUnlisted = ({ index }: { index: number }) => things.every((thing) => thing.index !== index);
   const isSame = (other: KnownArtifact) => equal(other.by, first.by) && other.author !== first.author;
   const hasRivals = further.some(isSame);
   // The claims name the weights' authors. For a file, only the authors who list it can be named.
@@ -55,6 +59,7 @@ export async function describeIdentity({ log, finder }: Visit, sought: SearchTar
       !isOfAll && !hasRivals && sources(indicesOf(first)),
       hasRivals && !claims && say("site.competing.order"),
     ),
+    first.index !== null && (await showCredit(log, await finder.entry(first.index))),
     claims,
     warnings(warned),
     isOfAll || hasRivals
@@ -62,6 +67,7 @@ export async function describeIdentity({ log, finder }: Visit, sought: SearchTar
       : place && paragraph(element("a", { class: "go", href: place }, say(`site.known.go.${first.kind}`))),
     list(rest.map(also), "entries"),
     isCut && paragraph(say("site.cut")),
+    await showUnweighed(opened, { ...unweighed, entries: unweighed.entries.filter(isUnlisted) }),
   ];
 }
 

@@ -27,7 +27,7 @@ import {
   sources,
 } from "./components.ts";
 import { type Child, element, fill, joined } from "./dom.ts";
-import { listEntries, typeOf } from "./entries.ts";
+import { listByStanding, typeOf } from "./entries.ts";
 import type { Page, Screen } from "./screen.ts";
 import { visit } from "./session.ts";
 import { stateBox } from "./verification-state.ts";
@@ -41,7 +41,8 @@ export const showText: Page = async (screen, argument) => {
   screen.begin(say("site.text-page.title"), aside(say("site.text-page.about")));
   const opened = await visit();
   const { log, finder } = opened;
-  const named = /^\d{1,15}$/.test(argument) && Number(argument) < log.size ? await log.entry(Number(argument)) : null;
+  const named =
+    /^\d{1,15}$/.test(argument) && Number(argument) < log.size ? await finder.entry(Number(argument)) : null;
   const chosen = new Map(named && describeDataset(named)?.canAnswer ? [[named.index, named]] : []);
   const verdicts = element("div", { "aria-live": "polite" });
   await screen.show(opened, {
@@ -107,7 +108,7 @@ async function askForDatasets(
   if (named && chosen.size) return list([row(named)], "entries");
   const find = async (text: string) => {
     const query = text ? ({ by: "name", text, type: DATASETS.type } as const) : DATASETS;
-    const found = await listEntries(screen, finder, { query, newestFirst: true, most: 10, row });
+    const found = await listByStanding(screen, finder, { query, newestFirst: true, most: 10, row });
     return found ?? paragraph(say("site.list.empty"));
   };
   const found = element("div", {}, await find(""));

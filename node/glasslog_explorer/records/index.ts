@@ -59,7 +59,11 @@ export async function checkAnswer(
     throw new TextRefusal(say("site.text.bad.text"));
   }
   const query = { by: "digest", digest: read.root, as: ["subject"], type: DATASET } as const;
-  const { entries, hasMore } = await finder.find(query, { most: STATEMENTS_MAX });
+  const ofMembers = await finder.find(query, { most: STATEMENTS_MAX });
+  // A publisher stands for a dataset only if no member attested it (I11).
+  const { entries, hasMore } = ofMembers.entries.length
+    ? ofMembers
+    : await finder.find({ ...query, from: "publishers" }, { most: STATEMENTS_MAX });
   const datasets = entries
     .flatMap((entry) => readDataset(entry) ?? [])
     .filter((dataset) => isSameDigest(dataset.askable.root, read.root));

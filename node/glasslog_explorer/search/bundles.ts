@@ -2,7 +2,7 @@
 
 import { fromHex, join, utf8 } from "../verifier/bytes.ts";
 import { Cache } from "../verifier/cache.ts";
-import { type Kind, kindOf } from "../verifier/leaves.ts";
+import { type Kind, kindOf, readLeafOf } from "../verifier/leaves.ts";
 import type { Log } from "../verifier/log.ts";
 import { Refusal } from "../verifier/refusal.ts";
 import { range, WIDTH } from "../verifier/tree.ts";
@@ -43,9 +43,12 @@ export class Bundle {
   /** Return the matching leaves in log order. Most bundles are ruled out without being decoded. */
   hits(question: Question): { index: number; terms: Terms }[] {
     if (!this.#has(utf8(question.type ?? "")) || !question.wanted.every((term) => this.#mayHave(term))) return [];
-    return this.terms.flatMap((terms, at) =>
-      matchesQuestion(terms, question) ? [{ index: this.#first + at, terms }] : [],
-    );
+    const { where } = question;
+    return this.#leaves.flatMap((leaf, at) => {
+      const terms = this.terms[at] ?? {};
+      const isHit = matchesQuestion(terms, question) && (!where || where(readLeafOf("statement", leaf).statement));
+      return isHit ? [{ index: this.#first + at, terms }] : [];
+    });
   }
 
   /** IDs and words are computed. Every other value appears literally in its leaf, a digest possibly in hex (J3). */

@@ -74,10 +74,16 @@ export class IndexFolder {
     return about(listPath(size), () => readList(data, size));
   }
 
-  /** Return a range's rows for a query term, optionally restricted to one predicate type. */
-  async rows(range: Range, { roles, value }: QueryTerm, type?: string): Promise<Row[]> {
+  /** Return a range's rows for a query term, optionally restricted to one predicate type, or `without` some. */
+  async rows(
+    range: Range,
+    { roles, value }: QueryTerm,
+    type?: string,
+    without: readonly string[] = [],
+  ): Promise<Row[]> {
     const key = keyOf(roles[0] ?? "subject", value);
     const tag = type === undefined ? null : keyOf("type", type).subarray(0, 4);
+    const omitted = without.map((other) => keyOf("type", other).subarray(0, 4));
     const leaves = range.end - range.start;
     const shard = ((((key[0] ?? 0) << 8) | (key[1] ?? 0)) * (leaves / 64)) >> 16;
     const path = `index/${leaves}/${range.start / leaves}/${shard}`;
@@ -92,6 +98,7 @@ export class IndexFolder {
       }
       if (equal(row.subarray(0, 5), key.subarray(1, 6)) && roles.includes(role)) {
         if (tag && (role === "sealer" || !equal(row.subarray(6, 10), tag))) continue;
+        if (omitted.some((other) => equal(row.subarray(6, 10), other))) continue;
         const bundles = Array.from(row.subarray(13), (place) => range.start / WIDTH + place);
         rows.push({ role, count: (row[10] ?? 0) * 256 + (row[11] ?? 0) + 1, bundles });
       }

@@ -1,6 +1,8 @@
 /** Search a verified log through its static index and its newest, unindexed leaves (J12 to J14). */
 
 import type { Log } from "../verifier/log.ts";
+import { sponsorOf } from "../verifier/publishers.ts";
+import { asRefusal } from "../verifier/refusal.ts";
 import { WIDTH } from "../verifier/tree.ts";
 import type { Signposts } from "../verifier/types.ts";
 import {
@@ -12,9 +14,10 @@ import {
 } from "./attested-index.ts";
 import { Bundles } from "./bundles.ts";
 import { type Head, IndexFolder, type Range, SMALL } from "./index-files.ts";
-import { questionOf, type Role } from "./keys.ts";
+import { type Question, questionOf, type Role } from "./keys.ts";
+import { Publishers } from "./publishers.ts";
 import { QueryRunner, type SearchScope } from "./query.ts";
-import type { Coverage, Finder, Paging, Query, SearchResult } from "./types.ts";
+import type { Coverage, CreditedEntry, Finder, Paging, Publisher, Query, SearchResult } from "./types.ts";
 
 export { digestBytes } from "./keys.ts";
 
@@ -66,6 +69,7 @@ class IndexFinder implements Finder {
   readonly #bundles: Bundles;
   readonly #lists: Lists;
   readonly #scope: SearchScope;
+  readonly #publishers: Publishers;
   /** Cover each indexed leaf exactly once: the first unattested range may contain attested ones. */
   readonly #counted: readonly Range[];
 
@@ -75,6 +79,7 @@ class IndexFinder implements Finder {
     this.#folder = folder;
     this.#bundles = bundles;
     this.#lists = lists;
+    this.#publishers = new Publishers(log, this);
     this.#counted = [...stated.filter(({ start }) => start < (further[0]?.start ?? log.size)), ...further];
     this.#scope = {
       parts: [
@@ -86,7 +91,33 @@ class IndexFinder implements Finder {
   }
 
   async find(query: Query, paging: Paging): Promise<SearchResult> {
-    const question = questionOf(query);
+    const from = query.by === "author" && sponsorOf(query.author) ? query.author : (query.from ?? "members");
+    const found =
+      from === "members" ? await this.select(questionOf(query), paging) : await this.#findRelayed(query, from, paging);
+    return { ...found, entries: await Promise.all(found.entries.map((entry) => this.#publishers.credit(entry))) };
+  }
+
+  /** Anybody can log envelopes that exhaust a search's limits, so that must not fail a page. */
+  async #findRelayed(query: Query, from: string, paging: Paging): Promise<SearchResult> {
+    try {
+      return await this.select(await this.#publishers.questionOf(query, from), paging);
+    } catch (error) {
+      if (asRefusal(error).reason !== "limit") throw error;
+      return { entries: [], hasMore: true };
+    }
+  }
+
+  async entry(index: number): Promise<CreditedEntry | null> {
+    const entry = await this.#log.entry(index);
+    return entry && this.#publishers.credit(entry);
+  }
+
+  publisher(nameOrId: string | Uint8Array): Promise<Publisher | null> {
+    return this.#publishers.find(nameOrId);
+  }
+
+  /** Return the matching entries as members logged them. */
+  async select(question: Question | null, paging: Paging): Promise<SearchResult> {
     if (!question) return { entries: [], hasMore: false };
     const { indexes, hasMore } = await new QueryRunner(this.#folder, this.#bundles, question, paging).run(this.#scope);
     const [entries] = await Promise.all([

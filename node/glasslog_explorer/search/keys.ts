@@ -3,6 +3,7 @@
 import { fromHex, sha256, toHex, utf8 } from "../verifier/bytes.ts";
 import { isMap } from "../verifier/cbor.ts";
 import { kindOf, readLeaf } from "../verifier/leaves.ts";
+import { ENVELOPE_TYPE, KEY_SET_TYPE } from "../verifier/publishers.ts";
 import { attempt, Refusal } from "../verifier/refusal.ts";
 import type { Statement, Value } from "../verifier/types.ts";
 import type { Query } from "./types.ts";
@@ -36,6 +37,10 @@ export interface QueryTerm {
 export interface Question {
   wanted: readonly QueryTerm[];
   type?: string | undefined;
+  /** Predicate types that do not match. */
+  without?: readonly string[] | undefined;
+  /** A further condition, which the index cannot answer. */
+  where?: (statement: Statement) => boolean;
 }
 
 export function keyOf(role: Role, value: string): Uint8Array {
@@ -55,7 +60,9 @@ export function digestBytes(digest: Uint8Array | string): Uint8Array {
 /** Compile a query; null if nothing can match it. The words of a name are sorted longest first. */
 export function questionOf(query: Query): Question | null {
   const required = termsOfQuery(query);
-  return required.length && required.every(({ roles }) => roles.length) ? { wanted: required, type: query.type } : null;
+  if (!required.length || !required.every(({ roles }) => roles.length)) return null;
+  const without = query.from === "members" ? [ENVELOPE_TYPE, KEY_SET_TYPE] : undefined;
+  return { wanted: required, type: query.type, without };
 }
 
 function termsOfQuery(query: Query): QueryTerm[] {
@@ -73,7 +80,8 @@ function termsOfQuery(query: Query): QueryTerm[] {
   }
 }
 
-export function matchesQuestion(terms: Terms, { wanted, type }: Question): boolean {
+export function matchesQuestion(terms: Terms, { wanted, type, without }: Question): boolean {
+  if (without?.includes(terms.type?.[0] ?? "")) return false;
   if (type !== undefined && terms.type?.[0] !== type) return false;
   return wanted.every(({ roles, value }) => roles.some((role) => terms[role]?.includes(value)));
 }

@@ -89,11 +89,11 @@ export class QueryRunner {
 
   /** Return the bundles of a range that rows name for every key. */
   async #queryRange(range: Range, from: number): Promise<Candidate[]> {
-    const { wanted, type } = this.#question;
+    const { wanted, type, without } = this.#question;
     const answers = await Promise.all(
       wanted.slice(0, KEYS_MAX).map(async (term) => {
         const hits = new Map<number, number>();
-        for (const { count, bundles } of await this.#folder.rows(range, term, type)) {
+        for (const { count, bundles } of await this.#folder.rows(range, term, type, without)) {
           for (const bundle of bundles) hits.set(bundle, (hits.get(bundle) ?? 0) + count / bundles.length);
         }
         return hits;

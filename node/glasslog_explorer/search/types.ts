@@ -1,15 +1,46 @@
 /** Types for search queries and their results. */
 
-import type { Entry } from "../verifier/types.ts";
+import type { NameRecord } from "../verifier/publishers.ts";
+import type { Refusal } from "../verifier/refusal.ts";
+import type { Credit, Entry, Statement } from "../verifier/types.ts";
 
 /** `type` restricts a query to one predicate type. */
-export type Query =
+export type Query = Authors &
   /** A digest of any algorithm: of a subject, anywhere in a predicate, or as an id. A sealed entry's is its commitment. */
-  | { by: "digest"; digest: Uint8Array; as: readonly ("subject" | "mention" | "id")[]; type?: string }
-  /** Attestations whose names contain every word of this text. */
-  | { by: "name"; text: string; type?: string }
-  | { by: "author"; author: string; type?: string }
-  | { by: "type"; type: string };
+  (
+    | { by: "digest"; digest: Uint8Array; as: readonly ("subject" | "mention" | "id")[]; type?: string }
+    /** Attestations whose names contain every word of this text. */
+    | { by: "name"; text: string; type?: string }
+    | { by: "author"; author: string; type?: string }
+    | { by: "type"; type: string }
+  );
+
+/** Identities are cheap, so publishers' entries are searched apart from members', and cannot crowd them out (I11). */
+interface Authors {
+  /**
+   * "members" omits envelopes and key sets. "publishers", or one publisher's name, finds only envelopes, and `type` is
+   * then their inner type. By default, a query matches the entries as members logged them.
+   */
+  from?: string | undefined;
+  /** With "publishers": omit the envelopes of this one. */
+  except?: string | null | undefined;
+}
+
+export interface Publisher {
+  id: Uint8Array;
+  /** The name in its first credited envelope, which stays the same after a change of sponsor (I8). */
+  author: string;
+  /** The names that a sponsor admitted and a key set listed, oldest first. */
+  names: NameRecord[];
+}
+
+/** With `relayed`, `author` and `statement` are the publisher's. `leaf` is always what a member logged. */
+export interface CreditedEntry extends Entry {
+  /** `disownedAt` is the log index of the key set that disowns the entry. Sequence numbers are not checked. */
+  relayed?: { credit: Credit; publisher: Publisher; envelope: Statement; disownedAt: number | null };
+  /** Why an envelope is not credited. If the reason is "limit", it could not be checked. */
+  rejection?: Refusal;
+}
 
 export interface Paging {
   /** The most entries to return. */
@@ -22,7 +53,7 @@ export interface Paging {
 
 export interface SearchResult {
   /** Each entry is verified, and was checked against the query. */
-  entries: Entry[];
+  entries: CreditedEntry[];
   /** There are further hits; or the page is short, since a limit ended the search before its end. */
   hasMore: boolean;
 }
@@ -46,6 +77,9 @@ export interface Coverage {
 
 export interface Finder {
   find(query: Query, paging: Paging): Promise<SearchResult>;
+  /** Like `Log.entry`, and credits an envelope. */
+  entry(index: number): Promise<CreditedEntry | null>;
+  publisher(nameOrId: string | Uint8Array): Promise<Publisher | null>;
   /** Return how many entries the index has for an author or a type, without reading them. */
   count(query: Query & { by: "author" | "type" }): Promise<{ statements: number; sealed: number }>;
   coverage(): Promise<Coverage>;

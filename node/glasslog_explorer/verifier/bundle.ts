@@ -1,6 +1,6 @@
 /** Encode and decode proof bundle files (specs/protocol/log.md, L11 and L13). */
 
-import { join } from "./bytes.ts";
+import { equal, join } from "./bytes.ts";
 import { encode } from "./cbor.ts";
 import { Fields } from "./fields.ts";
 import { HEADER_BYTES_MAX, LEAF_BYTES_MAX } from "./leaves.ts";
@@ -10,6 +10,8 @@ import { Refusal } from "./refusal.ts";
 import { NOTE_BYTES_MAX } from "./signed-note.ts";
 
 const BUNDLE_BYTES_MAX = NOTE_BYTES_MAX + (8 + VALIDATORS_MAX) * LEAF_BYTES_MAX;
+const PUBLISHER_DOMAIN = "glasslog/publisher-bundle/v1";
+const PUBLISHER_HEAD = join([Uint8Array.of(0x84), encode(PUBLISHER_DOMAIN)]);
 
 /** A leaf, and its path to the checkpoint's root. */
 export interface ProvedLeaf {
@@ -66,6 +68,19 @@ export function readBundle(data: Uint8Array): Bundle {
       note: fields.bytes("checkpoint", NOTE_BYTES_MAX),
     };
   });
+}
+
+/** Return the bundles of the envelope, key set and admission in a publisher bundle (I12); null for any other file. */
+export function readPublisherBundle(data: Uint8Array): [Bundle, Bundle, Bundle] | null {
+  if (!equal(data.subarray(0, PUBLISHER_HEAD.length), PUBLISHER_HEAD)) return null;
+  return Fields.of(data, "a publisher bundle", BUNDLE_BYTES_MAX, PUBLISHER_DOMAIN).all((fields) => {
+    const part = (name: string) => readBundle(fields.bytes(name, BUNDLE_BYTES_MAX));
+    return [part("envelope"), part("key set"), part("admission")];
+  });
+}
+
+export function writePublisherBundle(parts: readonly Uint8Array[]): Uint8Array {
+  return encode([PUBLISHER_DOMAIN, ...parts]);
 }
 
 function readLeafBytes(fields: Fields): Uint8Array {

@@ -10,6 +10,12 @@ export function isName(text: string): boolean {
   return /^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$/.test(text);
 }
 
+/** Return whether a text can be the name of a publisher: `label@sponsor`. */
+export function isPublisherName(text: string): boolean {
+  const parts = text.split("@");
+  return parts.length === 2 && parts.every(isName);
+}
+
 /** Each method takes the next field, and refuses one that is missing or of another type. */
 export class Fields {
   readonly #items: readonly Item[];

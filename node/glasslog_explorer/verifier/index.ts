@@ -6,6 +6,7 @@ export { type Leaf, readLeaf, type SignedStatement } from "./leaves.ts";
 export { type Comparison, Log, type Witnessed } from "./log.ts";
 export { type Verified, verifyBundle } from "./offline.ts";
 export type { Opened } from "./openings.ts";
+export { type PublisherEntry, Registry, verifyPublisherEntry } from "./publishers.ts";
 export { type Receipted, type ReceiptTrust, verifyReceipt, verifyReceipts, verifyTransparent } from "./receipts.ts";
 export { type Reason, Refusal } from "./refusal.ts";
 export type { Checkpoint } from "./signed-note.ts";

@@ -1,7 +1,7 @@
 /** The light client for one copy of a log. It returns only data proven under a root that a quorum signed (U3 to U6). */
 
 import { findHeader, findHeight, type Height, type LocatedLeaf, NEIGHBOURS } from "./block-search.ts";
-import { writeBundle } from "./bundle.ts";
+import { writeBundle, writePublisherBundle } from "./bundle.ts";
 import { equal } from "./bytes.ts";
 import { Cache } from "./cache.ts";
 import { DateProofReader } from "./dates.ts";
@@ -23,7 +23,7 @@ import {
   verifyEarlier,
   verifyOwnEpoch,
 } from "./trust.ts";
-import type { Cosigner, Entry, EntryDate, Member, Signposts, Source, Trust } from "./types.ts";
+import type { Cosigner, Credit, Entry, EntryDate, Member, Signposts, Source, Trust } from "./types.ts";
 import { type Head, readValidators, type Validators, verifyNote } from "./validators.ts";
 
 const BLOCKS_KEPT_MAX = 1024;
@@ -203,8 +203,18 @@ export class Log {
     return { time: ending.time, isBounded: rules.length > 0 };
   }
 
-  /** Return an entry's bundle of version 2 (L11, L13). `glasslog verify` checks it offline, by `policy`. */
-  async proof(index: number): Promise<Uint8Array> {
+  /**
+   * Return an entry's bundle of version 2 (L11, L13). `glasslog verify` checks it offline, by `policy`.
+   * With an envelope's `credit`, return a publisher bundle (I12).
+   */
+  async proof(index: number, credit?: Pick<Credit, "keySetIndex" | "admissionIndex">): Promise<Uint8Array> {
+    const { bundle, head } = await this.#prove(index);
+    if (!credit) return bundle;
+    const parts = await Promise.all([credit.keySetIndex, credit.admissionIndex].map((part) => this.#prove(part, head)));
+    return writePublisherBundle([bundle, ...parts.map((part) => part.bundle)]);
+  }
+
+  async #prove(index: number, under?: { size: number; note: Uint8Array }) {
     const { tree, epochs } = this.#served;
     const entry = await this.entry(index);
     if (entry === null) throw new Refusal("missing", `leaf ${index} is not an author's entry, so it has no proof`);
@@ -214,7 +224,8 @@ export class Log {
     ]);
     const newest = await epochs.get(await epochs.newest());
     const least = Math.max(ending.index, newest.begins) + 1;
-    const { size, note } = (rules.length ? null : await this.#dates.keptNote(least, this.#epoch.validators)) ?? this;
+    const { size, note } =
+      under ?? (rules.length ? null : await this.#dates.keptNote(least, this.#epoch.validators)) ?? this;
     const prove = async (tensor: LocatedLeaf) => ({ ...tensor, path: await tree.path(tensor.index, size) });
     const start = header.index - header.count;
     const [genesis, member, own, signed, end, endBefore, declarations, hashes] = await Promise.all([
@@ -227,7 +238,7 @@ export class Log {
       Promise.all(rules.map(prove)),
       tree.leafHashes([start, header.index]),
     ]);
-    return writeBundle({
+    const bundle = writeBundle({
       genesis,
       members: rules.length && epoch.number < newest.number ? epoch.leaves : [],
       author: member,
@@ -236,6 +247,7 @@ export class Log {
       date: { ending: end, before: endBefore, rules: declarations },
       note,
     });
+    return { bundle, head: { size, note } };
   }
 
   async #block(index: number): Promise<Block> {

@@ -2,16 +2,26 @@
  * Verify a proof bundle offline: its parts against each other, its checkpoint against a trust policy (L11, L13; U6).
  */
 
-import { type Bundle, type DateProof, type ProvedLeaf, readBundle } from "./bundle.ts";
+import { type Bundle, type DateProof, type ProvedLeaf, readBundle, readPublisherBundle } from "./bundle.ts";
 import { equal, sha256 } from "./bytes.ts";
 import { readVote } from "./clock-rule.ts";
 import { readEntry, readHeader, verifyHeader } from "./header.ts";
 import { readLeafOf } from "./leaves.ts";
 import { readMembers, validatorsOf } from "./members.ts";
 import { isIncluded, leafHash } from "./merkle.ts";
-import { type Opened, open, readOpenings } from "./openings.ts";
+import { type Opened, type Opening, open, openAsPublisher, readCommitment, readOpenings } from "./openings.ts";
+import {
+  ADMISSION_TYPE,
+  asAuthor,
+  checkPublisherType,
+  ENVELOPE_TYPE,
+  KEY_SET_TYPE,
+  Registry,
+  reject,
+  verifyPublisherEntry,
+} from "./publishers.ts";
 import { attempt, exact, Refusal } from "./refusal.ts";
-import type { Cosigner, Entry, EntryDate, Member, Trust } from "./types.ts";
+import type { Cosigner, Credit, Entry, EntryDate, Member, Trust } from "./types.ts";
 import { countLines, type Head, readValidators, type Validators, verifyNote } from "./validators.ts";
 
 /** A verified bundle. It does not prove that the attestation is true, or that it was not withdrawn later (U9). */
@@ -36,12 +46,66 @@ export interface Verified extends Entry {
   date: EntryDate | null;
   /** Null unless the entry is sealed and came with an opening. */
   opened: Opened | null;
+  /**
+   * Only from a publisher bundle, with the ID of its envelope. `author`, `kind` and `statement` are then the
+   * publisher's, and the rest the sponsor's. Revocation, suspension and sequence numbers are not checked (I12).
+   */
+  credit?: Credit;
+  envelope?: Uint8Array;
 }
 
-/** Verify a bundle of version 1 or 2. `openings` is a file of openings of its entry, which has to be sealed. */
+/** Verify a member's or publisher's bundle. `openings` is a file of openings of its entry, which has to be sealed. */
 export function verifyBundle(data: Uint8Array, trust: Trust, openings?: Uint8Array): Verified {
   const validators = readValidators(trust.policy);
-  const bundle = readBundle(data);
+  const parts = readPublisherBundle(data);
+  if (!parts) return verifyPart(readBundle(data), trust, validators, openings);
+  const [first, ...supporting] = parts;
+  if (supporting.some(({ note }) => !equal(note, first.note))) {
+    reject("BUNDLE-11", "the envelope, key set and admission are not proved under one checkpoint");
+  }
+  const envelope = verifyPart({ ...first, opening: null }, trust, validators);
+  const verified = creditPublisher(
+    envelope,
+    supporting.map((part) => verifyPart(part, trust, validators)),
+  );
+  const { statement, credit, genesis } = verified;
+  const commitment = readCommitment(statement);
+  const shown = listOpenings(first, openings).map((some) => {
+    const opened = openAsPublisher(some, commitment ?? refuseUnsealed(), credit.publisher, genesis);
+    if (opened.statement) checkPublisherType(opened.statement);
+    return opened;
+  });
+  return commitment ? { ...verified, kind: "sealed", statement: null, opened: shown.at(-1) ?? null } : verified;
+}
+
+/** Apply the acceptance rule to an envelope, a key set and an admission, in log order. */
+function creditPublisher(envelope: Verified, supporting: Verified[]) {
+  const parts = [ENVELOPE_TYPE, KEY_SET_TYPE, ADMISSION_TYPE].map((type, place) => {
+    const { index, author, statement } = supporting[place - 1] ?? envelope;
+    if (statement?.type !== type) reject("BUNDLE-11", `leaf ${index} is not a public statement of the type ${type}`);
+    return { index, author, statement };
+  });
+  const registry = new Registry();
+  const [credited] = parts
+    .sort((part, other) => part.index - other.index)
+    .flatMap(({ index, author, statement }) => {
+      const entry = verifyPublisherEntry(statement, envelope.genesis);
+      const credit = entry && registry.apply(index, author.name, entry);
+      if (!credit || entry.kind !== "envelope") return [];
+      return { ...envelope, author: asAuthor(credit.name), statement: entry.statement, credit, envelope: statement.id };
+    });
+  return credited ?? reject("BUNDLE-11", `leaf ${envelope.index} is not an envelope`);
+}
+
+function listOpenings({ opening }: Bundle, file?: Uint8Array): Opening[][] {
+  return [...(opening ? [[opening]] : []), ...(file ? [readOpenings(file)] : [])];
+}
+
+function refuseUnsealed(): never {
+  throw new Refusal("unreadable", "revealed content was given for an entry that is not sealed");
+}
+
+function verifyPart(bundle: Bundle, trust: Trust, validators: Validators, openings?: Uint8Array): Verified {
   const genesis = sha256(bundle.genesis.leaf);
   const isForeign = trust.genesis !== undefined && !equal(trust.genesis, genesis);
   const head = verifyCheckpoint(bundle.note, validators, isForeign);
@@ -62,11 +126,9 @@ export function verifyBundle(data: Uint8Array, trust: Trust, openings?: Uint8Arr
   const block = [index - position, index - position + header.count] as const;
   verifyInclusion(head, { ...bundle.header, index: block[1] }, "the block header");
   const entry = readEntry(leaf, header, position);
-  const shown = [bundle.opening && [bundle.opening], openings && readOpenings(openings)].flatMap((some) => {
-    if (some && entry.kind !== "sealed")
-      throw new Refusal("unreadable", "revealed content was given for an entry that is not sealed");
-    return some && entry.kind === "sealed" ? open(some, entry, genesis) : [];
-  });
+  const shown = listOpenings(bundle, openings).map((some) =>
+    entry.kind === "sealed" ? open(some, entry, genesis) : refuseUnsealed(),
+  );
   const { size, root, note, cosigners } = head;
   const { quorum, signers } = validators;
   const times = cosigners.map(({ time }) => time).sort((time, other) => time - other);

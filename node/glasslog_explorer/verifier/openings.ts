@@ -4,7 +4,7 @@ import { equal, sha256, uint64 } from "./bytes.ts";
 import { DEPTH_MAX, encode, type Item, type Key, toValue } from "./cbor.ts";
 import { Fields } from "./fields.ts";
 import type { LeafOf } from "./leaves.ts";
-import { isIncluded, leafHash } from "./merkle.ts";
+import { HASH_BYTES, isIncluded, leafHash } from "./merkle.ts";
 import { attempt, exact, Refusal } from "./refusal.ts";
 import { readStatement, STATEMENT_BYTES_MAX } from "./statement.ts";
 import type { Statement, Value } from "./types.ts";
@@ -55,6 +55,26 @@ export function open(openings: readonly Opening[], entry: LeafOf<"sealed">, gene
   const { salt, content, opened } = combine(openings);
   const committed = sha256(encode(["glasslog/seal/v1", genesis, entry.author, exact(entry.number), salt, content]));
   if (!equal(committed, entry.commitment)) throw new Refusal("altered", "the entry commits to other content");
+  return opened;
+}
+
+/** Return the commitment in a publisher's `sealed` attestation (I9); null for any other statement. */
+export function readCommitment({ type, subjects }: Statement): Uint8Array | null {
+  const digest =
+    type === "urn:glasslog:predicate:sealed:v1" && subjects.length === 1 && subjects[0]?.digest.glasslogSealedV1;
+  return digest instanceof Uint8Array && digest.length === HASH_BYTES ? digest : null;
+}
+
+/** Like `open`, for a publisher's commitment, which binds its ID. */
+export function openAsPublisher(
+  openings: readonly Opening[],
+  commitment: Uint8Array,
+  publisher: Uint8Array,
+  genesis: Uint8Array,
+): Opened {
+  const { salt, content, opened } = combine(openings);
+  const committed = sha256(encode(["glasslog/publisher-seal/v1", genesis, publisher, salt, content]));
+  if (!equal(committed, commitment)) throw new Refusal("altered", "the entry commits to other content");
   return opened;
 }
 

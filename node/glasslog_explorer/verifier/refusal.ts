@@ -18,6 +18,8 @@ const STATES = {
   older: "unable",
   /** More would have to be read than a stated limit allows. */
   limit: "unable",
+  /** A publisher's entry is signed, but the admission or key set does not allow it. */
+  unauthorised: "unable",
   /** Bytes do not lead to the root or digest that was signed. */
   altered: "contradicts",
   /** A signature by a known key is invalid. */
@@ -38,6 +40,8 @@ export class Refusal extends Error {
    * For "fork" and "older": the known signed checkpoint and the other one. `glasslog log compare` takes both as files.
    */
   readonly notes: Uint8Array[] | undefined;
+  /** For a fault in a publisher's entry: the `glasslog` command's error code, or only its family if that is "PRED". */
+  declare readonly code?: string;
 
   constructor(reason: Reason, fact: string, file?: string, notes?: Uint8Array[]) {
     super(fact);

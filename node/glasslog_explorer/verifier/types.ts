@@ -23,7 +23,8 @@ export interface Statement {
 
 export interface Member {
   name: string;
-  role: "validator" | "author" | "observer";
+  /** A publisher is no member of the network, and its `jurisdiction` is empty. */
+  role: "validator" | "author" | "observer" | "publisher";
   jurisdiction: string;
 }
 
@@ -35,6 +36,18 @@ export interface Entry {
   /** Null unless `kind` is "statement". */
   statement: Statement | null;
   leaf: Uint8Array;
+}
+
+/** The reason to credit an envelope to its publisher: the log indices of the admission and key set that allow it. */
+export interface Credit {
+  /** The name in this envelope, `label@sponsor`. */
+  name: string;
+  publisher: Uint8Array;
+  /** The signing key in base64, and the envelope's number among that key's. */
+  key: string;
+  seq: number | bigint;
+  admissionIndex: number;
+  keySetIndex: number;
 }
 
 /** The date of an entry in milliseconds since 1970 (O4), and whether it has a lower bound (O5). */

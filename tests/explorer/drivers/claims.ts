@@ -20,9 +20,9 @@ import { folderSource } from "./folder.ts";
 
 type Question =
   /** A model or dataset is asked for as `DIGEST` or `DIGEST/PUBLISHER`. */
-  | [what: "model" | "dataset" | "attribution" | "lab", of: string]
+  | [what: "model" | "dataset" | "attribution" | "unweighed" | "lab", of: string]
   | [what: "identify", digests: string[]]
-  | [what: "entry" | "alerts", number: number];
+  | [what: "entry" | "credit" | "proof" | "alerts", number: number];
 
 interface Request {
   logs?: { folder: string; policy: string; genesis: string; questions: Question[] }[];
@@ -92,8 +92,20 @@ async function describePages(log: Log, finder: Finder, [what, of]: Question): Pr
     case "alerts":
       return claims.listAlerts(finder, of);
     case "entry": {
-      const entry = await log.entry(of);
+      const entry = await finder.entry(of);
       return entry && claims.describeEntry(entry);
+    }
+    case "credit": {
+      const entry = await finder.entry(of);
+      const { author, relayed, rejection } = entry ?? {};
+      const standing = entry && claims.describeStanding(entry);
+      return { author: author?.name, ...relayed?.credit, disownedAt: relayed?.disownedAt, code: rejection?.code, standing };
+    }
+    case "proof":
+      return log.proof(of, (await finder.entry(of))?.relayed?.credit);
+    case "unweighed": {
+      const page = await claims.describeModel(finder, fromHex(of), log);
+      return page && "up" in page && claims.listUnweighedAbout(finder, page.up);
     }
   }
 }
@@ -106,6 +118,8 @@ async function answer({ folder, policy, genesis, questions }: NonNullable<Reques
     const [cost, read] = [{ lookups: 0, entries: 0 }, new Set<number>()];
     const counting: Finder = {
       count: (query) => finder.count(query),
+      entry: (index) => finder.entry(index),
+      publisher: (name) => finder.publisher(name),
       coverage: () => finder.coverage(),
       async find(query, paging) {
         const found = await finder.find(query, paging);

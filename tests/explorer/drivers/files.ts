@@ -10,7 +10,7 @@ import {
   computeDigests,
   computeFingerprint,
 } from "../../../node/glasslog_explorer/files/index.ts";
-import { readLoggedFingerprint } from "../../../node/glasslog_explorer/files/logged-fingerprints.ts";
+import { FINGERPRINT, readLoggedFingerprint } from "../../../node/glasslog_explorer/files/logged-fingerprints.ts";
 import { MatrixMatcher } from "../../../node/glasslog_explorer/files/matrix-matching.ts";
 import { PACKINGS, Rows } from "../../../node/glasslog_explorer/files/dtypes.ts";
 import type { Coverage, Finder } from "../../../node/glasslog_explorer/search/types.ts";
@@ -66,7 +66,9 @@ function makeFinder(question: Question): Finder {
       const rest = entries.filter(({ index }) => index > after);
       return { entries: rest.slice(0, most), hasMore: rest.length > most };
     },
-    count: async () => ({ statements: entries.length, sealed: 0 }),
+    entry: async () => null,
+    publisher: async () => null,
+    count: async ({ type }) => ({ statements: type === FINGERPRINT ? entries.length : 0, sealed: 0 }),
     coverage: async () => ({ ...whole, ...question.coverage }),
   };
 }

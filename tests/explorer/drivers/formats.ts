@@ -78,6 +78,10 @@ const FORMATS: Record<string, (...given: never[]) => unknown> = {
   },
   bundle: (data: Bytes, policy: string, openings: Bytes | null) =>
     library.verifyBundle(data, { policy }, openings ?? undefined),
+  "publisher-entry": (data: Bytes, genesis: Bytes) => {
+    const entry = library.verifyPublisherEntry(readStatement(data), genesis);
+    return entry && [entry.publisher, entry.kind === "envelope" ? entry.statement.id : null];
+  },
   openings: (data: Bytes) => combine(readOpenings(data)),
   "receipt-keys": (text: string) => [...readReceiptKeys(text)].map(([kid, { owner }]) => `${owner} ${kid}`).sort(),
   "receipt-form": readReceipt,

@@ -17,7 +17,7 @@ export async function settle(work: () => unknown): Promise<unknown> {
   try {
     return await work();
   } catch (error) {
-    const { reason, state, message, file, notes } = asRefusal(error);
-    return { refused: reason, state, fact: message, file, notes };
+    const { reason, state, message, file, notes, code } = asRefusal(error);
+    return { refused: reason, state, fact: message, file, notes, ...(code && { code }) };
   }
 }

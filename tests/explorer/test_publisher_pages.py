@@ -1,0 +1,174 @@
+"""The explorer's pages credit publishers, and cheap identities change nothing about another author (I8, I11)."""
+
+import json
+import re
+from copy import deepcopy
+from dataclasses import replace
+
+import pytest
+
+from explorer.browser import host
+from explorer.page_content import list_said, outline, tell
+from explorer.sites import write_page
+from explorer.test_pages import SIDEWAYS, find_barriers
+from glasslog.bundle.verifier import verify_bundle
+from glasslog.entry import StatementEntry, decode_leaf
+from glasslog.predicates.base import Subject, statement_id
+from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.statement import decode_statement
+from support.audit_ledger import LAB, OTHER_LAB
+from support.claims_ledger import Story, evaluation, model, replay, root
+from support.publisher_log import PublisherLog
+
+pytestmark = pytest.mark.xdist_group("browser")
+ACME, TUNED = f"acme@{OTHER_LAB}", root("tuned")
+MODEL, DATASET, IDENTIFY = ("model", TUNED), ("dataset", root("corpus")), ("identify", (TUNED,))
+
+
+@pytest.fixture(scope="module")
+def work():
+    """One lab's public attestations by name: datasets, runs, models, results and a release."""
+    story = Story()
+    leaves = story.grow().leaves
+    entries = {name: decode_leaf(leaves[index]) for name, index in story.indices.items()}
+    own = {name: entry for name, entry in entries.items() if isinstance(entry, StatementEntry) and entry.author == LAB}
+    return {name: decode_statement(entry.statement) for name, entry in own.items()}
+
+
+def attest(make, **fields):
+    predicate, subject = make(Story())
+    return replace(predicate, **fields).statement(subject)
+
+
+def withdraw(statement):
+    digest = {STATEMENT: statement_id(statement)}
+    withdrawal = Withdrawal(target=Resource(digest=digest), reason="safety", since="2027-03-01")
+    return withdrawal.statement(Subject("withdrawn", digest))
+
+
+def describe(log, folder, *questions):
+    log.world.publish()
+    answers = tell({"": (log.world, questions)}, folder)[""]
+    return [answers[question]["told"] for question in questions]
+
+
+def test_a_publishers_pages_say_what_a_members_say(work, tmp_path):
+    member, relayed = PublisherLog(), PublisherLog()
+    for log in (member, relayed):
+        acme = log.admit("acme", OTHER_LAB)
+    statements = [*work.values(), withdraw(work["release"])]
+    assert member.add(LAB, *statements) == relayed.relay(acme, *statements)
+    ours, theirs = (
+        json.dumps(describe(log, tmp_path / name, MODEL, DATASET, IDENTIFY), indent=1)
+        for name, log in (("member", member), ("relayed", relayed))
+    )
+    assert "withdrew" in ours
+    theirs = theirs.replace(f"{LAB}, according to {ACME},", ACME)  # the terms name the member as their grantor
+    assert theirs.replace(ACME, LAB).splitlines() == ours.splitlines()
+
+
+@pytest.mark.parametrize("is_member", [True, False])
+def test_acceptance_7_hostile_publishers_change_no_other_authors_page(work, tmp_path, is_member):
+    log = PublisherLog()
+    acme = log.admit("acme", OTHER_LAB)
+    strangers = [log.admit(f"stranger-{number}") for number in range(40)]
+    if is_member:
+        log.relay(strangers[0], attest(model("tuned"), name="first"))  # before the member's own
+        log.add(LAB, *work.values())
+    else:
+        log.relay(acme, *work.values())
+    before = describe(log, tmp_path / "before", MODEL, DATASET)
+    hostile = [
+        attest(model("tuned"), name="mine", license="MIT"), work["tuned"], work["corpus"], withdraw(work["tuned"]),
+        attest(replay, outcome="diverged"), attest(evaluation, value="0.1", passed=False),
+    ]  # fmt: skip
+    log.add(LAB, *(stranger.envelope(statement) for stranger in strangers for statement in hostile))
+    *after, found, listed = describe(log, tmp_path / "after", MODEL, DATASET, IDENTIFY, ("unweighed", TUNED))
+    assert after == before
+    assert [page["thing"]["author"] for page in after] == [found["things"][0]["author"]] * 2
+    assert (after[0]["thing"]["author"], after[0]["isCut"]) == (LAB if is_member else ACME, False)
+    assert (len(listed["entries"]), listed["hasMore"]) == (8, True)
+
+
+def test_a_sponsor_is_no_second_party(work, tmp_path):
+    log = PublisherLog()
+    log.relay(log.admit("acme", OTHER_LAB), *work.values())
+    for member, is_answered in ((OTHER_LAB, False), (LAB, True)):
+        log.add(member, attest(replay))
+        (page,) = describe(log, tmp_path / member, MODEL)
+        assert page["answers"][3]["isAnswered"] == is_answered
+
+
+def test_a_reference_resolves_to_a_publisher_only_by_its_envelope(tmp_path):
+    log = PublisherLog()
+    envelope = log.admit("acme", OTHER_LAB).envelope(attest(model("base")))
+    log.add(OTHER_LAB, envelope)
+    for name, cited in (("cites", {STATEMENT: statement_id(envelope)}), ("matches", {})):
+        log.add(LAB, attest(model(name), base_model=(Resource(digest={TENSORS: root("base"), **cited}),)))
+    cites, matches, base = describe(log, tmp_path, *(("model", root(name)) for name in ("cites", "matches", "base")))
+    assert [page["up"]["branches"][0]["thing"]["author"] for page in (cites, matches)] == [ACME, None]
+    assert "nor cites" in list_said(matches["missing"])[0]
+    assert [name for _, name in outline(base["down"])] == ["cites", "matches"]
+    assert [branch["note"] is None for branch in base["down"]["branches"]] == [True, False]
+
+
+def test_attack_a_thiefs_withdrawal_stops_counting_once_disowned(tmp_path):
+    log, statement = PublisherLog(), attest(model("tuned"))
+    acme = log.admit("acme", OTHER_LAB)
+    log.relay(acme, statement)
+    stolen, _ = log.relay(acme, withdraw(statement), attest(model("planted")))
+    assert len(describe(log, tmp_path / "stolen", MODEL)[0]["warnings"]) == 1
+    (disowning,) = log.add(LAB, acme.key_set([1], disowned=[(0, stolen)]))
+    page, planted = describe(log, tmp_path / "disowned", MODEL, ("model", root("planted")))
+    assert page["warnings"] == []
+    assert list_said(planted["warnings"]) == [
+        f"Disowned: in entry {disowning}, {ACME} denies having signed this attestation."
+    ]
+
+
+def test_acceptance_6_a_publisher_moves_and_withdraws_an_earlier_model(tmp_path):
+    log, statement, moved = PublisherLog(), attest(model("tuned")), f"acme@{LAB}"
+    acme = log.admit("acme", OTHER_LAB)
+    log.relay(acme, statement)
+    log.add(LAB, acme.key_set(names=[moved]), acme.admission(moved))
+    log.relay(acme, withdraw(statement), name=moved)
+    questions = [("model", f"{TUNED.hex()}/{publisher}") for publisher in (ACME, moved, acme.id.hex())]
+    pages = describe(log, tmp_path, MODEL, *questions)
+    assert [(page["thing"]["author"], len(page["warnings"])) for page in pages] == [(ACME, 1)] * 4
+
+
+def test_acceptance_1_the_browser_shows_a_publishers_name(reader, work, tmp_path):
+    log = PublisherLog()
+    acme, rival = log.admit("acme", OTHER_LAB), log.admit("rival")
+    index = dict(zip(work, log.relay(acme, *work.values()), strict=True))["tuned"]
+    log.relay(rival, attest(replay, outcome="diverged"))
+    forged = deepcopy(acme.envelope(attest(model("forged"))))
+    forged["predicate"]["predicate"]["license"] = "MIT"
+    (rejected,) = log.add(OTHER_LAB, forged)
+    site, _ = log.write(tmp_path, indexed=True)
+    write_page(log.world, site)
+    reader.page.set_viewport_size({"width": 320, "height": 700})
+    places = [
+        f"dataset/{root('corpus').hex()}", f"search/{TUNED.hex()}", "search/acme", f"search/{acme.id.hex()}",
+        f"lab/{ACME}", f"model/{TUNED.hex()}", f"entry/{index}",
+    ]  # fmt: skip
+    with host(site) as served:
+        reader.open(served.address)
+        assert f"attested by {ACME}" in reader.told
+        for place in places:
+            reader.go(place)
+            assert re.search(rf"{ACME} was admitted by its sponsor {OTHER_LAB} on \d+ \w+ 20", reader.told), place
+            assert acme.id.hex() in reader.told
+            assert "does not check sequence numbers" in reader.told
+            if place.startswith("model"):
+                assert rival.name in reader.page.locator(".publishers").inner_text()
+                assert reader.page.locator(".warnings").count() == 0
+            if place.startswith(("model", "lab", "search/acme")):
+                assert (find_barriers(reader), reader.page.evaluate(SIDEWAYS)) == ([], 0), place
+        proof = reader.save("Download the proof", tmp_path).read_bytes()
+        assert verify_bundle(proof, log.world.policy).author == ACME
+        reader.go(f"entry/{rejected}")
+        assert f"only an entry of {OTHER_LAB}. Reason: ENVELOPE-03" in reader.told
+        reader.go("lab/nobody@lab-1.example")
+        assert "No publisher called" in reader.told
