@@ -17,7 +17,7 @@ from glasslog.publishers.statements import encode_key
 from glasslog_api.publishers import changes, creation
 from glasslog_api.publishers.status import PublisherStatus, admitted_name, ask_quota_use, check_publisher, read_status
 from glasslog_cli.context_commands import check_policy, check_url, warn_of_overrides
-from glasslog_cli.options import POLICY_HELP, JsonFlag, LogOption
+from glasslog_cli.options import LOG_HELP, POLICY_HELP, JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, print_result
 from glasslog_host import contexts
 from glasslog_host.errors import refuse
@@ -30,7 +30,7 @@ from glasslog_lab._publisher.relay import RelayConnection
 from glasslog_lab.client import PATIENCE_SECONDS
 from glasslog_reader._lookup import open_lookup
 
-Policy = Annotated[Path, typer.Option(metavar="FILE", help=POLICY_HELP)]
+Log = Annotated[str | None, typer.Option(metavar="PATH|URL", help=LOG_HELP)]
 ContextName = Annotated[
     str | None, typer.Option("--context", metavar="NAME", help="The name of the context to create. Default: the label.")
 ]
@@ -46,7 +46,7 @@ def new(
     label: Annotated[str, typer.Argument(metavar="LABEL", help="Your organisation's name, such as acme.")],
     *,
     sponsor: Annotated[str, typer.Option(metavar="URL", help="The address of the sponsor's relay.")],
-    policy: Policy,
+    policy: Annotated[Path, typer.Option(metavar="FILE", help=POLICY_HELP)],
     context: ContextName = None,
     root: RootFile = None,
     encrypt: Annotated[
@@ -100,12 +100,12 @@ def join(
     *,
     label: Annotated[str | None, typer.Option(help="The label to ask for. Default: your current one.")] = None,
     root: RootFile = None,
-    policy: Policy,
+    policy: PolicyOption = None,
     json: JsonFlag = False,
 ) -> None:
     """Send later attestations through another sponsor. After its admission, run this again to send withheld ones."""
     context, folder = _find_publisher()
-    folder, found = changes.join_sponsor(folder, _check_relay(url, "the address"), label, root, policy)
+    folder, found = changes.join_sponsor(folder, _check_relay(url, "the address"), label, root, _require_policy(policy))
     with contexts.edit_contexts() as stored:
         old = stored.get(context)
         stored.named[context] = old._replace(node=folder.url, log=folder.url if old.log == old.node else old.log)
@@ -139,8 +139,8 @@ def keys(  # noqa: PLR0913 - a command's options
         str | None, typer.Option(metavar="URL", help="Use this member's relay and log instead of the sponsor's.")
     ] = None,
     root: RootFile = None,
-    log: LogOption,
-    policy: Policy,
+    log: Log = None,
+    policy: PolicyOption = None,
     json: JsonFlag = False,
 ) -> None:
     """List your signing keys, or change them with the root key. A change takes effect as soon as it is logged."""
@@ -148,11 +148,12 @@ def keys(  # noqa: PLR0913 - a command's options
     if from_index is not None and not revoke:
         refuse("PUBLISHER-05", "--from needs --revoke", "add --revoke KEY")
     via = None if via is None else _check_relay(via, "--via")
+    log, policy = via or log or folder.url, _require_policy(policy)
     change, lines = changes.KeyChange(rotate, add, revoke or (), from_index), list[str]()
     if change == changes.KeyChange():
-        found = check_publisher(folder, via or log, policy)
+        found = check_publisher(folder, log, policy)
     else:
-        found = changes.change_keys(folder, change, root, via, via or log, policy)
+        found = changes.change_keys(folder, change, root, via, log, policy)
     value = _describe(found, folder)
     lines += _format_keys(value)
     if add is not None:
@@ -166,8 +167,8 @@ def status(
         str | None, typer.Argument(metavar="NAME|ID", help="Another publisher. Default: that of your context.")
     ] = None,
     *,
-    log: LogOption,
-    policy: Policy,
+    log: Log = None,
+    policy: PolicyOption = None,
     json: JsonFlag = False,
 ) -> None:
     """Check a publisher's names and keys in the verified log, and that the log has all that this machine signed.
@@ -176,9 +177,10 @@ def status(
     """
     folder = None if publisher is not None else _find_publisher()[1]
     if folder is not None:
-        found = check_publisher(folder, log, policy)
+        found = check_publisher(folder, log or folder.url, _require_policy(policy))
     else:
-        with open_lookup(log, policy) as lookup:
+        log = log or refuse("PUBLISHER-05", "no log is given", "add --log URL")
+        with open_lookup(log, _require_policy(policy)) as lookup:
             if (record := lookup.publisher(publisher or "")) is None:
                 refuse("PUBLISHER-05", f"the log has no publisher {publisher}", "give label@sponsor, or an ID")
             found = read_status(lookup, record.id)
@@ -197,6 +199,10 @@ def _check_relay(url: str, option: str) -> str:
     if not url.startswith(contexts.URL_PREFIXES):
         refuse("PUBLISHER-05", f"{option} is not a URL", "give the relay's address as https://HOST or http://HOST:PORT")
     return check_url(url, option)
+
+
+def _require_policy(policy: Path | None) -> Path:
+    return policy or refuse("PUBLISHER-05", "no trust policy is given", "add --policy FILE")
 
 
 def _find_publisher() -> tuple[str, PublisherFolder]:

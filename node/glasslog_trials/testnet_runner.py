@@ -11,7 +11,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import AsyncGenerator, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -71,6 +71,22 @@ class Fleet:
             )
         self.processes[name or node.name] = process
         return process
+
+    async def start_relay(self, node: TestnetNode) -> None:
+        """Start a node's public process once the node has created its store, and wait until it answers."""
+        await self._wait_for_answer(open_client(node.config), "/v1/status")
+        await self.start(node, mode="serve-public", name=node.name + RELAY)
+        http = node.config.http.model_copy(update={"bind": node.config.http.public_bind})
+        await self._wait_for_answer(open_client(node.config.model_copy(update={"http": http})), "/v1/relay")
+
+    @staticmethod
+    async def _wait_for_answer(client: httpx.AsyncClient, path: str) -> None:
+        async with client:
+            while True:
+                with suppress(httpx.HTTPError):
+                    if (await client.get(path)).is_success:
+                        return
+                await trio.sleep(0.2)
 
     async def kill(self, name: str) -> None:
         """Kill a node with SIGKILL, as a power failure would."""
@@ -186,8 +202,6 @@ async def open_fleet(
         if start:
             for node in testnet.nodes:
                 await fleet.start(node)
-            for node in testnet.relays.values():
-                await fleet.start(node, mode="serve-public", name=node.name + RELAY)
         yield fleet
     finally:
         await fleet.stop()

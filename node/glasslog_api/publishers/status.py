@@ -136,7 +136,7 @@ def _list_runs(entries: Sequence[Entry]) -> Iterator[dict[str, int]]:
     for entry in entries:
         leaf = decode_leaf(entry.leaf)
         assert isinstance(leaf, StatementEntry), "an envelope is a statement"
-        yield {"number": leaf.number, "index": entry.index, "count": 1}
+        yield {"number": leaf.seq, "index": entry.index, "count": 1}
 
 
 def ask_quota_use(folder: PublisherFolder) -> dict[str, int] | None:

@@ -113,12 +113,13 @@ async def _until_signal(scope: trio.CancelScope) -> None:
 
 
 async def _admit_publishers(fleet: Fleet) -> None:
-    """Admit the publishers that were created with the testnet, unless an earlier run did."""
+    """Start the relays, then admit the publishers that were created with the testnet, unless an earlier run did."""
+    async with trio.open_nursery() as nursery:
+        for node in fleet.testnet.relays.values():
+            nursery.start_soon(fleet.start_relay, node)
     for folder in fleet.testnet.list_publishers():
         if folder.request is None or (sponsor := fleet.testnet.relays.get(folder.url)) is None:
             continue
-        while await fleet.status(sponsor) is None:  # noqa: ASYNC110 - the node is another process
-            await trio.sleep(REFRESH_SECONDS)
         try:
             await trio.to_thread.run_sync(admit_request, sponsor.config_path, folder.request, abandon_on_cancel=True)
             replace(folder, request=None).save()
