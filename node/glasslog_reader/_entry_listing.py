@@ -7,9 +7,9 @@ are not checked; that needs an audit.
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property, lru_cache
 from hashlib import sha256
 from heapq import merge
@@ -39,11 +39,14 @@ from glasslog.errors import DecodeError, MissingError, ProofError
 from glasslog.membership import list_validators, quorum_size
 from glasslog.predicates.base import Subject, read_subjects
 from glasslog.predicates.examiner_results import Finding, GradedFinding
+from glasslog.publishers.statements import ENVELOPE_TYPE, OUTER_TYPES
 from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.scitt.transparent_statement import CWT_CLAIMS, SUB
 from glasslog.statement import Statement, decode_statement
 from glasslog.tiles import TILE_WIDTH, entries_path, split_entries, tile_width
 from glasslog.timestamps import ClockDeclaration, ClockRuleTracker, Date, Voting, read_clock_declaration
+from glasslog_reader._entry_credit import CheckedEntry, EntryChecker
+from glasslog_reader._searching.query import is_publisher
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader, read_published
 
@@ -71,17 +74,21 @@ class EntryFilter:
 class ListedEntry:
     """A listed log entry. ``date`` is None if the end of its height is not yet published.
 
-    The statement is decoded lazily, because counting entries needs only their kinds.
+    The statement is decoded lazily, because counting entries needs only their kinds. ``checked`` is set for an
+    admission, key set or envelope. A credited envelope has its publisher's author name, type and id.
     """
 
     index: int
     leaf: bytes
     author: str
     date: Date | None
+    checked: CheckedEntry | None = None
 
     @cached_property
     def kind(self) -> str:
         """The entry's predicate type, or ``SEALED_ENTRY`` or ``SIGNED_STATEMENT``."""
+        if self.checked is not None:
+            return str(self._statement["predicateType"])
         if not self.leaf.startswith(STATEMENT_START):
             return SEALED_ENTRY if self.leaf.startswith(SEALED_START) else SIGNED_STATEMENT
         parts = self.leaf.split(_PREDICATE_TYPE)
@@ -112,10 +119,14 @@ class ListedEntry:
         """The statement's id, which `log prove` accepts too; None for a sealed entry."""
         if self.leaf.startswith(SEALED_START):
             return None
+        if self.checked is not None and self.checked.entry is not None:
+            return self.checked.entry.id
         return sha256(self._encoded if self.leaf.startswith(STATEMENT_START) else self.leaf).digest()
 
     @cached_property
     def _statement(self) -> Statement:
+        if self.checked is not None and self.checked.entry is not None:
+            return self.checked.entry.statement
         return decode_statement(self._encoded)
 
     @cached_property
@@ -226,16 +237,48 @@ class CheckedLog:
         return found if self.by_tables else None
 
 
-def list_entries(log: CheckedLog, selection: EntryFilter, followers: ClockRuleTracker | None) -> Iterator[ListedEntry]:
-    """Yield the matching entries, newest first; ``followers`` determines which dates have a lower bound (O5).
+def list_entries(
+    log: CheckedLog, selection: EntryFilter, followers: ClockRuleTracker | None, checker: EntryChecker | None = None
+) -> Iterator[ListedEntry]:
+    """Return the matching entries, newest first; ``followers`` determines which dates have a lower bound (O5).
+
+    With a ``checker``, envelopes are credited, and authors can be publishers. Otherwise they are their sponsors'.
 
     Raises:
         ProtocolError: MIRROR-01, the data does not match the checkpoint; LIST-02, an author's blocks are missing.
         OperatingError: the log cannot be read.
     """
+    if checker is None:
+        return _list_logged(log, selection, followers)
+    members = [author for author in selection.authors if not is_publisher(author)]
+    own = {at for author in selection.authors if is_publisher(author) for at in checker.find_publisher(author)}
+    if selection.authors and not own and not members:
+        return iter(())
+    kinds = (*selection.kinds, ENVELOPE_TYPE) if selection.kinds and (own or not members) else selection.kinds
+    logged = replace(selection, authors=() if own else members, kinds=kinds)
+    places = [range(at, at + 1) for at in sorted(own, reverse=True) if at < log.size] if own and not members else None
+
+    def select(entry: ListedEntry) -> ListedEntry | None:
+        if selection.authors and entry.index not in own and entry.author not in members:
+            return None
+        if entry.kind not in OUTER_TYPES:
+            return entry
+        checked = checker.check(entry.index, entry.id)
+        if checked.attestation is not None and selection.authors and entry.index not in own:
+            return None  # a sponsor's publishers are not the sponsor
+        entry = replace(entry, author=entry.author if checked.entry is None else checked.entry.author, checked=checked)
+        return entry if not selection.kinds or entry.kind in selection.kinds or checked.entry is None else None
+
+    return filter(None, map(select, _list_logged(log, logged, followers, places)))
+
+
+def _list_logged(
+    log: CheckedLog, selection: EntryFilter, followers: ClockRuleTracker | None, known: Sequence[range] | None = None
+) -> Iterator[ListedEntry]:
+    """Yield the matching entries as their members logged them, from the ``known`` index ranges if given."""
     stop = log.size if selection.ends is None else _find_end(log, selection.ends)
     firsts: dict[str, int] = {}  # by author, the number of the first entry of the block that was read last
-    for places in _list_places(log, selection, stop):
+    for places in _list_places(log, selection, stop, known):
         found = log.find_ending(places.stop - 1)
         ending = None if found is None else found[1]
         author = ""
@@ -257,10 +300,12 @@ def list_entries(log: CheckedLog, selection: EntryFilter, followers: ClockRuleTr
                     yield entry
 
 
-def _list_places(log: CheckedLog, selection: EntryFilter, stop: int) -> Iterator[range]:
+def _list_places(log: CheckedLog, selection: EntryFilter, stop: int, known: Sequence[range] | None) -> Iterator[range]:
     """Yield the index ranges to read below ``stop``, newest first: from an index if possible, else the whole log."""
     kinds = () if {SEALED_ENTRY, SIGNED_STATEMENT} & {*selection.kinds} else selection.kinds
-    found = log.find_statements(kinds) or log.find_blocks(selection.authors) or iter([range(log.size)])
+    found: Iterable[range] | None = known
+    if found is None:
+        found = log.find_statements(kinds) or log.find_blocks(selection.authors) or iter([range(log.size)])
     return (range(places.start, min(places.stop, stop)) for places in found if places.start < stop and places)
 
 

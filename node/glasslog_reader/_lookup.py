@@ -26,7 +26,7 @@ from glasslog.errors import DecodeError
 from glasslog.light.epoch_transitions import read_ending
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import PUBLISHER
-from glasslog.publishers.statements import ENVELOPE_TYPE, sponsor_of
+from glasslog.publishers.statements import ENVELOPE_TYPE
 from glasslog.search_index.attested_index_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexHead
 from glasslog.search_index.search_keys import Role, list_words
 from glasslog.tiles import TILE_WIDTH, tile_width
@@ -37,12 +37,12 @@ from glasslog_host.shell_commands import format_command
 from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._searching.attested_index import AttestedIndex, IndexFiles, ReadFile, prefetch_start
 from glasslog_reader._searching.publisher_history import PublisherRecord, Publishers
-from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Entry, Query
+from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Entry, Query, is_publisher
 from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._sources.entry_reader import read_published
 from glasslog_reader._sources.static_tiles import TlogSource
-from glasslog_reader.light._client import verify_checkpoint
+from glasslog_reader.light._trust_root import verify_checkpoint
 
 if TYPE_CHECKING:
     from glasslog_host.http_client import ConnectionPool
@@ -53,6 +53,7 @@ Types: TypeAlias = Iterable[type[Predicate] | str]
 
 UNINDEXED_MAX = 1 << 17  # entries of a remote log that are read where the index cannot be used
 BUNDLES_MAX = 4_096  # entry bundles that the index may name for one search
+HISTORY_BUNDLES_MAX = 4_096  # entry bundles of a remote log for a publisher's envelopes, key sets or admissions
 WAIT_SECONDS = 30.0
 _POLL_SECONDS = 0.1
 # Every publisher ID and every label in a name, as canonical CBOR. Matches may overlap, so none can hide another.
@@ -155,9 +156,10 @@ class Lookup:
     def lineage(self, root: bytes, author: str | None = None, *, segments: bool = True) -> list[Entry]:
         """Return the attestations that make up the lineage of a content root, in log order (J16).
 
-        The part by ``author``, by default the first to attest the root, is complete. Other members' attestations are
-        included up to a limit; ``omitted`` says if it was reached. Without ``segments``, a run comes with only those
-        segments that attest a model of the lineage, so that its length costs nothing. Errors as ``find``.
+        The part by ``author``, by default the first member to attest the root or else the first publisher, is
+        complete. Other members' attestations, and other publishers' whose envelopes are cited, are included up to a
+        limit; ``omitted`` says if it was reached. Without ``segments``, a run comes with only those segments
+        that attest a model of the lineage, so that its length costs nothing. Errors as ``find``.
         """
         from glasslog_reader._searching.related_attestations import find_lineage  # imports the custody rules
 
@@ -172,13 +174,15 @@ class Lookup:
         credited or rejected, it has only the earliest; ``omitted`` says if there may be more. Errors as ``find``.
         """
         named, unindexed = self.plan(query)
-        self._raw.require_few(named)
+        if len(named) > BUNDLES_MAX:
+            fact = f"the search matches {len(named):,} entry bundles of {self.origin}, more than {BUNDLES_MAX:,}"
+            refuse("LOOKUP-03", fact)
         found = self.read(query, named | unindexed)
         if query.members_only:
             return found
         if query.author is None:
             outer = query.for_envelopes()
-        elif self._is_member(query.author) and (not query.types or ENVELOPE_TYPE in query.types):
+        elif not is_publisher(query.author) and (not query.types or ENVELOPE_TYPE in query.types):
             outer = replace(query, types=frozenset([ENVELOPE_TYPE]))  # those that were rejected
         else:
             return found
@@ -204,11 +208,15 @@ class Lookup:
         """
         return self._publishers.record(name_or_id if isinstance(name_or_id, str) else name_or_id.hex())
 
+    def identify(self, author: str) -> str:
+        """Return the hexadecimal ID for a publisher's name or ID, and any other author unchanged."""
+        return author if (publisher := self._publishers.resolve(author)) is None else publisher.hex()
+
     def plan(self, query: Query) -> tuple[set[int], set[int]]:
         """Return the entry bundles that the search index lists for ``read``, and those that are not indexed."""
         if (publisher := self._publishers.resolve(query.author)) is not None:
             return self._raw.plan(query.for_envelopes(publisher))
-        if query.types == {ENVELOPE_TYPE} or sponsor_of(query.author or ""):
+        if query.types == {ENVELOPE_TYPE} or is_publisher(query.author or ""):
             return set(), set()
         return self._raw.plan(replace(query, types=query.types - {ENVELOPE_TYPE}))
 
@@ -233,9 +241,6 @@ class Lookup:
             if as_logged or (entry := self.entry(index)) is None or (credit := entry.credit) is None:
                 return data
             return make_publisher_bundle(self._log, data, credit.key_set_index, credit.admission_index)
-
-    def _is_member(self, author: str) -> bool:
-        return sponsor_of(author) is None and self._publishers.resolve(author) is None
 
     def _sample(self, query: Query, outer: Query) -> list[Entry]:
         found, is_complete = self._publishers.sample(query, outer)
@@ -270,21 +275,16 @@ class _RawSearch:
             refuse("LOOKUP-01", f"{fact} ({causes or 'the index is behind the log'})", step + self._suggest_copy())
         return named, unindexed
 
-    def require_few(self, named: set[int]) -> None:
-        if len(named) > BUNDLES_MAX:
-            origin = self._log.checkpoint.origin
-            refuse(
-                "LOOKUP-03", f"the search matches {len(named):,} entry bundles of {origin}, more than {BUNDLES_MAX:,}"
-            )
-
     def select(self, query: Query, bundles: Iterable[int]) -> Iterator[Entry]:
         for number, leaves in self._log.read_bundles(sorted(bundles), query.may_match):
             yield from query.select(number * TILE_WIDTH, leaves)
 
     def find(self, query: Query, within: range | None = None) -> Iterator[Entry]:
         named, unindexed = ({at for at in found if within is None or at in within} for found in self.plan(query))
-        if len(named) > BUNDLES_MAX and self._opened.connections is not None:
-            fact = f"checking a publisher takes {len(named):,} entry bundles, more than {BUNDLES_MAX:,}"
+        if len(named) > HISTORY_BUNDLES_MAX and self._opened.connections is not None:
+            fact = (
+                f"checking a publisher's history takes {len(named):,} entry bundles, more than {HISTORY_BUNDLES_MAX:,}"
+            )
             refuse("LOOKUP-03", fact, self._suggest_copy())
         return self.select(query, named | (self._scan(unindexed, query.text) if query.text else unindexed))
 
@@ -315,7 +315,12 @@ def _list_uris(types: Types | None) -> frozenset[str]:
 
 @contextmanager
 def open_lookup(
-    log: str | Path, policy: Path | None, *, at_least: int = 0, wait: float = WAIT_SECONDS
+    log: str | Path,
+    policy: Path | None,
+    *,
+    at_least: int = 0,
+    wait: float = WAIT_SECONDS,
+    source: Upstream | None = None,
 ) -> Generator[Lookup]:
     """Open the newest checkpoint of a log for searching.
 
@@ -325,12 +330,13 @@ def open_lookup(
         policy: The trust policy. None trusts the log's checkpoint and index: only for a lab's own node.
         at_least: The size that the checkpoint must have, such as the last submitted entry's index plus one.
         wait: How many seconds to wait for that size.
+        source: The same log, if the caller has it open: a process cannot open a replica's folder twice.
 
     Raises:
         OperatingError: LIGHT-nn, the checkpoint does not satisfy the policy; LOOKUP-04, the log stays smaller than
             ``at_least``; LOOKUP-02 or SOURCE-nn, it cannot be read.
     """
-    with closing(_OpenedLog(_resolve(log))) as opened:
+    with closing(_OpenedLog(_resolve(log), source)) as opened:
         with as_operating():
             opened.open(at_least, wait)
             lookup = Lookup(opened, policy)
@@ -360,7 +366,8 @@ class _OpenedLog:
     head: IndexHead | None
     read_index: ReadFile
 
-    def __init__(self, target: str) -> None:
+    def __init__(self, target: str, borrowed: Upstream | None) -> None:
+        self._borrowed = borrowed
         self.connections: ConnectionPool | None = None
         self._target = target
         self._source = ExitStack()
@@ -403,7 +410,7 @@ class _OpenedLog:
 
     def _open_source(self) -> Upstream:
         if not _is_address(self._target):
-            return self._source.enter_context(open_source(self._target))
+            return self._borrowed or self._source.enter_context(open_source(self._target))
         from glasslog_host.http_client import ConnectionPool  # a folder needs no HTTP client
         from glasslog_reader._sources.http_log import LogAddress, base_address
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from enum import Enum
 from pathlib import Path
 from typing import Annotated
@@ -11,14 +12,16 @@ import typer
 
 from glasslog.bundle.builder import export_tlog_proof
 from glasslog.bundle.disclosure import open_bundle
-from glasslog.bundle.encoding import Bundle, is_dated
+from glasslog.bundle.encoding import PUBLISHER_HEAD, Bundle, PublisherBundle, entry_bundle, is_dated
+from glasslog.bundle.verifier import ENVELOPE_TYPE
 from glasslog.errors import ProtocolError
 from glasslog.sealing.commitments import FieldOpening, Opening, open_field
 from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
 from glasslog_api.proof_bundles import make_from_log
-from glasslog_cli.node.client import connect, find_policy
+from glasslog_cli.node.client import connect, find_policy, locate
 from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption
 from glasslog_cli.output import print_json, print_line
+from glasslog_host.contexts import resolve_publisher
 from glasslog_host.errors import RequestError
 from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.shell_commands import format_command
@@ -31,6 +34,9 @@ _LOG_HELP = (
 
 
 _DATED = "The bundle also proves the entry's date. Older releases reject it (BUNDLE-01): for them, add --format bundle"
+_PUBLISHER = (
+    "This is a publisher bundle, with the key set and the admission. Releases up to 0.2.0 reject it (BUNDLE-01)"
+)
 _UNDATED = "The node runs an older release: the bundle proves only a time by which the entry was logged, not its date"
 
 
@@ -79,16 +85,20 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         path = f"/v1/submissions/{quote(submission, safe='')}/bundles/{quote(position or '0', safe='')}"
     chosen = None if opening is None else _select_opening(opening, field)
     dated = form is ProofFormat.DATED_BUNDLE
+    if log is None and url is not None and not entry.isdigit() and resolve_publisher(url) is not None:
+        log = url  # a sponsor knows neither a publisher's submission keys nor its attestations' ids
     if log is None:
         with connect(config, url, token_file) as node:
             bundle = node.get(f"{path}?version=2" if dated else path).body
+        if ENVELOPE_TYPE.encode() in bundle:
+            bundle = _extend(bundle, locate(config, url, None, write=False)[0], dated=dated)
     else:
         bundle = make_from_log(log, entry, dated=dated)
     if chosen is not None:
         bundle = open_bundle(bundle, chosen)
     data = export_tlog_proof(bundle) if form is ProofFormat.TLOG_PROOF else bundle
     if leaf is not None:
-        write_atomically(leaf, Bundle.decode(bundle).entry)
+        write_atomically(leaf, entry_bundle(bundle).entry)
     write_atomically(output, data)
     if json:
         name = "tlog_proof" if form is ProofFormat.TLOG_PROOF else "bundle"
@@ -100,8 +110,20 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         step = format_command("verify", output, policy=policy or "POLICY")
         named = "" if policy else ", where POLICY is your trust policy file"
         print_line(f"{output}: {len(data)} bytes. Next: {step}{named}")
-        if dated:
-            print_line(_DATED if is_dated(data) else _UNDATED)
+        if (is_publishers := data.startswith(PUBLISHER_HEAD)) or dated:
+            print_line(_PUBLISHER if is_publishers else _DATED if is_dated(data) else _UNDATED)
+
+
+def _extend(bundle: bytes, node: str, *, dated: bool) -> bytes:
+    """Return the publisher bundle if a node's bundle is that of a credited envelope, and otherwise that bundle."""
+    from glasslog_reader._lookup import open_lookup  # members' entries need no search
+
+    index = Bundle.decode(bundle).index
+    with open_lookup(node, None, at_least=index + 1) as lookup:
+        if (entry := lookup.entry(index)) is None or entry.credit is None:
+            return bundle
+        proof = PublisherBundle.decode(lookup.bundle(index))
+    return (proof if dated else replace(proof, envelope=replace(proof.envelope, date=None, members=()))).encode()
 
 
 def _select_opening(path: Path, field: str | None) -> Opening:

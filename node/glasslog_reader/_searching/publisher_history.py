@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
@@ -25,18 +24,17 @@ from glasslog.publishers.statements import (
 from glasslog.search_index.search_keys import Role, list_words
 from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import refuse
-from glasslog_reader._searching.query import Entry, Query
+from glasslog_reader._searching.query import Entry, Query, is_publisher
 
 # The limits of one search across all publishers
 STRANGERS_BUNDLES_MAX = 32
 STRANGERS_ENTRIES_MAX = 32
-STRANGERS_HISTORY_MAX = 64  # entry bundles with these publishers' earlier envelopes
+STRANGERS_HISTORY_MAX = 128  # entry bundles with these publishers' earlier envelopes, key sets and admissions
 
 _Outcome: TypeAlias = Credit | str | None  # an envelope's credit, or the reason to reject an entry
 
 _CACHED = 4_096  # publishers and names
 _END = 1 << 64  # beyond every log index
-_HEX_ID = re.compile("[0-9a-fA-F]{64}")
 _SUBJECT = frozenset([Role.SUBJECT])
 
 
@@ -131,29 +129,39 @@ class Publishers:
                 continue
             if (left := left - 1) < 0:
                 return found, False
-            publisher = entry.claimed_publisher
-            needed = set[int]() if publisher is None else self.log.plan(Query().for_envelopes(publisher))[0]
-            needed = histories | {number for number in needed if number <= entry.index // TILE_WIDTH}
-            if len(needed) > STRANGERS_HISTORY_MAX:
-                is_complete = False
-                continue
-            histories, credited = needed, self.credit(entry)
-            if query.matches(credited) and query.author in (None, credited.author):
-                found.append(credited)
+            needed = set(histories)
+            for bundles in self._plan_history(entry):
+                needed |= bundles
+                if len(needed) > STRANGERS_HISTORY_MAX:
+                    is_complete = False
+                    break
+            else:
+                histories, credited = needed, self.credit(entry)
+                if query.matches(credited) and query.author in (None, credited.author):
+                    found.append(credited)
         return found, is_complete
 
+    def _plan_history(self, envelope: Entry) -> Iterator[set[int]]:
+        """Yield the indexed entry bundles that crediting an envelope takes. Each step may read those before it."""
+        if (publisher := envelope.claimed_publisher) is not None:
+            last = envelope.index // TILE_WIDTH
+            yield {number for number in self.log.plan(Query().for_envelopes(publisher))[0] if number <= last}
+            yield self.log.plan(_query_subject(publisher, KEY_SET_TYPE))[0]
+            for name in filter(
+                is_publisher_name, {_read_claimed_name(envelope), *self._history(publisher).listed_names}
+            ):
+                yield self.log.plan(_query_admissions(name))[0]
+
     def _look_up(self, name_or_id: str) -> bytes | None:
-        if sponsor_of(name_or_id) is None:
-            return bytes.fromhex(name_or_id) if _HEX_ID.fullmatch(name_or_id) else None
+        if "@" not in name_or_id:
+            return bytes.fromhex(name_or_id) if is_publisher(name_or_id) else None
         return next((entry.claimed_publisher for entry in self.admissions(name_or_id) if not entry.rejection), None)
 
     def _find_admissions(self, name: str) -> tuple[Entry, ...]:
-        """Return a sponsor's admissions of a name, for any ID. The index has only the name's words."""
+        """Return a sponsor's admissions of a name, for any ID."""
         if not is_publisher_name(name):
             return ()
-        label, _, sponsor = name.partition("@")
-        words, types = frozenset(list_words(label)), frozenset([ADMISSION_TYPE])
-        found = self.log.find(Query(words=words, types=types, author=sponsor, text=f"{label}@".encode()))
+        found = self.log.find(_query_admissions(name))
         return _mark(Registry(), (entry for entry in found if _read_name(entry) == name), self.genesis_hash())
 
     def _open_history(self, publisher: bytes) -> _History:
@@ -199,8 +207,8 @@ class _History:
         return PublisherRecord(self._id, tuple(name for _, name in own), ordered, self.key_sets, self._registry)
 
     def _find_about(self, kind: str) -> Iterator[Entry]:
-        query = Query(frozenset([self._id]), _SUBJECT, types=frozenset([kind]), text=self._id)
-        return (entry for entry in self._publishers.log.find(query) if entry.claimed_publisher == self._id)
+        found = self._publishers.log.find(_query_subject(self._id, kind))
+        return (entry for entry in found if entry.claimed_publisher == self._id)
 
     def _replay(self, end: int) -> None:
         """Apply the envelopes in the entry bundles below ``end``. After an error, the next call continues."""
@@ -209,7 +217,7 @@ class _History:
         for entry in self._publishers.log.find(Query().for_envelopes(self._id), range(self._next_bundle, end)):
             if entry.index not in self._outcomes:
                 self._apply(self._waiting_key_sets, entry.index)
-                self._apply_admissions(str(cast("Map", entry.statement["predicate"]).get("name")), entry.index)
+                self._apply_admissions(_read_claimed_name(entry), entry.index)
                 self._outcomes[entry.index] = _apply(self._registry, entry, self._genesis_hash)
         self._next_bundle = end
 
@@ -235,6 +243,21 @@ def _mark(registry: Registry, entries: Iterable[Entry], genesis_hash: bytes) -> 
     """Apply entries to a registry, and return them with the rejected ones marked."""
     outcomes = ((entry, _apply(registry, entry, genesis_hash)) for entry in entries)
     return tuple(replace(entry, rejection=why) if isinstance(why, str) else entry for entry, why in outcomes)
+
+
+def _query_subject(publisher: bytes, kind: str) -> Query:
+    return Query(frozenset([publisher]), _SUBJECT, types=frozenset([kind]), text=publisher)
+
+
+def _query_admissions(name: str) -> Query:
+    """Return a query that finds a name's admissions among others: the index has only a name's words."""
+    label, _, sponsor = name.partition("@")
+    types = frozenset([ADMISSION_TYPE])
+    return Query(words=frozenset(list_words(label)), types=types, author=sponsor, text=f"{label}@".encode())
+
+
+def _read_claimed_name(envelope: Entry) -> str:
+    return str(cast("Map", envelope.statement["predicate"]).get("name"))
 
 
 def _read_name(admission: Entry) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -22,6 +23,11 @@ from glasslog.statement import Statement
 
 DIGEST_ROLES = frozenset((Role.SUBJECT, Role.MENTION, Role.ID))
 SUBJECT_ROLES = frozenset((Role.SUBJECT, Role.ID))
+
+
+def is_publisher(author: str) -> bool:
+    """Return whether an author is written as a publisher's name or hexadecimal ID, which no member's name can be."""
+    return "@" in author or re.fullmatch("[0-9a-fA-F]{64}", author) is not None
 
 
 @dataclass(frozen=True)

@@ -1,12 +1,14 @@
 """Collect the attestations that a lineage, or a set of pending attestations, depends on (J16).
 
 The search goes upward only: from a model to its runs, datasets and bases, never to their other users.
+It reaches another publisher only through a reference to the ID of one of its envelopes (I15).
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Generator, Iterable, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Protocol
 
@@ -16,6 +18,7 @@ from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.search_index.search_keys import Role
 from glasslog.tiles import TILE_WIDTH
+from glasslog_host.errors import OperatingError
 from glasslog_reader._searching.query import DIGEST_ROLES, Entry, Query
 
 OTHERS_BUNDLES_MAX = 32  # entry bundles read for all other members' attestations together
@@ -34,7 +37,7 @@ _WORKS, _RIGHTS, _ANY = _uris("model", "dataset"), _uris("rights"), _uris()
 _RESULTS = _uris("evaluation", "evaluation-bar", "imprint", "content-summary")
 _FOLLOWED = _ORIGINS | _uris("evaluation", "content-summary")
 _MODEL, _RUN, _SEGMENT = _uris("model"), _uris("training-run"), _uris("training-segment")
-_REPLAY, _WITHDRAWAL = _uris("replay"), _uris("withdrawal")
+_REPLAY, _WITHDRAWAL, _ENVELOPE = _uris("replay"), _uris("withdrawal"), _uris("relayed")
 _BASES = ("parent", "base_model")  # fields in which even a pinned base may have been attested by a member
 _SUBJECT, _ID = frozenset([Role.SUBJECT]), frozenset([Role.ID])
 
@@ -58,6 +61,10 @@ class Searcher(Protocol):
         """Return the entries whose envelopes have these ids."""
         ...
 
+    def identify(self, author: str) -> str:
+        """Return a publisher's hexadecimal ID, or any other author unchanged."""
+        ...
+
 
 @dataclass(frozen=True, slots=True)
 class RelatedEntries:
@@ -68,7 +75,10 @@ class RelatedEntries:
 
 
 def find_lineage(log: Searcher, root: bytes, author: str | None, *, segments: bool) -> RelatedEntries:
-    """Return the attestations in a content root's lineage; ``author`` defaults to the first who attested the root."""
+    """Return the attestations in a content root's lineage.
+
+    ``author`` defaults to the first member who attested the root, and if there is none, to the first publisher.
+    """
     for types in (_MODEL, _ORIGINS | _RESULTS) if author is None else ():
         query = Query(frozenset([root]), _SUBJECT, types=types)
         named, unindexed = log.plan(query)
@@ -76,6 +86,8 @@ def find_lineage(log: Searcher, root: bytes, author: str | None, *, segments: bo
         if first is not None:
             author = first.author
             break
+    for types in (_MODEL, _ORIGINS | _RESULTS):
+        author = author or next(map(_identify, log.search(Query(frozenset([root]), _SUBJECT, types=types))), None)
     if author is None:
         return RelatedEntries([], [])
     walk = _Walk(log, author, segments=segments)
@@ -95,6 +107,11 @@ def find_related(log: Searcher, pending: Sequence[Entry], author: str) -> Relate
     for entry in pending:
         walk.follow(entry, is_pending=True)
     return walk.finish()
+
+
+def _identify(entry: Entry) -> str:
+    """Return an entry's author as ``Searcher.identify`` does, because a publisher can have several names."""
+    return entry.author if entry.credit is None else entry.credit.publisher.hex()
 
 
 def _list_subjects(entry: Entry, algorithms: Sequence[str] = (TENSORS, RECORDS, HEAD)) -> list[bytes]:
@@ -123,7 +140,8 @@ class _Walk:
     def __init__(self, log: Searcher, author: str, *, segments: bool) -> None:
         self._log = log
         self._wants_segments = segments
-        self._author = author
+        self._author = author = log.identify(author)
+        self._names: dict[str, str] = {}  # of publishers, by ID
         self._entries: dict[int, Entry] = {}
         self._waiting: dict[str, _Frontier] = defaultdict(_Frontier)
         self._known: set[tuple[str, bytes]] = set()  # the ids and heads of the entries so far
@@ -148,14 +166,17 @@ class _Walk:
             if entry.index not in self._entries:
                 self._entries[entry.index] = entry
                 self.follow(entry)
-            if entry.id in self._cited_ids:
-                self._cited[entry.author] = None
+            if (entry.envelope or entry.id) in self._cited_ids:
+                self._cited[_identify(entry)] = None
 
     def follow(self, entry: Entry, *, is_pending: bool = False) -> None:
         """Queue the digests that an entry refers to."""
-        predicate, frontier = entry.predicate, self._waiting[entry.author]
-        self._known |= {(STATEMENT, entry.id), *((HEAD, head) for head in _list_subjects(entry, (HEAD,)))}
-        self._own |= set() if is_pending else {(entry.author, entry.id)}
+        author = self._author if is_pending else _identify(entry)
+        predicate, frontier, self._names[author] = entry.predicate, self._waiting[author], entry.author
+        self._known.add((STATEMENT, entry.envelope or entry.id))
+        if entry.credit is None or author == self._author:  # another publisher's copy never stands for a member's
+            self._known |= {(STATEMENT, entry.id), *((HEAD, head) for head in _list_subjects(entry, (HEAD,)))}
+        self._own |= set() if is_pending else {(author, each) for each in entry.ids}
         if predicate is None or not (is_pending or entry.type in _FOLLOWED):
             return
         if isinstance(predicate, TrainingRun):
@@ -177,10 +198,10 @@ class _Walk:
                 self._expand(author, frontier)
         by_author: dict[str, list[Entry]] = defaultdict(list)
         for entry in self._entries.values():
-            by_author[entry.author].append(entry)
+            by_author[_identify(entry)].append(entry)
         found: dict[int, Entry] = {}
         for author, entries in by_author.items():
-            digests = {entry.id for entry in entries}
+            digests = {each for entry in entries for each in entry.ids}
             digests.update(
                 digest for entry in entries if entry.type not in _SEGMENT for digest in _list_subjects(entry)
             )
@@ -198,7 +219,7 @@ class _Walk:
         runs = frontier.runs | self._waiting[author].runs  # now, so that their segments' heads are known below
         self.add(self._by_author(author, runs if self._wants_segments else (), DIGEST_ROLES, _SEGMENT))
         self._cited_ids |= frontier.ids if author in self._cited else set()
-        self.add([entry for entry in self._entries.values() if entry.id in frontier.ids])
+        self.add([entry for entry in self._entries.values() if (entry.envelope or entry.id) in frontier.ids])
         ids = [digest for digest in frontier.ids if (author, digest) not in self._own]  # another's copy is not enough
         self.add(self._by_author(author, ids, _ID, _ORIGINS | _RESULTS | _RIGHTS))
         searches = (
@@ -212,6 +233,13 @@ class _Walk:
             for digest in sorted(digests):
                 if query := self._new_query([digest], roles, types, None):
                     self.add(self._search_earliest(query, author))
+        unknown = (digest for digest in ids if (STATEMENT, digest) not in self._known)
+        if query := self._new_query(unknown, _ID, _ENVELOPE, None):
+            if author not in self._cited and not self._may_search(len(query.digests)):
+                self._omit(author)
+                return
+            with self._omitting_long_histories(author):
+                self.add(self._log.find_envelopes(query.digests))
 
     def _new_query(
         self, digests: Iterable[bytes], roles: frozenset[Role], types: frozenset[str], author: str | None
@@ -241,12 +269,26 @@ class _Walk:
             left = max(OTHERS_BUNDLES_MAX - len(self._bundles), EARLIEST_BUNDLES if is_withdrawal else 0)
             if len(named - self._bundles) <= left:
                 self._bundles |= named
-                found = self._log.read(query, named | unindexed)
-                if len(found) <= OTHERS_ENTRIES_MAX - (0 if is_withdrawal else self._others_entries):
-                    self._others_entries += len(found)
-                    return found
-        self._omitted.append(f"{query.author} has too many related attestations; some are left out")
+                with self._omitting_long_histories(str(query.author)):
+                    found = self._log.read(query, named | unindexed)
+                    if len(found) <= OTHERS_ENTRIES_MAX - (0 if is_withdrawal else self._others_entries):
+                        self._others_entries += len(found)
+                        return found
+        self._omit(str(query.author))
         return None
+
+    def _omit(self, author: str) -> None:
+        self._omitted.append(f"{self._names.get(author, author)} has too many related attestations; some are left out")
+
+    @contextmanager
+    def _omitting_long_histories(self, author: str) -> Generator[None]:
+        """Leave out what another author cites or attests if a publisher's history is too long to check."""
+        try:
+            yield
+        except OperatingError as error:
+            if error.code != "LOOKUP-03" or author == self._author:
+                raise
+            self._omit(author)
 
     def _may_search(self, digests: int) -> bool:
         self._others_digests += digests
@@ -255,7 +297,7 @@ class _Walk:
     def _search_earliest(self, query: Query, referrer: str) -> list[Entry]:
         """Return the earliest matches by any author: the first attester matters, and anybody can add later ones."""
         if referrer != self._author and not (len(self._bundles) < OTHERS_BUNDLES_MAX and self._may_search(1)):
-            self._omitted.append(f"{referrer} has too many related attestations; some are left out")
+            self._omit(referrer)
             return []
         named, unindexed = self._log.plan(query)
         known = {index // TILE_WIDTH for index in self._entries}

@@ -16,6 +16,7 @@ from typing import cast
 
 from glasslog import codec
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
+from glasslog.claims.typed_attestation import read_entry
 from glasslog.codec import Map
 from glasslog.detection.finding_text import describe_standalone
 from glasslog.entry import (
@@ -26,18 +27,22 @@ from glasslog.entry import (
     StatementEntry,
     decode_leaf,
     entry_prefix,
+    read_prefix,
 )
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.examiner_results import GradedFinding
-from glasslog.predicates.field_types import TENSORS
+from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment
+from glasslog.publishers.statements import ENVELOPE_TYPE
 from glasslog.statement import Statement, decode_statement
 
 HITS_MAX = 10_000
+ENVELOPE_HITS_MAX = 1_000  # a limit of their own, because anybody can add envelopes about any digest (I15)
 SIGNED_STATEMENT, SEALED_ENTRY = "signed statement", "sealed entry"  # kinds of entries that have no predicate type
+_ENVELOPE = codec.encode("predicateType") + codec.encode(ENVELOPE_TYPE)
 _ORIGINS = {Model.type_uri(): "baseModel", Release.type_uri(): "runs", TrainingSegment.type_uri(): "run"}
 
 
@@ -64,12 +69,15 @@ class Hit:
 class Search(Listener):
     """An audit listener that keeps up to ``HITS_MAX`` hits, one per entry and digest, and counts all of them.
 
+    Hits in envelopes, which it takes as their sponsors' entries, are kept apart in ``envelopes``. ``is_cut`` says
+    whether either list lacks any.
     ``entries`` counts the matching entries. With ``algorithm``, a digest matches only under that name, and
     ``elsewhere`` counts the other occurrences.
     """
 
     def __init__(self, digests: Iterable[bytes], algorithm: str | None = None) -> None:
         self.hits: list[Hit] = []
+        self.envelopes: list[Hit] = []
         self.count = 0
         self.entries = 0
         self.elsewhere = 0
@@ -79,16 +87,24 @@ class Search(Listener):
         self._named = (
             {} if algorithm is None else {digest: _compile_named(algorithm, digest) for digest in self._digests}
         )
-        self._dated = 0  # the number of hits that already have their time
+        self._dated = [0, 0]  # the numbers of hits and envelopes that already have their time
+
+    @property
+    def is_cut(self) -> bool:
+        """Whether more hits were counted than kept."""
+        return self.count > len(self.hits) + len(self.envelopes)
 
     def take_block(self, block: AuditedBlock) -> None:
         """Search the next entries."""
         whole = b"".join(block.entries)
         found = [digest for digest in self._digests if _has(whole, digest)]
-        if found or SEALED_START in whole:
+        by_id = self._algorithm in (None, STATEMENT) and _ENVELOPE in whole
+        if found or by_id or SEALED_START in whole:
             for index, entry in enumerate(block.entries, block.first_index):
                 self.sealed += entry[:2] == SEALED_START
                 before = self.count
+                if by_id and (identifier := _read_envelope_id(entry)) in self._digests:
+                    self._take(index, block.header.author, entry, identifier)
                 for digest in found:
                     if not _has(entry, digest):
                         continue
@@ -101,8 +117,9 @@ class Search(Listener):
     def close_height(self, closed: ClosedHeight) -> None:
         """Set the time of the hits in the height that just ended."""
         time = 0 if closed.ending is None else closed.ending.time
-        self.hits[self._dated :] = [replace(hit, time=time) for hit in self.hits[self._dated :]]
-        self._dated = len(self.hits)
+        for hits, dated in zip((self.hits, self.envelopes), self._dated, strict=True):
+            hits[dated:] = [replace(hit, time=time) for hit in hits[dated:]]
+        self._dated = [len(self.hits), len(self.envelopes)]
 
     def part(self) -> Search:
         """Return a search for a worker that audits another range of the log."""
@@ -111,7 +128,8 @@ class Search(Listener):
     def join(self, part: Search) -> None:
         """Add the hits that a worker found in the next range."""
         self.hits += part.hits[: HITS_MAX - len(self.hits)]
-        self._dated = len(self.hits)
+        self.envelopes += part.envelopes[: ENVELOPE_HITS_MAX - len(self.envelopes)]
+        self._dated = [len(self.hits), len(self.envelopes)]
         self.count += part.count
         self.entries += part.entries
         self.elsewhere += part.elsewhere
@@ -119,20 +137,34 @@ class Search(Listener):
 
     def _take(self, index: int, author: str, leaf: bytes, digest: bytes) -> None:
         self.count += 1
-        if len(self.hits) >= HITS_MAX:
+        is_envelope = _read_envelope_id(leaf) and read_entry(leaf)[2]["predicateType"] == ENVELOPE_TYPE
+        hits, most = (self.envelopes, ENVELOPE_HITS_MAX) if is_envelope else (self.hits, HITS_MAX)
+        if len(hits) >= most:
             return
         entry = decode_leaf(leaf)
         if not isinstance(entry, StatementEntry):
             kind = SEALED_ENTRY if isinstance(entry, SealedEntry) else SIGNED_STATEMENT
             self.hits.append(Hit(index, author, kind, None, digest, sha256(leaf).digest()))
             return
-        statement = decode_statement(entry.statement)
-        kind, subjects = str(statement["predicateType"]), list_subjects(statement)
-        name = next((subject.called for subject in subjects if digest in subject.digest.values()), None)
-        is_model = any(subject.digest.get(TENSORS) == digest for subject in subjects)
-        has_origin = is_model and kind in _ORIGINS and _ORIGINS[kind] in cast("Map", statement.get("predicate", {}))
-        summary = _describe_finding(statement, author) if kind == GradedFinding.type_uri() else None
-        self.hits.append(Hit(index, author, kind, name, digest, statement_id(statement), 0, has_origin, summary))
+        hits.append(make_hit(index, author, decode_statement(entry.statement), digest))
+
+
+def make_hit(index: int, author: str, statement: Statement, digest: bytes, time: int = 0) -> Hit:
+    """Return the hit for an attestation that has a digest."""
+    kind, subjects = str(statement["predicateType"]), list_subjects(statement)
+    name = next((subject.called for subject in subjects if digest in subject.digest.values()), None)
+    is_model = any(subject.digest.get(TENSORS) == digest for subject in subjects)
+    has_origin = is_model and kind in _ORIGINS and _ORIGINS[kind] in cast("Map", statement.get("predicate", {}))
+    summary = _describe_finding(statement, author) if kind == GradedFinding.type_uri() else None
+    return Hit(index, author, kind, name, digest, statement_id(statement), time, has_origin, summary)
+
+
+def _read_envelope_id(leaf: bytes) -> bytes:
+    """Return the ID of an entry that contains an envelope's type field, without decoding it; else empty bytes."""
+    if not leaf.startswith(STATEMENT_START) or _ENVELOPE not in leaf:
+        return b""
+    statement = leaf[len(entry_prefix(*read_prefix(leaf))) :]
+    return sha256(statement).digest()
 
 
 class StatementSearch(Listener):

@@ -31,7 +31,9 @@ from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_error, p
 from glasslog_host.contexts import PolicyUsed, Setting, describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
+from glasslog_reader._entry_credit import CREDIT_FIELDS, EntryChecker
 from glasslog_reader._entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
+from glasslog_reader._searching.query import is_publisher
 from glasslog_reader._sources import open_source
 from glasslog_reader._trust_files import load_policy
 
@@ -41,10 +43,13 @@ UNKNOWN = "unknown"
 UNKNOWN_TYPE = "unknown type"
 ENTRY_COLUMNS = (
     "index", "day", "date", "date_basis", "author", "what", "type", "subject", "digest", "subjects", "statement",
-    "outcome", "grade",
+    "outcome", "grade", *CREDIT_FIELDS,
 )  # fmt: skip
 COUNT_COLUMNS = ("author", "what", "type", "count", "first_day", "last_day")
-_WORDS = {"dataset": "data set", "api-usage": "API usage", "evaluation-bar": "bar for an evaluation"}
+_WORDS = {
+    "dataset": "data set", "api-usage": "API usage", "evaluation-bar": "bar for an evaluation",
+    "publisher": "admission", "publisher-keys": "key set", "relayed": "envelope", "sealed": "commitment",
+}  # fmt: skip
 _TEXT_NAMES = {_WORDS["dataset"]: "dataset", _WORDS["evaluation-bar"]: "evaluation threshold"}
 """The entry type names in text output, where they differ from the stable names in CSV and JSON."""
 _DIGEST_NAMES = {TENSORS: "tensors", RECORDS: "records"}
@@ -71,7 +76,10 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         ),
     ] = None,
     policy: PolicyOption = None,
-    author: Annotated[list[str] | None, typer.Option(metavar="NAME", help="List only this author's entries.")] = None,
+    author: Annotated[
+        list[str] | None,
+        typer.Option(metavar="NAME", help="List only this author's entries: a member, or a publisher's name or ID."),
+    ] = None,
     kind: Annotated[
         list[str] | None,
         typer.Option(
@@ -101,12 +109,12 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     place = _select_log(log, config, policy, author or ())
     kinds = [uri for text in kind or () for uri in _read_kinds(text)]
     filters = EntryFilter(place.authors, kinds, *_read_days(first, last))
-    with open_source(place.log) as source:
+    with open_source(place.log) as source, EntryChecker(place.log, place.policy, source) as checker:
         published = CheckedLog(source)
-        _require_members(place.authors, published)
+        _require_members([name for name in place.authors if not is_publisher(name)], published)
         evaluation = None if place.policy is None else load_policy(place.policy).check(published.note)
         followers = None if evaluation is None else published.followers()
-        entries = list_entries(published, filters, followers)
+        entries = list_entries(published, filters, followers, checker)
         asked = _describe_asked(place.authors, kind or (), first, last)
         listing = _Listing(place, asked, published, evaluation, evaluation is None or followers is not None)
         if limit is None and not (summary or as_csv):
@@ -298,6 +306,7 @@ def to_row(entry: ListedEntry, *, basis_known: bool) -> Row:
         "statement": None if entry.id is None else entry.id.hex(),
         "outcome": None if finding is None else finding.outcome,
         "grade": recompute_grade(finding).grade if isinstance(finding, GradedFinding) else None,
+        **(dict.fromkeys(CREDIT_FIELDS) if entry.checked is None else entry.checked.to_value()),
     }
 
 
@@ -421,6 +430,7 @@ def _describe_about(row: Row) -> str:
     graded = "" if row["grade"] in (None, "nothing") else f", {row['grade']}"
     words += [f"({row['outcome']}{graded})"] if row["outcome"] is not None else []
     words += [f"({row['type']})"] if row["what"] == UNKNOWN_TYPE else []
+    words += [f"[{row['note']}]"] if row["note"] else []
     return "  ".join(words)
 
 

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
 import typer
 
 from glasslog.audit import Report, Verdict
 from glasslog.claims import Hit, Search, standing_sentence, trace
+from glasslog.claims.digest_search import ENVELOPE_HITS_MAX, make_hit
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
+from glasslog.publishers.statements import OUTER_TYPES
 from glasslog.report.summary import show_claims
 from glasslog.timestamps import format_timestamp
 from glasslog_api.arguments import OnProgress
@@ -27,8 +29,16 @@ from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._auditing.auditor import open_auditor
+from glasslog_reader._entry_credit import CheckedEntry, EntryChecker
 
 _SHOWN = 200  # hits printed as text; JSON has up to 10,000
+
+
+class _Found(NamedTuple):
+    """The hits, members' first, and what the acceptance rule says about those that concern publishers."""
+
+    hits: list[Hit]
+    checked: dict[int, CheckedEntry]
 
 
 def command(
@@ -57,20 +67,35 @@ def command(
         report, _ = run_audit(log, policy, (), search, on_progress=on_progress)
         claim_lines, claims = _read_competing_claims(search, report, log, policy, on_progress)
     status = 4 if not search.count and report.verdict is Verdict.INTACT else report.status
-    written = write_proofs(log, policy, {hit.index for hit in search.hits}, proofs)
+    found = _credit_publishers(search, log, policy, None if json else _SHOWN)
+    written = write_proofs(log, policy, {hit.index for hit in found.hits}, proofs)
     if json:
-        print_json(_to_value(digests, search, report, status, written) | claims | {"trust_policy": used.to_value()})
+        value = _to_value(digests, search, found, report, status, written)
+        print_json(value | claims | {"trust_policy": used.to_value()})
     else:
         print_lines(claim_lines)
-        print_lines(_describe(digests, search, report, written, used))
-        print_lines(_list_steps(digests, search, written, log, policy, proofs))
+        print_lines(_describe(digests, search, found, report, written, used))
+        print_lines(_list_steps(digests, search.elsewhere, found.hits, written, (log, policy), proofs))
     raise typer.Exit(status)
+
+
+def _credit_publishers(search: Search, log: str, policy: Path | None, shown: int | None) -> _Found:
+    """Credit the envelopes among the first ``shown`` entries, or among all."""
+    found = _Found([*search.hits, *search.envelopes], {})
+    indices = set([*dict.fromkeys(hit.index for hit in found.hits)][:shown])
+    with EntryChecker(log, policy) as checker:
+        for position, hit in enumerate(found.hits):
+            if hit.kind in OUTER_TYPES and hit.index in indices:
+                checked = found.checked[hit.index] = checker.check(hit.index, hit.id)
+                if (entry := checked.attestation) is not None:
+                    found.hits[position] = make_hit(hit.index, entry.author, entry.statement, hit.digest, hit.time)
+    return found
 
 
 def _read_competing_claims(
     search: Search, report: Report, log: str, policy: Path | None, on_progress: OnProgress | None
 ) -> tuple[list[str], dict[str, object]]:
-    """Return the competing claims on the weights as lines and as JSON fields, if several authors logged them.
+    """Return the competing claims on the weights as lines and as JSON fields, if several members logged them.
 
     A search keeps no attestations, so the log is read a second time in that case.
     """
@@ -109,7 +134,7 @@ def describe_completeness(search: Search, report: Report) -> str:
 
 
 def _to_value(
-    digests: Digests, search: Search, report: Report, status: int, proofs: Mapping[int, Proof]
+    digests: Digests, search: Search, found: _Found, report: Report, status: int, proofs: Mapping[int, Proof]
 ) -> dict[str, object]:
     return {
         "sought": {name: digest.hex() for name, digest in digests.items()},
@@ -124,7 +149,7 @@ def _to_value(
         "sealed_entries": search.sealed,
         "count": search.count,
         "statements": search.entries,
-        "has_lineage": any(hit.tells_origin for hit in search.hits),
+        "has_lineage": any(hit.tells_origin for hit in found.hits),
         "under_other_names": search.elsewhere,
         "found": [
             {
@@ -135,33 +160,40 @@ def _to_value(
                 "digest": hit.digest.hex(),
                 "statement": hit.id.hex(),
                 **({} if hit.summary is None else {"said": hit.summary}),
+                **(found.checked[hit.index].to_value() if hit.index in found.checked else {}),
                 **_dates(hit, report),
                 "sentence": _sentence(hit, report),
                 **({} if hit.index not in proofs else proofs[hit.index].to_value()),
             }
-            for hit in search.hits
+            for hit in found.hits
         ],
     }
 
 
 def _describe(
-    digests: Digests, search: Search, report: Report, proofs: Mapping[int, Proof], policy: PolicyUsed
+    digests: Digests, search: Search, found: _Found, report: Report, proofs: Mapping[int, Proof], policy: PolicyUsed
 ) -> list[str]:
     lines = [f"sought {name.replace(TENSORS, 'content root'):<18} {digest.hex()}" for name, digest in digests.items()]
     count = "1 attestation" if search.entries == 1 else f"{search.entries} attestations"
     lines.append(f"found  {count} in {report.origin or 'a log without origin'}, log {name_state(report.verdict.value)}")
-    once = {hit.index: hit for hit in reversed(search.hits)}  # weights have several digests
-    for _, hit in sorted(once.items())[:_SHOWN]:
+    once = {hit.index: hit for hit in reversed(found.hits)}  # weights have several digests
+    for hit in [*reversed(once.values())][:_SHOWN]:
         date = report.date(hit.index, hit.time) if hit.time else "not finalized yet"
         about = f"about {hit.subject}" if hit.subject is not None else "refers to it"
+        checked = found.checked.get(hit.index)
+        if checked is not None and checked.entry is not None and hit.digest in checked.entry.ids:
+            about = "has this ID"
         lines.append(f"  log index {hit.index}  {date}  {hit.author}  {name_type(hit.kind)}  {about}")
+        lines += [] if checked is None else [f"    {checked.note}"]
         lines += [] if hit.summary is None else [f"    {hit.summary}"]
         if (proof := proofs.get(hit.index)) is not None:
             lines.append(f"    {proof.path}" if proof.path is not None else f"    no bundle: {proof.missing}")
     if search.entries > _SHOWN:
         lines.append(f"  and {search.entries - _SHOWN} more: --json lists up to ten thousand")
-    if search.hits:
-        lines.append(_sentence(search.hits[0], report))
+    if search.is_cut and len(search.envelopes) == ENVELOPE_HITS_MAX:
+        lines.append(f"  members' attestations come first; at most {ENVELOPE_HITS_MAX:,} hits in envelopes follow them")
+    if found.hits:
+        lines.append(_sentence(found.hits[0], report))
     lines += [describe_completeness(search, report), policy.line]
     if report.next_step is not None:
         lines += [report.sentence, f"Next: {report.next_step}"]
@@ -169,18 +201,24 @@ def _describe(
 
 
 def _list_steps(
-    digests: Digests, search: Search, proofs: Mapping[int, Proof], log: str, policy: Path | None, folder: Path | None
+    digests: Digests,
+    elsewhere: int,
+    hits: Sequence[Hit],
+    proofs: Mapping[int, Proof],
+    place: tuple[str, Path | None],
+    folder: Path | None,
 ) -> list[str]:
     """Return follow-up searches, each with its command."""
     lines: list[str] = []
-    if search.elsewhere:
-        where = "1 other attestation has" if search.elsewhere == 1 else f"{search.elsewhere} other attestations have"
+    log, policy = place
+    if elsewhere:
+        where = "1 other attestation has" if elsewhere == 1 else f"{elsewhere} other attestations have"
         for digest in digests.values():
             step = format_command("log", "search", digest.hex(), log=log, policy=policy)
             lines.append(f"{where} this digest under another algorithm's name, or none. Next: {step}")
     if proofs:
         lines.append(describe_proofs(proofs, policy))
-    traced = next((hit.digest.hex() for hit in search.hits if hit.tells_origin), None)
+    traced = next((hit.digest.hex() for hit in hits if hit.tells_origin), None)
     if traced is not None:
         lines.append("This model's sources and their licences are in other attestations, which do not name the model.")
         kept = [] if folder is None else ["--proofs", folder]

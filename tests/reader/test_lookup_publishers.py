@@ -1,0 +1,225 @@
+"""Lookups credit publishers exactly as a full audit does, and strangers cannot disturb them (I15)."""
+
+import random
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from glasslog.bundle.verifier import verify_bundle
+from glasslog.errors import ProtocolError
+from glasslog.predicates.base import Subject, statement_id
+from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
+from glasslog.predicates.model import Model
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.publishers.registry import Registry
+from glasslog.publishers.statements import ENVELOPE_TYPE, OUTER_TYPES, verify_publisher_entry
+from glasslog_host.errors import OperatingError
+from glasslog_reader import _lookup as lookup_module
+from glasslog_reader._lookup import open_lookup
+from glasslog_reader._searching import publisher_history
+from glasslog_reader._searching.query import Entry, Query
+from support.audit_ledger import LAB, OTHER_LAB
+from support.claims_ledger import root
+from support.long_log import serve_folder
+from support.publisher_log import PublisherLog
+from support.publishers import FakePublisher
+
+ROOT, MOVED = root("needle"), f"acme-labs@{OTHER_LAB}"
+
+
+def model(name, **fields):
+    """Return a model whose name is only in the predicate, where the index of an envelope does not see it."""
+    return Model(name=name, format="safetensors", **fields).statement(Subject("weights", {TENSORS: root(name)}))
+
+
+def withdraw(identifier):
+    target = Resource(digest={STATEMENT: identifier})
+    return Withdrawal(target=target, reason="safety", since="2027-01-01").statement(Subject("id", target.digest))
+
+
+def indices(entries):
+    return [entry.index for entry in entries]
+
+
+@pytest.fixture(scope="module")
+def story(tmp_path_factory):
+    """Acme attests a model and moves; a thief withdraws the model; strangers copy it before a member restates it."""
+    log, it = PublisherLog(), SimpleNamespace()
+    it.acme = acme = log.admit("acme")
+    envelope = acme.envelope(model("needle"))
+    it.envelope = statement_id(envelope)
+    it.needle, it.repeated = log.add(LAB, envelope, envelope)
+    (it.stolen,) = log.relay(acme, withdraw(statement_id(model("needle"))))
+    rotation = acme.key_set([1], names=[acme.name, MOVED], disowned=[(0, it.stolen)])
+    it.rotation, _ = log.add(OTHER_LAB, rotation, acme.admission(MOVED))
+    (it.withdrawn,) = log.relay(acme, withdraw(it.envelope), name=MOVED, key=1)
+    it.impostor = FakePublisher(acme.name, log.genesis_hash, seed="impostor")
+    _, it.rebinding, _ = log.add(LAB, it.impostor.key_set(), it.impostor.admission(), acme.admission(f"evil@{LAB}"))
+    (it.forged,) = log.relay(it.impostor, model("needle"))
+    strangers = [FakePublisher(f"p{number}@{LAB}", log.genesis_hash) for number in range(700)]
+    log.add(LAB, *(entry for each in strangers for entry in (each.key_set(), each.admission())))
+    it.copies = log.add(LAB, *(each.envelope(model("needle")) for each in strangers))
+    base = Resource(digest={TENSORS: ROOT, STATEMENT: it.envelope})
+    it.restated, it.tuned = log.add(LAB, model("needle"), model("tuned", base_model=(base,)))
+    it.site, it.policy = log.write(tmp_path_factory.mktemp("log"), indexed=True)
+    it.world = log.world
+    return it
+
+
+@pytest.fixture
+def lookup(story):
+    with open_lookup(story.site, story.policy) as opened:
+        yield opened
+
+
+def test_an_attestation_is_found_by_inner_type_by_any_name_and_by_either_id(story, lookup):
+    inner = statement_id(model("needle"))
+    for author in (story.acme.name, MOVED, story.acme.id.hex()):
+        for digest in (ROOT, inner, story.envelope):
+            (entry,) = lookup.find([digest], types=[Model], author=author, subjects_only=True)
+            assert (entry.index, entry.author, entry.ids) == (story.needle, story.acme.name, (inner, story.envelope))
+            assert entry.statement == model("needle")
+        assert indices(lookup.find_named("NEEDLE", types=[Model], author=author)) == [story.needle]
+        assert lookup.find_named("thread", types=[Model], author=author) == []
+    assert lookup.find([story.acme.id], author=story.acme.name) == []  # only the envelope has it
+
+
+def test_a_sponsor_is_the_author_of_rejected_envelopes_only(story, lookup):
+    assert indices(lookup.find([ROOT], types=[Model], author=LAB, subjects_only=True)) == [story.restated]
+    found = lookup.find([ROOT], author=LAB, subjects_only=True)
+    assert indices(found) == [story.restated, story.repeated, story.forged]
+    assert [(entry.type, entry.rejection[:11]) for entry in found[1:]] == [
+        (ENVELOPE_TYPE, "ENVELOPE-09"),
+        (ENVELOPE_TYPE, "ENVELOPE-05"),
+    ]
+
+
+def test_attack_a_thiefs_withdrawal_is_marked_as_disowned(story, lookup):
+    found = lookup.find([statement_id(model("needle")), story.envelope], types=[Withdrawal], author=MOVED)
+    assert [(entry.index, entry.disowned_at, entry.credit.name) for entry in found] == [
+        (story.stolen, story.rotation, story.acme.name),
+        (story.withdrawn, None, MOVED),
+    ]
+
+
+def test_attack_a_rebound_or_misleading_name_finds_nothing(story, lookup):
+    assert lookup.find([ROOT], author=story.impostor.id.hex()) == []
+    assert lookup.find([ROOT], author=f"evil@{LAB}") == []
+    record = lookup.publisher(story.acme.name)
+    assert (record.id, record.names) == (story.acme.id, (story.acme.name, MOVED))
+    assert [entry.index for entry in record.admissions if entry.rejection] == [story.rebinding]
+    assert record.registry.next_seq(story.acme.id, story.acme.key(1).public) == 1
+    assert lookup.publisher(story.impostor.id).names == ()
+    assert [lookup.publisher(each) for each in (f"nobody@{LAB}", "@", LAB, "0" * 64)] == [None] * 4
+
+
+def test_the_bundle_of_a_credited_envelope_is_a_publisher_bundle(story, lookup):
+    def author(index, **options):
+        return verify_bundle(lookup.bundle(index, **options), story.world.policy).author
+
+    assert author(story.needle) == story.acme.name
+    assert author(story.needle, as_logged=True) == author(story.repeated) == LAB
+
+
+def test_a_flood_comes_after_the_members_and_its_limit_is_stated(story, lookup, monkeypatch):
+    monkeypatch.setattr(lookup_module, "BUNDLES_MAX", 1)
+    query = Query(frozenset([ROOT]), types=frozenset([Model.type_uri()]))
+    assert indices(lookup.search(replace(query, members_only=True))) == [story.restated, story.tuned]
+    assert lookup.omitted == []
+    assert indices(lookup.search(query)) == [story.restated, story.tuned, story.needle, *story.copies[:29]]
+    assert "limit on publishers' entries" in lookup.omitted[0]
+
+
+@pytest.mark.parametrize("limit", ["STRANGERS_BUNDLES_MAX", "STRANGERS_HISTORY_MAX"])
+def test_every_limit_on_strangers_is_stated(story, lookup, monkeypatch, limit):
+    assert indices(lookup.find([story.envelope], types=[Model], subjects_only=True)) == [story.needle]
+    assert lookup.omitted == []
+    monkeypatch.setattr(publisher_history, limit, 0)
+    assert lookup.find([story.envelope], types=[Model], subjects_only=True) == []
+    assert len(lookup.omitted) == 1
+
+
+def test_a_lineage_reaches_only_the_publishers_whose_envelopes_it_cites(story, lookup):
+    expected = [story.needle, story.repeated, story.stolen, story.withdrawn, story.restated, story.tuned]
+    assert indices(lookup.lineage(root("tuned"))) == expected
+    assert indices(lookup.lineage(ROOT)) == [story.restated]
+    assert indices(lookup.lineage(ROOT, MOVED)) == [story.needle, story.stolen, story.withdrawn, story.restated]
+    assert lookup.omitted == []
+
+
+def test_one_publisher_costs_only_its_own_entry_bundles(story):
+    with serve_folder(story.site) as served, open_lookup(served.url, story.policy) as lookup:
+        assert lookup.basis
+        del served.paths[:]
+        assert indices(lookup.find([ROOT], types=[Model], author=f"p400@{LAB}")) == [story.copies[400]]
+        assert sum(path.startswith("tile/entries/") for path in served.paths) == 2
+
+
+def test_a_long_history_needs_a_copy_and_fails_no_lookup_of_a_member_who_does_not_cite_it(story, lookup, monkeypatch):
+    monkeypatch.setattr(lookup_module, "HISTORY_BUNDLES_MAX", 0)
+    assert indices(lookup.find([ROOT], types=[Model], author=MOVED)) == [story.needle]
+    with serve_folder(story.site) as served, open_lookup(served.url, story.policy) as remote:
+        with pytest.raises(OperatingError, match=r"LOOKUP-03.*log mirror sync"):
+            remote.find([ROOT], author=MOVED)
+        assert indices(remote.lineage(ROOT, LAB)) == [story.restated]
+        assert indices(remote.lineage(root("tuned"), OTHER_LAB)) == [story.restated, story.tuned]
+        assert remote.omitted == [f"{LAB} has too many related attestations; some are left out"]
+
+
+def write_random_history(log, rng):
+    """Log valid and invalid entries of three publishers, who compete for four names."""
+    names = [f"{label}@{sponsor}" for label in ("a", "a-1") for sponsor in (LAB, OTHER_LAB)]
+    publishers = [FakePublisher(name, log.genesis_hash) for name in names[:3]]
+    for step in range(150):
+        publisher = rng.choice(publishers)
+        name = publisher.name if rng.random() < 0.7 else rng.choice(names)
+        member = name.partition("@")[2] if rng.random() < 0.95 else rng.choice([LAB, OTHER_LAB])
+        if (choice := rng.random()) < 0.15:
+            statement = publisher.admission(name, status="active" if rng.random() < 0.85 else "suspended")
+        elif choice < 0.3:
+            keys, serial = rng.choice([[0], [1], [0, 1], [0, 1]]), max(0, publisher.serial + rng.choice([-1, 1, 2]))
+            disowned = [(key, rng.randrange(400)) for key in (0, 1) if key not in keys]
+            statement = publisher.key_set(keys, names=[publisher.name, name], disowned=disowned, serial=serial)
+        else:
+            key = rng.randrange(2)
+            seq = audit(log)[1].next_seq(publisher.id, publisher.key(key).public) + (rng.random() < 0.1)
+            inner = model(f"m{step}", base_model=(Resource(digest={"sha256": rng.choice(publishers).id}),))
+            statement = publisher.envelope(inner, key=key, name=name, seq=seq)
+        if rng.random() < 0.08:
+            statement["predicate"][rng.choice(sorted(statement["predicate"]))] = rng.choice([7, "x", {}])
+        log.add(member, statement)
+
+
+def audit(log):
+    """Apply one registry to the whole log, continuing where the last call ended."""
+    outcomes, registry = vars(log).setdefault("audited", ({}, Registry()))
+    for index in range(max(outcomes, default=0) + 1, len(log.world.leaves)):
+        if (entry := Entry.parse(index, log.world.leaves[index])) and entry.type in OUTER_TYPES:
+            try:
+                parsed = verify_publisher_entry(entry.statement, log.genesis_hash)
+                outcomes[index] = registry.apply(index, entry.author, parsed), None
+            except ProtocolError as error:
+                outcomes[index] = None, f"{error.code}: {error.fact}"
+    return outcomes, registry
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_every_entry_is_credited_as_by_one_registry_over_the_whole_log(tmp_path, seed):
+    log, rng = PublisherLog(), random.Random(seed)
+    write_random_history(log, rng)
+    outcomes, registry = audit(log)
+    credited = {index: credit for index, (credit, _) in outcomes.items() if credit}
+    assert len(credited) > 5
+    assert len({reason[:11] for _, reason in outcomes.values() if reason}) > 4
+    with open_lookup(*log.write(tmp_path, indexed=seed % 2)) as lookup:
+        for index in rng.sample(sorted(outcomes), len(outcomes)):
+            entry, credit = lookup.entry(index), credited.get(index)
+            assert (entry.credit, entry.rejection) == outcomes[index]
+            assert entry.disowned_at == (credit and registry.disowned_at(credit.publisher, credit.key, index))
+        for credit in set(credited.values()):
+            own = [index for index, other in credited.items() if other.publisher == credit.publisher]
+            assert indices(lookup.search(Query(author=credit.name))) == own
+            record = lookup.publisher(credit.publisher)
+            assert record.registry.key_set(record.id) == registry.key_set(record.id)
+            assert record.registry.name(credit.name) == registry.name(credit.name)
