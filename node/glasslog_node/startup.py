@@ -54,6 +54,7 @@ from glasslog_node.runtime import DetectedRollback, Runtime, ValidatorKeys
 from glasslog_node.scitt.receipt_keys import read_signers
 from glasslog_node.scitt.receipt_service import SigningService, TransparencyService
 from glasslog_node.scitt.trusted_issuers import Issuers
+from glasslog_node.submission.publisher_references import ReferenceCheck
 from glasslog_node.submission.service import Author, AuthorLimits, Signer, SubmissionService
 from glasslog_node.submission.voting_rules_declaration import declare_rules
 from glasslog_store.lmdb_environment import check_room
@@ -321,7 +322,7 @@ async def _run_replica(
         metrics.show(health.status)
         writes = NodeServices(
             submissions, lambda: access.add_causes(health.status()), metrics, access, limits, wait_max,
-            lambda: runtime.published_size, health.refresh, registration.issuers,
+            lambda: runtime.published_size, health.refresh, registration.issuers, ReferenceCheck(store, runtime.index),
         )  # fmt: skip
         service = _make_receipt_service(config, network, store, submissions, runtime.index)
         site = open_site(config, store, network.genesis)

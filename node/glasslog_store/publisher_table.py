@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Generator
 from contextlib import contextmanager
-from hashlib import sha256
 from pathlib import Path
 
 import lmdb
@@ -45,6 +44,7 @@ class PublisherTable:
     def __init__(self, path: Path, log: Ledger, sponsor: str, *, readonly: bool = False) -> None:
         self._path, self._log, self._sponsor, self._readonly = path, log, sponsor, readonly
         self._env: lmdb.Environment | None = None
+        self._last_tag = b""
 
     def _open(self) -> lmdb.Environment:
         if self._env is None:
@@ -75,7 +75,7 @@ class PublisherTable:
         with txn:
             tag = txn.get(_COVERED, b"")
             size = int.from_bytes(tag[:8])
-            yield Rows(txn, size) if size and tag == self._tag(size) else Rows(None, 0)
+            yield Rows(txn, size) if 0 < size <= self._log.size and tag == self._tag(size) else Rows(None, 0)
 
     def write(self, rows: Rows, size: int) -> None:
         """Store a snapshot's changes, with which the table covers ``size`` leaves.
@@ -91,6 +91,7 @@ class PublisherTable:
                 txn.put(key, value)
 
     def _tag(self, size: int) -> bytes:
-        """Identify the log at ``size`` by its last leaf, which is unique."""
-        leaf = self._log.entry(size - 1) or b""
-        return schema.u64(size) + _VERSION + sha256(leaf + self._sponsor.encode()).digest()
+        """Identify the log at ``size`` by its Merkle root."""
+        if int.from_bytes(self._last_tag[:8]) != size:
+            self._last_tag = schema.u64(size) + _VERSION + self._log.hash_reader(size).root() + self._sponsor.encode()
+        return self._last_tag

@@ -31,6 +31,8 @@ _NEXT = b"next"
 _AIM = b"aim"
 _SUBJECTS, _PREDICATES, _AUTHORS = 0, 1, 2
 _NAMES = (b"subjects", b"predicates", b"authors")
+_RELAYED = b"\xfe"  # no subject's key begins with it
+_ENVELOPE_TYPE = "urn:glasslog:predicate:relayed:v1"
 
 Row = tuple[int, bytes]
 
@@ -141,6 +143,10 @@ class SearchIndex:
         """Return log indices, ascending from ``start``, of attestations about a subject with this digest."""
         return self._search(_SUBJECTS, _subject_key(digest), start, limit)
 
+    def by_relayed_id(self, identifier: bytes, *, limit: int = 100) -> list[int]:
+        """Return log indices, ascending, of envelopes that claim to carry the attestation with this ID."""
+        return self._search(_SUBJECTS, _RELAYED + identifier, 0, limit)
+
     def by_predicate(self, predicate_type: str, *, start: int = 0, limit: int = 100) -> list[int]:
         """Return log indices, ascending from ``start``, of attestations of this predicate type."""
         return self._search(_PREDICATES, _predicate_key(predicate_type), start, limit)
@@ -201,6 +207,12 @@ def _rows_of(span: Span) -> Iterator[Row]:
             yield _PREDICATES, _predicate_key(statement["predicateType"]) + at
             for digest in _digests(statement):
                 yield _SUBJECTS, _subject_key(digest) + at
+            if statement["predicateType"] == _ENVELOPE_TYPE:
+                match statement.get("predicate"):
+                    case {"statement": {"digest": {"glasslogStatementV1": bytes(carried)}}} if len(carried) == 32:
+                        yield _SUBJECTS, _RELAYED + carried + at
+                    case _:
+                        pass
 
 
 def _digests(statement: dict[str, Any]) -> Iterator[bytes]:

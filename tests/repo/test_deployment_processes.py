@@ -142,6 +142,7 @@ def test_proxy_passes_no_write_or_token_even_to_the_private_api(network: Network
             response = client.post(url + path)
             assert (response.status_code, response.headers["content-type"]) == (403, "text/html")  # nginx's own
         assert client.get(f"{url}/v1/epoch").status_code in {401, 403}
+        assert client.post(f"{url}/v1/relay", content=bytes(2_000)).json()["code"] == "HTTP-02"  # passed, but no token
 
 
 def render(values: dict[str, Any]) -> subprocess.CompletedProcess[str]:

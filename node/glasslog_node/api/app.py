@@ -25,6 +25,7 @@ from glasslog_host.file_io import describe_os_error
 from glasslog_host.genesis_file import load_genesis
 from glasslog_host.node_address import UNIX_PREFIX, split_address
 from glasslog_node.api.access import ON_ADMIN_SOCKET
+from glasslog_node.api.audit_log import AuditLog
 from glasslog_node.api.error_responses import ErrorMiddleware
 from glasslog_node.api.http_server import Server
 from glasslog_node.api.openapi import description_route
@@ -206,9 +207,9 @@ async def run_public(config: NodeConfig) -> None:
     ):
         async with relay_to(store, config.http.bind) as service, connect_to_node(config.http.bind) as node:
             more = [*scitt_read_routes(store, service), *site_routes(open_site(config, store, genesis.genesis))]
-            wait_max = config.http.wait_timeout_ms_max / 1000
-            more += public_relay_routes(checks, genesis.genesis.origin, wait_max, node, config.relay_token)
+            audit = AuditLog(config.audit_folder / "public", config.http.audit_bytes_max)
+            more += public_relay_routes(checks, genesis.genesis.origin, config, node, audit)
             app = public_app(PublishedLog(store), more, witnessed=config.witnessed)
             with open_listener(config.http.public_bind) as listener:  # last, so that an open socket means ready
                 structlog.get_logger().info("public reads", bind=config.http.public_bind, size=store.size)
-                await serve(app, listener, stop=trio.sleep_forever)
+                await serve(app, listener, stop=trio.sleep_forever if checks is None else audit.run)

@@ -35,7 +35,7 @@ from glasslog_node.operations.reconfiguration import EpochProgress, Reconfigurat
 from glasslog_node.operations.status import NodeStatus, cause_value, status_value
 from glasslog_node.operations.telemetry import METRICS_CONTENT_TYPE, Metrics
 from glasslog_node.scitt.trusted_issuers import Issuers
-from glasslog_node.submission.request_body_parser import read_batch
+from glasslog_node.submission.request_body_parser import Batch, read_batch
 from glasslog_node.submission.service import Acknowledgement, SubmissionService, SubmissionState, state_value
 from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.spool import Stage
@@ -115,6 +115,7 @@ class NodeServices:
     published_size: Callable[[], int]
     refresh: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint
     issuers: Issuers | None = None
+    check_references: Callable[[Batch], Awaitable[None]] | None = None
 
 
 def node_routes(writes: NodeServices, reader: PublishedLog) -> list[Route]:
@@ -128,11 +129,14 @@ def node_routes(writes: NodeServices, reader: PublishedLog) -> list[Route]:
         await acquire(slots)
         try:
             body = await read_body(request, writes.limits)
-            if not as_is and (key is None or writes.submissions.state(key) is None):
+            is_checked = not as_is and (key is None or writes.submissions.state(key) is None)
+            if is_checked:
                 refuse_token(body, call.secrets)
-            batch = read_batch(body, media_type, writes.submissions.rules)
+            batch = replace(read_batch(body, media_type, writes.submissions.rules), as_is=as_is, waivers=waivers)
             authorize_batch(call, batch, key, writes.issuers)
-            receipt = await writes.submissions.submit(replace(batch, as_is=as_is, waivers=waivers), key=key)
+            if is_checked and writes.check_references is not None:
+                await writes.check_references(batch)
+            receipt = await writes.submissions.submit(batch, key=key)
         finally:
             slots.release()
         return _acknowledge(receipt, writes, call)

@@ -29,8 +29,10 @@ from glasslog.publishers.statements import VerifiedEnvelope, encode_key, sponsor
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.key_files import read_token
 from glasslog_node.api.access import Call, describe_peer
+from glasslog_node.api.audit_log import AuditLog
 from glasslog_node.api.private_routes import NodeServices, json_response, read_wait
 from glasslog_node.api.request_validation import BodyLimits, read_as_is, read_body, read_media_type, read_waive
+from glasslog_node.config import NodeConfig
 from glasslog_node.relay.checks import BODY_BYTES_MAX, RelayChecks, RelayRequest, refusal
 from glasslog_node.relay.sponsor import Admitted, Sponsor
 from glasslog_node.relay.state import View, today
@@ -133,24 +135,37 @@ def _identify_client(request: Request) -> str:
 
 
 def public_relay_routes(
-    checks: RelayChecks | None, origin: str, wait_seconds_max: float, node: httpx.AsyncClient, token_file: Path
+    checks: RelayChecks | None, origin: str, config: NodeConfig, node: httpx.AsyncClient, audit: AuditLog
 ) -> list[Route]:
     """Return the public process's routes. Only a new request that passes every check is forwarded to ``node``."""
-    limits = ClientLimits()
+    limits, wait_seconds_max = ClientLimits(), config.http.wait_timeout_ms_max / 1000
 
     async def relay(request: Request) -> Response:
-        parsed = await _read_request(request, _require(checks))
-        if (known := _find_known(_require(checks), parsed)) is not None:
-            return _acknowledge(known)
+        checker, record = _require(checks), {**describe_peer(request), "route": f"POST {PATH}"}
         try:
-            await _require(checks).accept(parsed, await _require(checks).screen(parsed))
-        except RequestError:
-            if (known := _find_known(_require(checks), parsed)) is not None:  # a concurrent retry came first
+            parsed = await _read_request(request, checker)
+            record |= parsed.signer
+            if (known := await _screen(checker, parsed)) is not None:
                 return _acknowledge(known)
+        except RequestError as error:
+            record |= {"result": "denied", "status": error.status, "code": error.code}
+            if not audit.is_repeated_denial(record):
+                audit.add("denials", record)
             raise
-        return await _forward(node, token_file, parsed, describe_peer(request))
+        return await _forward(node, config.relay_token, parsed, record)
 
     return [Route(PATH, limits.guard(relay), methods=["POST"]), *_read_routes(checks, origin, wait_seconds_max, limits)]
+
+
+async def _screen(checks: RelayChecks, request: RelayRequest) -> Acknowledgement | None:
+    """Run every check on a new request; return the earlier answer to a repeated one."""
+    if (known := _find_known(checks, request)) is None:
+        try:
+            await checks.accept(request, await checks.screen(request))
+        except RequestError:
+            if (known := _find_known(checks, request)) is None:  # otherwise a concurrent retry came first
+                raise
+    return known
 
 
 def node_relay_routes(
@@ -160,10 +175,8 @@ def node_relay_routes(
 
     async def relay(request: Request, call: Call) -> Response:
         parsed = await _read_request(request, _require(checks))
-        first = parsed.first
-        is_envelope = isinstance(first, VerifiedEnvelope)
-        name = first.name if isinstance(first, VerifiedEnvelope) else first.names[0]
-        call.record |= {"publisher": name, "publisher_id": first.publisher.hex()}
+        is_envelope = isinstance(parsed.first, VerifiedEnvelope)
+        call.record |= parsed.signer
         receipt = _find_known(_require(checks), parsed) or await _require(sponsor).relay(parsed)
         if not receipt.repeated:
             writes.metrics.accepted.inc(receipt.count)
@@ -172,7 +185,8 @@ def node_relay_routes(
         return _acknowledge(receipt)
 
     async def admit(request: Request, call: Call) -> Response:
-        admitted = await _admit(_require(sponsor), await read_body(request, _LIMITS), _require(checks).state.sponsor)
+        member = _require(checks).read_terms()[0]
+        admitted = await _admit(_require(sponsor), await read_body(request, _LIMITS), member.name)
         entry, quota = admitted.entry, admitted.entry.predicate.quota
         call.record |= {
             "publisher": entry.name,
@@ -243,6 +257,7 @@ def _read_routes(checks: RelayChecks | None, origin: str, wait_seconds_max: floa
                 "HTTP-13", "a publisher ID has 64 lowercase hexadecimal digits", "correct it", status=400
             )
         identifier = bytes.fromhex(text)
+        _require(checks).read_terms()  # only an author keeps the table
         return json_response(await state.use(identifier, lambda view: _describe(view, identifier, state.sponsor)))
 
     return [

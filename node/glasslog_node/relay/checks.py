@@ -11,16 +11,20 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from hashlib import sha256
+from typing import cast
 
 import trio
 
 from glasslog import codec
+from glasslog.codec import Map
 from glasslog.entry import Member
 from glasslog.errors import AdmissionError, DecodeError, ProtocolError
 from glasslog.gate.rejections_and_waivers import GateError
 from glasslog.gate.submission_check import Gate
 from glasslog.limits import HEADER_LEAF_BYTES_MAX
+from glasslog.predicates.field_types import PUBLISHER, STATEMENT
 from glasslog.publishers.statements import (
+    ENVELOPE_TYPE,
     ParsedAdmission,
     PublisherEntry,
     VerifiedEnvelope,
@@ -28,7 +32,7 @@ from glasslog.publishers.statements import (
     verify_publisher_entry,
 )
 from glasslog.rule_versions import Rules
-from glasslog.statement import decode_statement
+from glasslog.statement import Statement, decode_statement
 from glasslog_host.errors import RequestError
 from glasslog_node.config import NodeConfig
 from glasslog_node.relay.state import DAY_SECONDS, PENDING, Item, RelayState, View, today
@@ -58,6 +62,12 @@ class RelayRequest:
     first: VerifiedEnvelope | VerifiedKeySet
     as_is: bool
     waivers: frozenset[str]
+
+    @property
+    def signer(self) -> dict[str, object]:
+        """The name and ID that the request claims, for the audit log."""
+        name = self.first.name if isinstance(self.first, VerifiedEnvelope) else self.first.names[0]
+        return {"publisher": name, "publisher_id": self.first.publisher.hex()}
 
     @property
     def submission(self) -> str:
@@ -127,7 +137,10 @@ class RelayChecks:
             RequestError: (400) it is invalid, or neither.
         """
         try:
-            entry = verify_publisher_entry(decode_statement(data, rules), self.state.genesis_hash)
+            statement = decode_statement(data, rules)
+            entry = verify_publisher_entry(statement, self.state.genesis_hash)
+            if isinstance(entry, VerifiedEnvelope):
+                _refuse_unsigned(statement, entry)
         except ProtocolError as error:
             raise refusal(error, position) from error
         if entry is None or isinstance(entry, ParsedAdmission):
@@ -223,6 +236,19 @@ def refusal(error: ProtocolError, position: int | None = None) -> RequestError:
     fact = f"attestation {position}: {error.fact}" if position else error.fact
     status = _STATUS.get(error.code, 400)
     return RequestError(error.code, fact, error.next_step, status=status, members={"statement": position or 0})
+
+
+def _refuse_unsigned(statement: Statement, entry: VerifiedEnvelope) -> None:
+    """Refuse fields that an envelope's signature does not cover: they would pass the gate and use up the quota."""
+    fields = cast("Map", statement["predicate"])
+    signed = {
+        name: fields[name]
+        for name in ("name", "key", "seq", "predicateType", "predicate", "signature")
+        if name in fields
+    }
+    signed |= {"publisher": {"digest": {PUBLISHER: entry.publisher}}, "statement": {"digest": {STATEMENT: entry.id}}}
+    if statement != {**entry.statement, "predicateType": ENVELOPE_TYPE, "predicate": signed}:
+        raise DecodeError("ENVELOPE-01", "the envelope has fields that its signature does not cover", "remove them")
 
 
 def _signer(entry: PublisherEntry) -> tuple[bytes, str, bytes] | None:

@@ -122,7 +122,7 @@ class View:
         """Return what this sponsor has relayed for a publisher on a day."""
         data = self._rows.get(_USAGE + publisher)
         used = Usage(day) if data is None else Usage(*cbor2.loads(data))
-        return used if used.day >= day else Usage(day)
+        return used if used.day == day else Usage(day)
 
 
 class RelayState:

@@ -23,6 +23,7 @@ from glasslog.gate.template_cache import CachedTemplate, build_template
 from glasslog.lenient_cbor import decode_wellformed
 from glasslog.predicates.field_types import DIGEST_BYTES
 from glasslog.predicates.name_suggestions import find_near
+from glasslog.predicates.publishers import Envelope, KeySet
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import ListKind, RecordKind, TextKind, ValueKind, list_members, load_record
 from glasslog.rule_versions import FIRST
@@ -32,6 +33,11 @@ _OUR_TYPE = re.compile(r"(?i)urn:glass?log:(?:predicates?:)?([^:]+)(?::.*)?")
 _BY_NAME = {uri.split(":")[-2]: uri for uri in BY_TYPE}
 _MEMBERS = ("_type", "subject", "predicateType", "predicate")
 _HEX = re.compile("[0-9A-Fa-f]+")
+# Publishers' public keys and signatures are random base64, which can look like a token. The schema checks their form.
+_PUBLIC_FIELDS = {
+    KeySet.type_uri(): re.compile(r"predicate\.(root|signature|keys\[\d+\]|disowned\[\d+\]\.key)"),
+    Envelope.type_uri(): re.compile(r"predicate\.(key|signature)"),
+}
 _TEMPLATES_MAX = 1_024
 _TEMPLATES_PER_LENGTH_MAX = 16
 _MAP = 5  # the CBOR major type of a statement
@@ -171,7 +177,8 @@ def find_item_faults(item: bytes) -> Iterator[Fault]:
 
 def find_statement_faults(statement: Statement) -> Iterator[Fault]:
     """Yield the faults in a statement, secrets first, because a leak cannot be undone."""
-    yield from _check_secrets(statement)
+    public = _PUBLIC_FIELDS.get(str(statement["predicateType"]))
+    yield from (fault for fault in _check_secrets(statement) if public is None or not public.fullmatch(fault.place))
     for fault in (*check_field_names(statement), *check_predicate(statement), *check_digests(statement)):
         yield replace(fault, waiver=make_waiver(fault.code, fault.fact))
 

@@ -23,17 +23,21 @@ import httpx
 import pytest
 from jsonschema import Draft202012Validator
 
+from glasslog.publishers.request import encode_request
 from glasslog.scitt.receipt_keys import decode_key_set
+from glasslog.statement import encode_statement
 from glasslog_cli.__main__ import run
 from glasslog_host.http_client import NO_TLS
 from glasslog_host.key_files import read_token
 from glasslog_host.reconfiguration_file import load_change
 from glasslog_node.api.openapi import load_description
 from glasslog_trials import testnet as testnets
+from node.relay_world import note
 from node.scitt_world import signed_statement
 from support.command_line import COMMAND
 from support.example_counts import few
 from support.paths import TESTS
+from support.publishers import FakePublisher
 from support.running_testnet import run_testnet, wait_until
 
 LISTENERS = ("private", "public", "probe")
@@ -94,8 +98,14 @@ def configure(made: testnets.Testnet) -> None:
         added = [
             f'{name}_bind = "127.0.0.1:{s.getsockname()[1]}"' for name, s in (("public", public), ("probe", probe))
         ]
-    lines = [line for line in path.read_text().splitlines() if not line.startswith(("token_scopes", "admin_bind"))]
-    path.write_text("\n".join(lines).replace("[http]", "\n".join(["[http]", *added, "wait_timeout_ms_max = 200"])))
+    lines = [
+        line
+        for line in path.read_text().splitlines()
+        if not line.startswith(("token_scopes", "admin_bind", "relay ", "public_bind"))
+    ]
+    path.write_text(
+        "\n".join(lines).replace("[http]", "\n".join(["[http]", *added, "relay = true", "wait_timeout_ms_max = 200"]))
+    )
 
 
 @pytest.fixture(scope="module")
@@ -196,6 +206,7 @@ def test_every_operation_succeeds_as_described(api: Api, tmp_path: Path) -> None
     for path in (config.witnessed / "checkpoint", config.site / "index/head"):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(api.call("GET /checkpoint").content)
+    relayed = relay(api)
     with chdir(tmp_path):
         end_epoch(api)
     wait_until(lambda: api.call("GET /v1/handovers/{epoch}", "public", values).is_success)
@@ -203,8 +214,24 @@ def test_every_operation_succeeds_as_described(api: Api, tmp_path: Path) -> None
     for label, operation in list_operations(WHOLE).items():
         values["path"] = "head" if "index" in label else "entries%2F000.p%2F4"
         for listener in operation["x-listeners"] if label.startswith("GET") else ():
-            assert api.call(label, listener, values).is_success, (label, listener)
+            assert api.call(label, listener, values | relayed if "relay" in label else values).is_success, (
+                label,
+                listener,
+            )
     assert api.succeeded == {*list_operations(WHOLE)}
+
+
+def relay(api: Api) -> dict[str, str]:
+    """Admit a publisher, relay for it through both listeners, and return the values of the relay's paths."""
+    sponsor = api.call("GET /v1/relay").json()
+    acme = FakePublisher(f"acme@{sponsor['sponsor']}", bytes.fromhex(sponsor["genesis"]))
+    assert api.call("POST /v1/publishers", json={"request": encode_request(acme.key_set())}).is_success
+    cbor = {"content-type": "application/cbor"}
+    skipping = encode_statement(acme.envelope(note(0), seq=5))
+    assert api.call("POST /v1/relay", "public", content=skipping, headers=cbor).json()["expected"] == 0
+    for listener in ("private", "public"):
+        answer = api.call("POST /v1/relay", listener, content=encode_statement(acme.envelope(note(0))), headers=cbor)
+    return {"submission": answer.json()["submission"], "publisher": acme.id.hex()}
 
 
 def end_epoch(api: Api) -> None:

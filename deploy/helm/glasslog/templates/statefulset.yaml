@@ -90,7 +90,7 @@ spec:
             - {name: passphrase, mountPath: /etc/glasslog/passphrase, readOnly: true}
             {{- end }}
         {{- if and .Values.public.enabled (not .Values.maintenance) }}
-        # It gets no key, token or admin socket.
+        # It gets no key or admin socket, and no token but the one for relaying (http.relay).
         - name: public
           {{- include "glasslog.container" . | nindent 10 }}
           resources: {{ toJson .Values.public.resources }}
