@@ -224,7 +224,8 @@ def _find_free_folder(context: str) -> Path:
 
 def _save_context(name: str, folder: PublisherFolder, policy: Path) -> tuple[dict[str, Any], list[str]]:
     with contexts.edit_contexts() as stored:
-        stored.current = stored.current or name
+        if not stored.named:
+            stored.current = name
         stored.named[name] = contexts.Context(folder.url, folder.url, str(policy), publisher=str(folder.path))
     is_current = stored.current == name
     if is_current:
