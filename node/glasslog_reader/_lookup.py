@@ -216,7 +216,7 @@ class Lookup:
         """Return the entry bundles that the search index lists for ``read``, and those that are not indexed."""
         if (publisher := self._publishers.resolve(query.author)) is not None:
             return self._raw.plan(query.for_envelopes(publisher))
-        if query.types == {ENVELOPE_TYPE} or is_publisher(query.author or ""):
+        if query.types == frozenset([ENVELOPE_TYPE]) or is_publisher(query.author or ""):
             return set(), set()
         return self._raw.plan(replace(query, types=query.types - {ENVELOPE_TYPE}))
 

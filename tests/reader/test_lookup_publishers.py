@@ -1,4 +1,4 @@
-"""Lookups credit publishers exactly as a full audit does, and strangers cannot disturb them (I15)."""
+"""Lookups credit publishers exactly as a full audit does, and floods cannot disturb them (I15)."""
 
 import random
 from dataclasses import replace
@@ -44,7 +44,7 @@ def indices(entries):
 
 @pytest.fixture(scope="module")
 def story(tmp_path_factory):
-    """Acme attests a model and moves; a thief withdraws the model; strangers copy it before a member restates it."""
+    """Acme attests a model and moves; a thief withdraws the model; others copy it before a member restates it."""
     log, it = PublisherLog(), SimpleNamespace()
     it.acme = acme = log.admit("acme")
     envelope = acme.envelope(model("needle"))
@@ -57,9 +57,9 @@ def story(tmp_path_factory):
     it.impostor = FakePublisher(acme.name, log.genesis_hash, seed="impostor")
     _, it.rebinding, _ = log.add(LAB, it.impostor.key_set(), it.impostor.admission(), acme.admission(f"evil@{LAB}"))
     (it.forged,) = log.relay(it.impostor, model("needle"))
-    strangers = [FakePublisher(f"p{number}@{LAB}", log.genesis_hash) for number in range(700)]
-    log.add(LAB, *(entry for each in strangers for entry in (each.key_set(), each.admission())))
-    it.copies = log.add(LAB, *(each.envelope(model("needle")) for each in strangers))
+    others = [FakePublisher(f"p{number}@{LAB}", log.genesis_hash) for number in range(700)]
+    log.add(LAB, *(entry for each in others for entry in (each.key_set(), each.admission())))
+    it.copies = log.add(LAB, *(each.envelope(model("needle")) for each in others))
     base = Resource(digest={TENSORS: ROOT, STATEMENT: it.envelope})
     it.restated, it.tuned = log.add(LAB, model("needle"), model("tuned", base_model=(base,)))
     it.site, it.policy = log.write(tmp_path_factory.mktemp("log"), indexed=True)
@@ -131,8 +131,8 @@ def test_a_flood_comes_after_the_members_and_its_limit_is_stated(story, lookup, 
     assert "limit on publishers' entries" in lookup.omitted[0]
 
 
-@pytest.mark.parametrize("limit", ["STRANGERS_BUNDLES_MAX", "STRANGERS_HISTORY_MAX"])
-def test_every_limit_on_strangers_is_stated(story, lookup, monkeypatch, limit):
+@pytest.mark.parametrize("limit", ["SAMPLE_BUNDLES_MAX", "SAMPLE_HISTORY_MAX"])
+def test_every_limit_on_other_publishers_is_stated(story, lookup, monkeypatch, limit):
     assert indices(lookup.find([story.envelope], types=[Model], subjects_only=True)) == [story.needle]
     assert lookup.omitted == []
     monkeypatch.setattr(publisher_history, limit, 0)

@@ -27,9 +27,9 @@ from glasslog_host.errors import refuse
 from glasslog_reader._searching.query import Entry, Query, is_publisher
 
 # The limits of one search across all publishers
-STRANGERS_BUNDLES_MAX = 32
-STRANGERS_ENTRIES_MAX = 32
-STRANGERS_HISTORY_MAX = 128  # entry bundles with these publishers' earlier envelopes, key sets and admissions
+SAMPLE_BUNDLES_MAX = 32
+SAMPLE_ENTRIES_MAX = 32
+SAMPLE_HISTORY_MAX = 128  # entry bundles with these publishers' earlier envelopes, key sets and admissions
 
 _Outcome: TypeAlias = Credit | str | None  # an envelope's credit, or the reason to reject an entry
 
@@ -123,8 +123,8 @@ class Publishers:
         named, unindexed = self.log.plan(outer)
         found: list[Entry] = []
         histories: set[int] = set()
-        is_complete, left = len(named) <= STRANGERS_BUNDLES_MAX, STRANGERS_ENTRIES_MAX
-        for entry in self.log.select(outer, {*sorted(named)[:STRANGERS_BUNDLES_MAX], *unindexed}):
+        is_complete, left = len(named) <= SAMPLE_BUNDLES_MAX, SAMPLE_ENTRIES_MAX
+        for entry in self.log.select(outer, {*sorted(named)[:SAMPLE_BUNDLES_MAX], *unindexed}):
             if not (query.matches(entry) or query.may_match_inside(entry)):
                 continue
             if (left := left - 1) < 0:
@@ -132,7 +132,7 @@ class Publishers:
             needed = set(histories)
             for bundles in self._plan_history(entry):
                 needed |= bundles
-                if len(needed) > STRANGERS_HISTORY_MAX:
+                if len(needed) > SAMPLE_HISTORY_MAX:
                     is_complete = False
                     break
             else:
