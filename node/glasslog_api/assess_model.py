@@ -8,10 +8,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from glasslog.audit import Report
+from glasslog.audit import Report, Verdict
 from glasslog.claims import model_assessment as assessing
 from glasslog.claims.attestation_index import Claims, identify
 from glasslog.claims.compliance_profiles import PROFILES
+from glasslog.claims.publisher_records import find_author, find_id
 from glasslog.claims.rule_engine import Outcome
 from glasslog.predicates.field_types import TENSORS
 from glasslog.timestamps import Date
@@ -84,12 +85,13 @@ class AssessDetails:
     value: dict[str, Any]
 
 
-def assess(
+def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the command
     model: StrPath,
     *,
     log: StrPath | None = None,
     policy: StrPath | None = None,
     publisher: str | None = None,
+    trust: Sequence[str] = (),
     at: int | None = None,
     profile: str | None = None,
     proofs: StrPath | None = None,
@@ -105,8 +107,10 @@ def assess(
         log: A URL, a mirror's folder or a node's data folder. Default: ``GLASSLOG_LOG``, then the context.
         policy: The trust policy's file. Default: ``GLASSLOG_POLICY``, then the context. Without one the status is
             never 0.
-        publisher: The author whose claim to assess, where several logged the same weights. Default: the first, and
-            conflicting claims make the result ``contested``.
+        publisher: The author whose claim to assess, where several logged the same weights. A publisher can also be
+            given by its ID. Default: the first member, else the first publisher, and conflicting claims make the
+            result ``contested``.
+        trust: The IDs of publishers whose replays, findings, terms and competing claims count like a member's.
         at: Assess as of this log size. Default: the whole log.
         profile: Also list the documentation that a regulation requires, such as ``eu-gpai``.
         proofs: A folder for a bundle of each attestation that the assessment rests on. Needs a trust policy.
@@ -117,8 +121,8 @@ def assess(
 
     Raises:
         OperatingError: The model, the log or the trust policy is not named or cannot be read; ASSESS-01 an unknown
-            profile; ASSESS-02 no height ends at ``at``; ASSESS-03 ``publisher`` did not log the weights; FIND-03,
-            FIND-08 not a model's content root.
+            profile; ASSESS-02 no height ends at ``at``; ASSESS-03 ``publisher`` did not log the weights; ASSESS-04
+            ``trust`` names no publisher; FIND-03, FIND-08 not a model's content root.
 
     Example:
         >>> result = glasslog.assess("model", log="replica", policy="policy")
@@ -134,9 +138,17 @@ def assess(
         roots = read_roots(model, on_progress)
         with open_auditor(log=target) as auditor:
             claims, report, root = read_claims(auditor, target, trusted, roots, at, on_progress)
+            claims = claims.trusting(_find_trusted(claims, report, [trust] if isinstance(trust, str) else trust))
             publisher = select_publisher(claims, report, root, publisher)
             assessment = assessing.assess(claims, report, root, PROFILES.get(profile or "", ()), publisher=publisher)
             return _make_result(assessment, write_proofs(target, trusted, assessment.indices, folder), used)
+
+
+def _find_trusted(claims: Claims, report: Report, trust: Sequence[str]) -> list[str]:
+    for given in trust:
+        if find_id(claims, given) is None and report.verdict is not Verdict.BROKEN and not report.is_partial:
+            refuse("ASSESS-04", f"the log has no publisher {given} as of size {claims.size}")
+    return [find_author(claims, given) for given in trust]
 
 
 def _make_result(assessment: assessing.Assessment, proofs: Mapping[int, Proof], policy: PolicyUsed) -> AssessResult:
@@ -187,7 +199,8 @@ def read_claims(
     if at is not None and claims.size != at:
         near = f"the previous consensus height ends at size {claims.size}" if claims.size else "none ends before it"
         refuse("ASSESS-02", f"no height ends at size {at}: {near}")
-    root = next((root for root in roots if claims.about(TENSORS, root)), roots[0])
+    views = (claims, claims.with_publishers)  # a publisher must not divert the question from a member's root
+    root = next((root for view in views for root in roots if view.about(TENSORS, root)), roots[0])
     if (found := identify(claims, root)) is not None:
         step = f"see its attestations: {format_command('log', 'search', root.hex(), log=log)}"
         if found.model is not None:

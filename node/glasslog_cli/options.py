@@ -58,7 +58,8 @@ TrustedIn = Annotated[
 Publisher = Annotated[
     str | None,
     typer.Option(
-        metavar="NAME", help="Whose claim to follow if several authors logged the same weights. Default: the first."
+        metavar="NAME",
+        help="Whose claim to follow: a name or a publisher ID. Default: the first, members before publishers.",
     ),
 ]
 Against = Annotated[

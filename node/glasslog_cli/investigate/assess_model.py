@@ -31,7 +31,7 @@ _LINES_MAX = 2_000  # the longest lineage that is printed; the output says if it
 _COVERAGE_LABELS = {Coverage.STATED: "attested", Coverage.MISSING: "MISSING"}
 
 
-def assess_model(
+def assess_model(  # noqa: PLR0913, PLR0917 - Typer passes each option as an argument
     model: Annotated[str, location_argument("A model, or its content root in hexadecimal.")],
     log: LogOption,
     policy: PolicyOption = None,
@@ -48,6 +48,10 @@ def assess_model(
     ] = None,
     json: JsonFlag = False,
     publisher: Publisher = None,
+    trust: Annotated[
+        list[str] | None,
+        typer.Option(metavar="ID", help="Let this publisher's checks and claims count like a member's. Repeatable."),
+    ] = None,
 ) -> None:
     """Check a model's lineage in a log for contradictions and gaps.
 
@@ -55,8 +59,8 @@ def assess_model(
     """
     with show_audit_progress() as on_progress:
         result = assess(
-            model, log=log, policy=policy, publisher=publisher, at=at, profile=profile, proofs=proofs,
-            on_progress=on_progress,
+            model, log=log, policy=policy, publisher=publisher, trust=trust or (), at=at, profile=profile,
+            proofs=proofs, on_progress=on_progress,
         )  # fmt: skip
     if json:
         print_json(result.to_dict())
@@ -75,7 +79,13 @@ def describe(details: AssessDetails, search: str) -> list[str]:
     lines += [f"as of  size {assessment.size}, {assessment.date}", details.policy.line]
     lines += describe_claims(show_claims(assessment.lineage, report))
     if not assessment.known:
-        return [*lines, *describe_answers(assessment.answers), f"Next: {search}", *ledger]
+        return [
+            *lines,
+            *describe_answers(assessment.answers),
+            *_describe_unweighed(assessment.lineage),
+            f"Next: {search}",
+            *ledger,
+        ]
     result = assessment.result.value
     lines += [
         f"result {say(f'result.{result}')}: {say(f'result.{result}.means')}",
@@ -98,7 +108,15 @@ def describe_lineage(
         *(f"{describe_link(link)}{format_log_indices([link.index])}" for link in list_links(lineage, examinations)),
         *describe_withdrawn(lineage),
         *(f"missing: {fact}" for fact, _ in lineage.missing),
+        *(facts.describe(date) for facts in lineage.publishers),
+        *_describe_unweighed(lineage),
     ]
+
+
+def _describe_unweighed(lineage: Lineage) -> list[str]:
+    """Format other publishers' attestations about a lineage (I11)."""
+    lines = [f"  {line}" for line in lineage.unweighed.describe()]
+    return ["without weight, unless model assess is given --trust ID or --publisher ID:", *lines] if lines else []
 
 
 def _describe_tests(examinations: Iterable[Examination]) -> list[str]:
@@ -152,6 +170,7 @@ def _title(node: Node, date: DateOf) -> str:
     is_named_by_pin = node.pin is not None and node.name == node.pin.base.repository
     name = f" {node.name}" if node.name and not is_named_by_pin else ""
     facts = [] if node.leaf is None else [f"attested by {node.author} on {date(node.leaf, node.time)}"]
+    facts += [] if node.disowned_at is None else [f"DISOWNED{format_log_indices([node.disowned_at])}"]
     facts += [] if node.pin is None else [str(node.pin)]
     facts += [f"attested by {', '.join(node.candidates)}, none of whom is cited"] if node.candidates else []
     return f"{node.kind.label}{name} {node.digest.hex()[:16]}, {', '.join(facts) or 'no attestation to follow'}"

@@ -75,7 +75,7 @@ class SqliteClaimStore:
     def _create(self) -> None:
         for table in filter(str.strip, _TABLES.split(";")):
             self._db.execute(table)
-        self._has_publishers = self._db.execute("SELECT 1 FROM attribution LIMIT 1").fetchone() is not None
+        self.has_publishers = self._db.execute("SELECT 1 FROM attribution LIMIT 1").fetchone() is not None
 
     def add(self, batch: Batch) -> None:
         """See ``ClaimStore``."""
@@ -92,7 +92,7 @@ class SqliteClaimStore:
             (s.at, by.author, s.type, by.envelope, cbor2.dumps(by)) for s in batch.statements if (by := s.attribution)
         ]
         many("INSERT INTO attribution VALUES (?, ?, ?, ?, ?)", credited)
-        self._has_publishers |= bool(credited)
+        self.has_publishers |= bool(credited)
         many("INSERT INTO rejected VALUES (?, ?)", batch.rejected)
         self.add_foreign(dict.fromkeys(batch.foreign, True))
         heights = ((size, time.to_bytes(_TIME_BYTES), root) for size, time, root in batch.heights)
@@ -125,7 +125,7 @@ class SqliteClaimStore:
     def attribution(self, index: int) -> Attribution | None:
         """See ``ClaimStore``."""
         query = "SELECT record FROM attribution WHERE idx = ?"
-        if not self._has_publishers or (row := self._db.execute(query, (index,)).fetchone()) is None:
+        if not self.has_publishers or (row := self._db.execute(query, (index,)).fetchone()) is None:
             return None
         author, credit, *rest = cbor2.loads(row[0])
         return Attribution(author, credit and Credit(*credit), *rest)
@@ -145,7 +145,7 @@ class SqliteClaimStore:
         table, conditions = "statement", ["1" if type_uri is None else "type = :type"]
         if publisher:
             table, conditions = "attribution", [*conditions, "author = :author"]
-        elif publisher is not None and self._has_publishers:
+        elif publisher is not None and self.has_publishers:
             conditions.append("idx NOT IN (SELECT idx FROM attribution)")
         query = f"SELECT idx FROM {table} WHERE {' AND '.join(conditions)} ORDER BY idx"  # noqa: S608 - our tables
         yield from (index for (index,) in self._db.execute(query, {"type": type_uri, "author": publisher}))
@@ -153,7 +153,7 @@ class SqliteClaimStore:
     def named(self, statement: bytes) -> Sequence[int]:
         """See ``ClaimStore``."""
         found = self._all("SELECT idx FROM statement WHERE id = ? ORDER BY idx", statement)
-        if not found and self._has_publishers:
+        if not found and self.has_publishers:
             found = self._all("SELECT idx FROM attribution WHERE envelope = ? ORDER BY idx", statement)
         return [index for (index,) in found]
 

@@ -13,7 +13,7 @@ from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
 from glasslog.claims.attestation_reader import ClaimsReader, credit_relayed
 from glasslog.claims.claim_store import Batch, ClaimStore, Height
 from glasslog.claims.digest_search import StatementSearch
-from glasslog.claims.typed_attestation import Attribution, Claim, P, read_claim, read_entry
+from glasslog.claims.typed_attestation import Attribution, Claim, P, list_mentions, read_claim, read_entry
 from glasslog.entry import Genesis
 from glasslog.membership import Membership
 from glasslog.predicates.base import Predicate
@@ -205,6 +205,21 @@ class Claims(Listener):
             view._publishers = {**self._publishers, **added}  # noqa: SLF001 - a copy of this object
         return view
 
+    def citing(self, claim: Claim[Predicate]) -> Claims:
+        """Return this view, including the publishers whose envelopes an attestation cites."""
+        if not self.store.has_publishers:
+            return self
+        cited = [mention.digest for mention in list_mentions(claim.predicate) if mention.algorithm == STATEMENT]
+        found = (self.store.attribution(index) for identifier in cited for index in self.store.named(identifier))
+        return self.trusting(by.author for by in found if by is not None and by.envelope in cited)
+
+    def select(self, indices: Iterable[int], cited: bytes = b"") -> Iterator[int]:
+        """Yield the stored attestations of members and included publishers, and the one in the envelope ``cited``."""
+        for index in indices:
+            by = self._store.attribution(index)
+            if by is None or by.envelope == cited or self.includes(by.author, index):
+                yield index
+
     def includes(self, author: str, index: int = 0) -> bool:
         """Return whether an author is a member, or a publisher whose attestation at ``index`` queries return."""
         if self._publishers is None or author == self.author or sponsor_of(author) is None:
@@ -252,7 +267,7 @@ class Claims(Listener):
     @property
     def has_errors(self) -> bool:
         """Whether this view may hide attestations that their authors withdrew as errors, or disowned."""
-        return self._errors is not None and (bool(self._errors[""]) or self.store.count_publishers()[0] > 0)
+        return self._errors is not None and (bool(self._errors[""]) or self.store.has_publishers)
 
     # --- queries ---
 
@@ -396,24 +411,22 @@ class Claims(Listener):
     def _list_every(self, type_uri: str | None) -> Iterator[int]:
         if self.author and sponsor_of(self.author):
             return self.store.every(type_uri, self.author)
-        if self._publishers is None:
+        if self._publishers is None or not self.store.has_publishers:
             return self.store.every(type_uri)
         return heapq.merge(*(self.store.every(type_uri, publisher) for publisher in ("", *self._publishers)))
 
     def _list_mentioning(self, algorithm: str, digest: bytes, type_uri: str | None = None) -> Sequence[int]:
         """Return the attestations that refer to a digest. An included publisher's is cited by either of its IDs."""
         store, digests = self.store, {digest}
-        for index in store.named(digest) if algorithm == STATEMENT else ():
+        if algorithm != STATEMENT or not store.has_publishers:
+            return store.mentioning((algorithm, digest), type_uri)
+        for index in store.named(digest):
             by = store.attribution(index)
             digests.update(filter(None, (by.id, by.envelope)) if by and self.includes(by.author, index) else ())
         return sorted({index for each in digests for index in store.mentioning((algorithm, each), type_uri)})
 
     def _read_all(self, indices: Iterable[int], cited: bytes = b"") -> Iterator[Claim[Predicate]]:
-        for index in filter(self._reaches, indices):
-            by = self._store.attribution(index)
-            is_included = by is None or by.envelope == cited or self.includes(by.author, index)
-            if is_included and self.counts(claim := self._read(index)):
-                yield claim
+        return filter(self.counts, map(self._read, self.select(filter(self._reaches, indices), cited)))
 
     def _read(self, index: int) -> Claim[Predicate]:
         by: Attribution | None = self.store.attribution(index)
@@ -469,7 +482,7 @@ def identify(claims: Claims, digest: bytes) -> DigestDescription | None:
 
     Users who ask about a model often copy the wrong digest from a lineage or a listing.
     """
-    if claims.about(TENSORS, digest) or claims.naming(TENSORS, digest):
+    if claims.store.about((TENSORS, digest)) or claims.store.mentioning((TENSORS, digest)):
         return None
     stated = claims.by_id(digest)
     if stated is not None:

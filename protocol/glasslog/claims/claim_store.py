@@ -102,6 +102,11 @@ class ClaimStore(Protocol):
         """The table of the publisher registry."""
         ...
 
+    @property
+    def has_publishers(self) -> bool:
+        """Whether any stored attestation is a publisher's."""
+        ...
+
     def add(self, batch: Batch) -> None:
         """Append the next batch."""
         ...
@@ -192,6 +197,7 @@ class MemoryClaimStore:
     def __init__(self) -> None:
         self.registry: dict[bytes, bytes] = {}
         self._attributions: dict[int, Attribution] = {}
+        self.has_publishers = False
         self._rejected: list[tuple[int, str]] = []
         self._leaves: dict[int, bytes] = {}
         self._types: dict[int, str] = {}
@@ -216,6 +222,7 @@ class MemoryClaimStore:
             self._ids[stored.id].append(stored.at)
             if stored.attribution is not None:
                 self._attributions[stored.at] = stored.attribution
+                self.has_publishers = True
                 if stored.attribution.envelope is not None:
                     self._ids[stored.attribution.envelope].append(stored.at)
             for digest in stored.subjects:

@@ -78,6 +78,7 @@ def list_examinations(claims: Claims, lineage: Lineage | None) -> list[Examinati
     claims = claims.logged  # a withdrawn finding is listed as withdrawn
     found: Iterable[Claim[GradedFinding]] = claims.every(GradedFinding)
     if lineage is not None:
+        claims = claims.trusting([lineage.publisher or ""])
         parts = [node for node in lineage.nodes.values() if node.kind in _SUSPECTS]
         about = [claims.of(GradedFinding, node.kind.algorithm, node.digest) for node in parts]
         found = chain(*about, _list_looking_for(claims, lineage.root))
@@ -113,7 +114,7 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
 
     ``test`` is the log index of the later finding that tests this finding's measurement.
     """
-    finding, recomputed = claim.predicate, recompute_grade(claim.predicate)
+    claims, finding, recomputed = claims.citing(claim), claim.predicate, recompute_grade(claim.predicate)
     suspect = _find_side(claims, claim, replace(finding.suspect, name=finding.suspect.name or claim.subjects[0].name))
     reference = _find_side(claims, claim, finding.reference)
     if test is None:
@@ -126,9 +127,12 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
     if withdrawn is not None:
         values = {"since": withdrawn.predicate.since, "reason": withdrawn.predicate.reason}
         brief = say("finding.withdrawn", author=claim.author, told=brief, **values)
+    if claim.disowned_at is not None:
+        brief = say("model.disowned", author=claim.author, index=claim.disowned_at, told=brief)
+    counts = withdrawn is None and claim.disowned_at is None
     return Examination(
         claim.index, claim.time, claim.author, finding.examiner.name, finding.test, finding.outcome,
-        recomputed.grade if withdrawn is None else "nothing", finding.grade, suspect.node, reference.node, brief,
+        recomputed.grade if counts else "nothing", finding.grade, suspect.node, reference.node, brief,
         (*describe_grade(finding, recomputed), *_describe_aliases(suspect), *_describe_aliases(reference)),
         truncate(finding.says, _WORDS_MAX), truncate(finding.does_not_show, _WORDS_MAX), test is not None,
         suspect.called,
@@ -204,6 +208,8 @@ def _describe_interest(claims: Claims, claim: Claim[GradedFinding], suspect: _Si
         yield say("finding.interest.reference", author=claim.author)
     if any(entry.author == claim.author for entry in suspect.entered):
         yield say("finding.interest.suspect", author=claim.author)
+    if claim.credit is not None:
+        yield say("finding.by-publisher", author=claim.author)
 
 
 def _describe_aliases(side: _Side) -> Iterator[str]:

@@ -12,6 +12,7 @@ from enum import Enum
 from typing import Generic, NamedTuple, TypeAlias
 
 from glasslog.claims.attestation_index import Claims
+from glasslog.claims.publisher_records import PublisherFacts, Unweighed, list_publishers, list_unweighed
 from glasslog.claims.typed_attestation import Claim, P_co, digest_of
 from glasslog.claims.weights_attribution import (
     Basis,
@@ -95,11 +96,14 @@ class Node:
     candidates: tuple[str, ...] = field(compare=False, default=())
     cited: bool = field(compare=False, default=False)
     withdrawals: tuple[Claim[Withdrawal], ...] = field(compare=False, default=())
+    disowned_at: int | None = field(compare=False, default=None)
 
     @classmethod
     def of(cls, kind: PartKind, digest: bytes, claim: Claim[_Work]) -> Node:
         """Return the node that an attestation describes."""
-        return cls(kind, digest, claim.predicate.name, claim.author, claim.index, claim.time)
+        return cls(
+            kind, digest, claim.predicate.name, claim.author, claim.index, claim.time, disowned_at=claim.disowned_at
+        )
 
     def to_value(self, date: DateOf) -> dict[str, object]:
         """Return the lineage node as JSON for a report."""
@@ -110,6 +114,7 @@ class Node:
             "pin": None if self.pin is None else self.pin.to_value(), "resolved_by": self.basis.value,
             "candidates": list(self.candidates), "cited": self.cited,
             "withdrawals": [describe_withdrawal(withdrawal) for withdrawal in self.withdrawals],
+            **({} if self.disowned_at is None else {"disowned_at": self.disowned_at}),
         }  # fmt: skip
 
 
@@ -172,6 +177,8 @@ class AttestationStatus(Generic[P_co]):
         """Return the attestation and its withdrawal as JSON for a report."""
         claim, withdrawal = self.claim, None if self.withdrawal is None else describe_withdrawal(self.withdrawal)
         value = {"predicate": claim.predicate.NAME, "id": claim.id.hex(), "author": claim.author, "index": claim.index}
+        if claim.credit is not None:
+            value |= {"publisher": claim.credit.publisher.hex(), "disowned_at": claim.disowned_at}
         if isinstance(claim.predicate, Release):
             release = claim.predicate
             value |= {"purl": release.purl, "version": release.version, "license": release.license}
@@ -184,7 +191,8 @@ class Lineage:
 
     ``missing`` describes each unattested input, with the log index that names it. ``releases`` are the publisher's.
     ``withdrawn`` are the attestations that no longer count (Q14). ``views`` has, for each node, the attestations of
-    each author through whom it was traced, and ``cited`` those reached by binding references (Q6).
+    each author through whom it was traced, and ``cited`` those reached by binding references (Q6). ``publishers``
+    describes the authors that are not members, and ``unweighed`` what other publishers attest (I11).
     """
 
     root: bytes
@@ -199,6 +207,8 @@ class Lineage:
     publisher: str | None = None
     claimants: list[Claimant] = field(default_factory=list[Claimant])
     named: list[NamedSource] = field(default_factory=list[NamedSource])
+    publishers: list[PublisherFacts] = field(default_factory=list[PublisherFacts])
+    unweighed: Unweighed = field(default_factory=Unweighed)
     views: dict[bytes, list[Claims]] = field(default_factory=dict[bytes, list[Claims]], compare=False, repr=False)
     cited: list[tuple[Node, Claims]] = field(default_factory=list[tuple[Node, Claims]], compare=False, repr=False)
 
@@ -270,6 +280,8 @@ class Lineage:
             "releases": [release.to_value(date) for release in self.releases],
             "withdrawn_sources": [node.to_value(date) for node in self.withdrawn_sources],
             "withdrawn": [attested.to_value(date) for attested in self.withdrawn],
+            **({"publishers": [each.to_value(date) for each in self.publishers]} if self.publishers else {}),
+            **({"unweighed": self.unweighed.to_value(date)} if self.unweighed.count else {}),
         }
 
 
@@ -294,7 +306,10 @@ def describe_withdrawn(lineage: Lineage) -> list[str]:
         claim, by = attested.claim, [] if attested.withdrawal is None else [attested.withdrawal.index]
         name = claim.predicate.purl if isinstance(claim.predicate, Release) else claim.subjects[0].called
         what = f"{claim.predicate.NAME} {name}{format_log_indices([claim.index])}"
-        lines.append(f"withdrawn: {what}, as an error by {claim.author}{format_log_indices(by)}")
+        if claim.disowned_at is None:
+            lines.append(f"withdrawn: {what}, as an error by {claim.author}{format_log_indices(by)}")
+        else:
+            lines.append(f"DISOWNED: {what}, by {claim.author}{format_log_indices([claim.disowned_at])}")
     return lines
 
 
@@ -307,6 +322,9 @@ def trace(claims: Claims, root: bytes, *, publisher: str | None = None) -> Linea
     claims = claims.effective()
     claimants = list_claimants(claims, root)
     publisher = choose_publisher(claims, root, claimants, publisher)
+    if publisher is not None and not claims.includes(publisher):
+        claims = claims.trusting([publisher])
+        claimants = list_claimants(claims, root)
     own = claims.by(publisher or "")
     lineage = follow(own, root)
     lineage.publisher, lineage.claimants = publisher, claimants
@@ -321,7 +339,12 @@ def trace(claims: Claims, root: bytes, *, publisher: str | None = None) -> Linea
     for _, claim in sorted(about.items()):
         if isinstance(claim.predicate, Model | Release | TrainingRun | Dataset) and not claims.counts(claim):
             errors = (each for each in claims.withdrawing(claim) if each.predicate.reason == "error")
-            lineage.withdrawn.append(AttestationStatus(claim, next(errors)))
+            lineage.withdrawn.append(AttestationStatus(claim, next(errors, None)))
+    if claims.store.has_publishers:
+        cited = {digest: [view.author or "" for view in views] for digest, views in lineage.views.items()}
+        authors = [*(author for each in cited.values() for author in each), *(each.author for each in claimants)]
+        parts = ((node.kind.algorithm, digest, cited[digest]) for digest, node in lineage.nodes.items())
+        lineage.publishers, lineage.unweighed = list_publishers(claims, authors), list_unweighed(claims, parts)
     return lineage
 
 
@@ -519,14 +542,18 @@ class _Walk:
         node, lineage = self._lineage.nodes[visit.node.digest], self._lineage
         if node.leaf is not None or node.pin is not None or node.digest in self._filled:
             return
-        everyone, values = self._own.everyone, {"digest": node.digest.hex()[:16]}
+        everyone, values = self._own.everyone.with_publishers, {"digest": node.digest.hex()[:16]}
         about = everyone.logged.about(node.kind.algorithm, node.digest)
         entered = [claim for claim in about if isinstance(claim.predicate, Model | Dataset)]
         author = next((edge.author for edge in lineage.edges if edge.index == visit.named_at), self._own.author)
         if node.candidates:
             fact = say("lineage.missing.ambiguous", author=author, authors=", ".join(node.candidates), **values)
+        elif disowned := [each for each in entered if each.disowned_at is not None and each.author == author]:
+            fact = say("lineage.missing.disowned", author=disowned[0].author, **values)
         elif any(map(everyone.counts, entered)):
             fact = say("lineage.missing.uncited", author=author, **values)
+        elif entered and entered[0].disowned_at is not None:
+            fact = say("lineage.missing.disowned", author=entered[0].author, **values)
         else:
             fact = say(f"lineage.missing.{'withdrawn' if entered else node.kind.name.lower()}", **values)
         lineage.missing.append((fact, visit.named_at))

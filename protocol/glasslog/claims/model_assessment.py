@@ -28,6 +28,8 @@ from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.usage_terms_and_reports import Rights
 from glasslog.timestamps import Date, day_of
 
+_REPEATED = ("publisher", "claims", "contested", "publishers", "unweighed")  # fields of the lineage, also at the top
+
 
 @dataclass(frozen=True, slots=True)
 class Assessment:
@@ -103,7 +105,7 @@ class Assessment:
                 for requirement, answer in self.documented
             ],
             **self.judgement.to_value(),
-            **{name: lineage[name] for name in ("publisher", "claims", "contested")},
+            **{name: lineage[name] for name in _REPEATED if name in lineage},
             "contested_weights": [self.root.hex()] if self.lineage.conflicts else [],
             "dates": self.judgement.list_dates(self.indices),
         }
@@ -114,13 +116,15 @@ def assess(
 ) -> Assessment:
     """Trace one author's claim on a model, run all custody rules on it, and check a compliance profile.
 
-    Without ``publisher`` the earliest claim is used, and contested weights make the result *contested*.
+    Without ``publisher`` the earliest claim is used, and contested weights make the result *contested*. Other
+    publishers than the assessed and the cited ones count only if the view ``claims`` is ``trusting`` them (I11).
 
     Raises:
         ProtocolError: as ``trace``.
     """
     claims = claims.effective()
     lineage = trace(claims, root, publisher=publisher)
+    claims = claims.trusting([lineage.publisher or ""])
     own = claims.by(lineage.publisher or "")
     cases = _list_cases(own, report, lineage)
     documented = tuple((requirement, requirement.check(own, lineage)) for requirement in profile)
@@ -187,4 +191,6 @@ def _list_concerned(claims: Claims, lineage: Lineage, cases: list[Case]) -> froz
     found.update(withdrawal.index for node, _ in lineage.cited for withdrawal in node.withdrawals)
     found.update(withdrawal.index for claimant in lineage.claimants for withdrawal in claimant.withdrawals)
     found.update(attested.withdrawal.index for attested in lineage.withdrawn if attested.withdrawal is not None)
+    disowned = [*(attested.claim for attested in lineage.withdrawn), *lineage.nodes.values()]
+    found.update(filter(None, (each.disowned_at for each in disowned)))
     return frozenset(found)

@@ -11,7 +11,7 @@ from glasslog.claims.finding_descriptions import Examination
 from glasslog.claims.lineage import Derivation, Lineage, NamedSource, PartKind
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.usage_terms import list_terms
-from glasslog.claims.weights_attribution import Basis, name_reference
+from glasslog.claims.weights_attribution import Basis, find_cited, name_reference
 from glasslog.detection.finding_text import truncate
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -65,10 +65,15 @@ def answer_about(
         naming = dict.fromkeys(claim.author for claim in claims.naming(TENSORS, lineage.root))
         more += [say("model.named", names=", ".join([*naming][:_LISTED]))] if naming else []
         more += [say("model.foreign", count=claims.others)] if claims.others else []
+        more += _count_unweighed(lineage)
         more += [say("model.sealed", count=claims.sealed_entries)] if claims.sealed_entries else []
         return (Answer(say("model.same"), say("model.cannot"), tuple(more), is_answered=False),)
     own = [claim for claim in stated if claim.author == lineage.publisher] or stated
     candidates = sorted(own, key=lambda claim: (not effective.counts(claim), not isinstance(claim.predicate, Model)))
+    if any(claim.disowned_at is None and isinstance(claim.predicate, Model | Release) for claim in candidates):
+        candidates = [claim for claim in candidates if claim.disowned_at is None]
+    else:
+        candidates.sort(key=lambda claim: claim.disowned_at is None or not isinstance(claim.predicate, Release))
     first = next((claim for claim in candidates if isinstance(claim.predicate, Model)), candidates[0])
     looked_for = [test for test in examinations if test.reference.digest == lineage.root and not test.is_tested_later]
     used = _collect(say("model.used"), _describe_tests(looked_for))
@@ -80,6 +85,10 @@ def answer_about(
         _answer_checked(claims, lineage, stated, examinations),
         *([used] if looked_for else []),
     )
+
+
+def _count_unweighed(lineage: Lineage) -> list[str]:
+    return [say("model.unweighed", count=lineage.unweighed.count)] if lineage.unweighed.count else []
 
 
 def describe_base(relation: str, base: Resource) -> str:
@@ -115,12 +124,15 @@ def _answer_same(
     claims: Claims, report: Report, lineage: Lineage, first: Claim[Predicate], own: Sequence[Claim[Predicate]]
 ) -> Answer:
     """Report who attested the weights, and any withdrawals by that author or the authors it cites (Q6)."""
-    if isinstance(first.predicate, Model):
+    if first.disowned_at is not None:
+        says = say("model.same.disowned", author=first.author, index=first.disowned_at)
+    elif isinstance(first.predicate, Model):
         says = say("model.same.named", author=first.author, name=truncate(first.predicate.name))
     else:
         says = say("model.same.stated", author=first.author)
     others = [claimant.author for claimant in lineage.claimants if claimant.author != first.author]
     more = [say("model.same.date", date=report.date(first.index, first.time))]
+    more += [facts.describe(report.date) for facts in lineage.publishers if facts.author == first.author]
     more += [say("model.same.others", names=", ".join(others[:_LISTED]))] if others else []
     works = [claim for claim in own if isinstance(claim.predicate, Model | Release)]
     withdrawals = {claim.index: claim.predicate for work in works for claim in claims.withdrawing(work)}
@@ -133,7 +145,16 @@ def _answer_same(
             values = {"since": claim.predicate.since, "reason": claim.predicate.reason}
             sentence = say("model.same.cited-withdrawn", name=truncate(node.name), author=node.author, **values)
             notices.append((sentence, claim.index))
-    more += [sentence for sentence, _ in notices[:_LISTED]]
+    for claim in works:
+        if claim.disowned_at is not None and claim is not first:
+            told = f"{claim.predicate.NAME} “{truncate(claim.subjects[0].called)}”."
+            notices.append(
+                (say("model.disowned", author=claim.author, index=claim.disowned_at, told=told), claim.index)
+            )
+    for node, _ in lineage.cited:
+        if node.disowned_at is not None and node.leaf is not None:
+            notices.append((say("model.same.cited-disowned", name=truncate(node.name), author=node.author), node.leaf))
+    more += [*(sentence for sentence, _ in notices[:_LISTED]), *_count_unweighed(lineage)]
     more += [] if report.verdict is Verdict.INTACT else [say("model.unconfirmed")]
     return Answer(say("model.same"), says, tuple(more), (first.index, *(index for _, index in notices[:_LISTED])))
 
@@ -222,7 +243,9 @@ def _answer_licences(claims: Claims, lineage: Lineage) -> Answer:
         name, found = truncate(node.name), terms[node.digest]
         for licence, author in found.licences.items():
             index = found.licensed_at[licence]
-            called = _name_node(lineage, node.digest, author, _name_subject(claims.at(index), node.digest))
+            called = _name_node(
+                lineage, node.digest, author, _name_subject(claims.with_publishers.at(index), node.digest)
+            )
             sentence = say("model.right.licence", name=called, licence=licence, author=author)
             (own if author == node.author else added).append((sentence, index))
         if not found.licences:
@@ -235,7 +258,7 @@ def _answer_licences(claims: Claims, lineage: Lineage) -> Answer:
             if grant.author == node.author:
                 own.append((say("model.right.grant", name=name, by=stated, to=whom), grant.index))
             else:
-                called = _name_subject(claims.at(grant.index), node.digest)
+                called = _name_subject(claims.with_publishers.at(grant.index), node.digest)
                 added.append((say("model.right.grant", name=called, by=stated, to=whom), grant.index))
     return _collect(say("model.right"), [*own, *added])
 
@@ -248,11 +271,21 @@ def _name_subject(claim: Claim[Predicate] | None, digest: bytes) -> str:
 
 def _list_results(claims: Claims, author: str, stated: Sequence[Claim[Predicate]]) -> Iterator[_Sentence]:
     """Yield the model's evaluation results, starting with those that ``author`` cites in a release."""
-    releases = [claim.predicate for claim in stated if claim.author == author and claims.counts(claim)]
-    cited = (reference for release in releases if isinstance(release, Release) for reference in release.evaluations)
-    released = {digest_of(reference, STATEMENT) for reference in cited}
+    releases = [claim for claim in stated if claim.author == author and claims.counts(claim)]
+    cited = [(by, each) for by in releases if isinstance(by.predicate, Release) for each in by.predicate.evaluations]
+    released = {digest_of(reference, STATEMENT) for _, reference in cited}
     results = [claim for claim in stated if isinstance(claim.predicate, Evaluation)]
-    results.sort(key=lambda claim: (bool(claims.withdrawing(claim)), claim.id not in released, claim.author != author))
+    for by, reference in cited:
+        found = find_cited(claims, by, Evaluation, reference)
+        if found is not None and not claims.includes(found.author) and by.digest(TENSORS) in found.digests(TENSORS):
+            results.append(found)
+    results.sort(
+        key=lambda claim: (
+            bool(claims.withdrawing(claim) or claim.disowned_at),
+            claim.id not in released and (claim.envelope or claim.id) not in released,
+            claim.author != author,
+        )
+    )
     yield from _describe_checks(claims, results)
 
 
@@ -283,6 +316,8 @@ def _describe_checks(claims: Claims, stated: Iterable[Claim[Predicate]]) -> Iter
                 reason=gone.predicate.reason,
                 told=sentence,
             )
+        if claim.disowned_at is not None:
+            sentence = say("model.disowned", author=claim.author, index=claim.disowned_at, told=sentence)
         yield sentence, claim.index
 
 
@@ -293,6 +328,7 @@ def _describe_result(claims: Claims, claim: Claim[Predicate], result: Evaluation
     }  # fmt: skip
     if result.passed is None or result.threshold is None:
         return say("model.quality.measured", **values)
+    claims = claims.trusting([claim.author])
     bar = None if result.bar is None else claims.stated(EvaluationBar, (result.bar.digest or {}).get(STATEMENT))
     is_fixed = bar is not None and bar.index < claim.index and bar.predicate.threshold == result.threshold
     fixed = ".fixed" if is_fixed else ""
@@ -302,12 +338,25 @@ def _describe_result(claims: Claims, claim: Claim[Predicate], result: Evaluation
 def _answer_checked(
     claims: Claims, lineage: Lineage, stated: Sequence[Claim[Predicate]], examinations: Sequence[Examination]
 ) -> Answer:
-    """Report third parties' checks of the model, strongest first. The publisher's own checks are labelled as such."""
+    """Report third parties' checks of the model, strongest first. Its author's and sponsors' are labelled as such."""
     entered = {claim.author for claim in stated if isinstance(claim.predicate, Model | Release)}
     owners = entered | {run.author for run in lineage.runs.values()}
     replays = [replay for head in lineage.runs for replay in claims.of(Replay, HEAD, head)]
     checks = [claim for claim in stated if not isinstance(claim.predicate, Replay)]
     tests = [test for test in examinations if test.suspect.digest in lineage.nodes and not test.is_tested_later]
+    author = lineage.publisher or ""
+    related = {each.index for each in (*checks, *tests) if _is_sponsored(claims, each.author, author)}
+    for head, run in lineage.runs.items():
+        related |= {
+            replay.index
+            for replay in claims.of(Replay, HEAD, head)
+            if _is_sponsored(claims, replay.author, author) or _is_sponsored(claims, replay.author, run.author)
+        }
+    dependent = _describe_tests([test for test in tests if test.index in related])
+    dependent += _describe_checks(claims, [claim for claim in (*replays, *checks) if claim.index in related])
+    replays = [claim for claim in replays if claim.index not in related]
+    checks = [claim for claim in checks if claim.index not in related]
+    tests = [test for test in tests if test.index not in related]
     sentences = _describe_tests([test for test in tests if test.author not in owners])
     sentences += _describe_checks(claims, [claim for claim in (*replays, *checks) if claim.author not in owners])
     tests = [test for test in tests if test.author in owners and test.suspect.digest == lineage.root]
@@ -317,8 +366,14 @@ def _answer_checked(
     repeated = _describe_checks(claims, [replay for replay in replays if replay.author in owners][:1])
     own = [(say("model.checked.own", sentence=sentence), index) for sentence, index in repeated]
     own += _describe_tests(tests)[:1]
+    own += [(say("model.checked.sponsor", sentence=sentence), index) for sentence, index in dependent[:1]]
     more, indices = tuple(sentence for sentence, _ in own), tuple(index for _, index in own)
     return Answer(say("model.checked"), say("model.checked.nobody"), more, indices, is_answered=False)
+
+
+def _is_sponsored(claims: Claims, one: str, other: str) -> bool:
+    """Return whether one of two authors has ever sponsored the other, so that they are not independent (I11)."""
+    return one in claims.sponsors(other) or other in claims.sponsors(one)
 
 
 def _describe_tests(examinations: Iterable[Examination]) -> list[_Sentence]:

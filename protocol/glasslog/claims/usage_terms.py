@@ -179,7 +179,8 @@ def list_terms(claims: Claims, lineage: Lineage) -> Mapping[bytes, Terms]:
         datasets: list[Claim[Dataset]] = lineage.datasets.get(digest, [])
         works: list[Claim[Dataset] | Claim[Model] | Claim[Release]] = [*datasets, *lineage.models.get(digest, [])]
         works += [release for view in lineage.views.get(digest, ()) for release in view.of(Release, TENSORS, digest)]
-        rights = rights_in(claims, node.kind.algorithm, digest)
+        cited = [lineage.publisher, *(view.author for view in lineage.views.get(digest, ()))]
+        rights = rights_in(claims.trusting(filter(None, cited)), node.kind.algorithm, digest)
         if not works and not rights:
             continue
         licences: dict[str, Claim[Predicate]] = {}

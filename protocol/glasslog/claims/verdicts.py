@@ -25,6 +25,7 @@ from glasslog.claims.rule_engine import (
     RuleInstance,
     Severity,
 )
+from glasslog.claims.rules.signers import RELAY_REJECTED
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.weight_derivations import list_segments
 from glasslog.claims.weights_attribution import list_contested
@@ -174,7 +175,7 @@ def check_claims(claims: Claims, report: Report) -> Judgement:
     """Run all rules on a whole log. Each attestation is checked from its own author's view (Q6)."""
     whole = Case(claims.effective(), report)
     results = [_collect(whole.claims, rule, rule.check(whole)) for rule in _list_rules()]
-    return Judgement(report, claims.logged, tuple(results), tuple(list_contested(whole.claims)))
+    return Judgement(report, claims.logged, _drop_unused(results), tuple(list_contested(whole.claims)))
 
 
 def check_cases(claims: Claims, report: Report, cases: Sequence[Case]) -> Judgement:
@@ -190,7 +191,14 @@ def check_cases(claims: Claims, report: Report, cases: Sequence[Case]) -> Judgem
         )
         kept = (instance for instance in found if not instance.indices or not within.isdisjoint(instance.indices))
         results.append(_collect(whole.claims, rule, dict.fromkeys(kept)))
-    return Judgement(report, claims.logged, tuple(results))
+    return Judgement(report, claims.logged, _drop_unused(results))
+
+
+def _drop_unused(results: Iterable[Result]) -> tuple[Result, ...]:
+    """Omit the rule on publishers where it does not apply, so that reports on logs without them stay reproducible."""
+    return tuple(
+        each for each in results if each.rule.name != RELAY_REJECTED or each.outcome is not Outcome.NOT_APPLICABLE
+    )
 
 
 def _list_rules() -> list[CustodyRule]:
@@ -211,7 +219,7 @@ def _collect(claims: Claims, rule: CustodyRule, found: Iterable[RuleInstance]) -
 def attribute_instance(claims: Claims, instance: RuleInstance) -> RuleInstance:
     """Return a rule's outcome with the author and model name added, from the attestation it is attributed to."""
     index = next(iter(instance.indices), None) if instance.charged is None else instance.charged
-    claim = None if index is None else claims.everyone.logged.at(index)
+    claim = None if index is None else claims.everyone.logged.with_publishers.at(index)
     if claim is None:
         return instance
     model = _name_model(claims.by(claim.author), claim)

@@ -12,6 +12,7 @@ from enum import Enum
 from typing import Generic, TypeVar
 
 from glasslog.claims.attestation_index import Claims
+from glasslog.claims.publisher_records import find_author
 from glasslog.claims.typed_attestation import Claim, P, P_co, digest_of
 from glasslog.claims.weight_derivations import find_runs, is_first_state, list_outputs
 from glasslog.errors import ProtocolError
@@ -22,9 +23,11 @@ from glasslog.predicates.model import Model, PinnedBase, read_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.publishers.statements import sponsor_of
 from glasslog.timestamps import DateOf
 
 Work = TypeVar("Work", bound=Model | Dataset | TrainingRun)
+_AUTHORS_LISTED = 20
 ALGORITHMS: dict[type[Predicate], str] = {Model: TENSORS, Dataset: RECORDS, TrainingRun: HEAD}
 
 
@@ -89,8 +92,9 @@ def resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: o
             authors = {entry.author for entry in entries} - {
                 entry.author for entry in entries if entry.index in counted
             }
+            works = view.trusting(entry.author for entry in entries).of(kind, algorithm, digest)
             found = [  # the correction of an attestation that was withdrawn as an error takes its place
-                work for work in view.of(kind, algorithm, digest) if work.index in counted or work.author in authors
+                work for work in works if work.index in counted or work.author in authors
             ]
             candidates = _group(view, found)
             if candidates:
@@ -264,7 +268,8 @@ def find_first_entries(claims: Claims, root: bytes) -> dict[str, Claim[Model] | 
     entered += [model for model in logged.of(Model, TENSORS, root) if not is_first_state(claims, model)]
     first: dict[str, Claim[Model] | Claim[Release]] = {}
     for claim in sorted(entered, key=lambda claim: claim.index):
-        first.setdefault(claim.author, claim)
+        if claim.disowned_at is None:
+            first.setdefault(claim.author, claim)
     return first
 
 
@@ -290,16 +295,25 @@ def list_contested(claims: Claims) -> list[bytes]:
 def choose_publisher(claims: Claims, root: bytes, claimants: Sequence[Claimant], publisher: str | None) -> str | None:
     """Return the author whose claim to trace: ``publisher``, else the earliest; None if the weights are unattested.
 
-    Authors that have only a segment, or only attestations withdrawn as errors, rank after the claimants.
+    Authors that have only a segment, or only attestations withdrawn as errors, rank after the claimants. Publishers
+    that ``claims`` omits rank last, so that none can displace a member (I11). ``publisher`` may be a publisher's ID.
 
     Raises:
         ProtocolError: ASSESS-03, other authors attest the weights and ``publisher`` does not.
     """
-    attested = claims.everyone.logged.about(TENSORS, root)
-    others = [claim.author for claim in attested if isinstance(claim.predicate, Model | Release | TrainingSegment)]
-    authors = list(dict.fromkeys([*(claimant.author for claimant in claimants), *others]))
-    if authors and publisher is not None and publisher not in authors:
-        raise ProtocolError(
-            "ASSESS-03", f"{publisher} has not attested these weights; attested by: {', '.join(authors)}"
-        )
-    return None if not authors else publisher or authors[0]
+    wanted = None if publisher is None else find_author(claims, publisher)
+    authors = [claimant.author for claimant in claimants]
+    everyone = claims.effective().everyone
+    members = everyone.logged
+    for view in (members, everyone.with_publishers, everyone.with_publishers.logged):
+        attested = view.about(TENSORS, root)
+        authors += [each.author for each in attested if isinstance(each.predicate, Model | Release | TrainingSegment)]
+        if wanted is None and view is members and all(map(sponsor_of, authors)):
+            authors = []  # trusting a publisher does not put it before an earlier one
+        if authors and wanted in (None, *authors):
+            return wanted or authors[0]
+    if not authors:
+        return None
+    authors = list(dict.fromkeys(authors))
+    listed = ", ".join(authors[:_AUTHORS_LISTED]) + (" and others" if len(authors) > _AUTHORS_LISTED else "")
+    raise ProtocolError("ASSESS-03", f"{publisher} has not attested these weights; attested by: {listed}")

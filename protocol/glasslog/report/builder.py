@@ -14,6 +14,7 @@ from glasslog.claims import RULE_SET, Claims, Judgement, Outcome, Result, assess
 from glasslog.claims.attestation_index import count_unrevealed
 from glasslog.claims.finding_descriptions import Examination, group_examinations, list_examinations, list_links
 from glasslog.claims.lineage import Lineage, Node
+from glasslog.claims.model_assessment import Assessment
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.verdicts import WORLD
 from glasslog.claims.weights_attribution import Basis
@@ -239,7 +240,7 @@ def build_report(claims: Claims, report: Report, order: ReportInputs) -> ReportD
         examined=group_tests(examinations, report.date),
         tests_count=len(examinations),
         seals=_seals(judgement),
-        not_checked=_not_checked(judgement),
+        not_checked=(*_not_checked(judgement), *_list_unweighed(claims, assessment)),
         clocks=_CLOCKS,
         software=order.software,
         reply=reply,
@@ -360,6 +361,17 @@ def _not_checked(judgement: Judgement) -> tuple[NotChecked, ...]:
         NotChecked(item, "the audit could not check this") for item in report.unchecked if not item.startswith(covered)
     ]
     return tuple(out)
+
+
+def _list_unweighed(claims: Claims, assessment: Assessment | None) -> list[NotChecked]:
+    """Return the publishers' attestations that the verdicts leave out (I11)."""
+    if assessment is not None:
+        why = "it has no weight, because anybody can have many publisher identities"
+        return [NotChecked(line, why) for line in assessment.lineage.unweighed.describe()]
+    if not claims.store.has_publishers:
+        return []
+    what = f"publishers' attestations ({claims.store.count_publishers()[1]:,})"
+    return [NotChecked(what, "they affect no verdict on the whole log; a report on one model checks its publisher's")]
 
 
 def _list_keys(claims: Claims, bft: Bft) -> tuple[ReliedKey, ...]:

@@ -178,11 +178,14 @@ def _stated(judgement: Judgement, claim: Claim[Predicate], brief: str | None) ->
     by = report.no_later_than(at, date)
     if judgement.ledger is Verdict.INTACT and at < report.published:
         named = say("what.predicate", predicate=what, index=at)
-        sentence = standing_sentence(report, leaf=at, time=claim.time, author=claim.author, said=named)
+        author = claim.author if claim.disowned_at is None else f"a key that {claim.author} has since disowned"
+        sentence = standing_sentence(report, leaf=at, time=claim.time, author=author, said=named)
     content = describe_claim(claim.predicate) if brief is None else brief
     for withdrawal in judgement.claims.withdrawing(claim)[:1] if brief is None else ():
         since, reason = withdrawal.predicate.since, withdrawal.predicate.reason
         content = say("model.withdrawn", author=claim.author, since=since, reason=reason, told=content or what)
+    if claim.disowned_at is not None and brief is None:
+        content = say("model.disowned", author=claim.author, index=claim.disowned_at, told=content or what)
     return ShownAttestation(
         at, claim.author, what, content if sentence else "", date.moment, date.basis,
         None if by is None else format_timestamp(by), sentence,

@@ -61,7 +61,7 @@ def test_dishonest_claims_in_an_intact_ledger_are_named_and_leave_the_status_alo
         "ledger": "intact", "signer": "known", "claims": "inconsistent", "world": "not assessed",
     }  # fmt: skip
     rules = {one["rule"]: one["result"] for one in value["judgement"]["rules"]}
-    assert rules.keys() == CUSTODY_RULES.keys()
+    assert rules.keys() == CUSTODY_RULES.keys() - {"relay-rejected"}  # the log has no publishers
     assert (rules["compute-mismatch"], value["judgement"]["result"]) == ("fail", "contradictory")
     assert {rules[name] for name in ("step-gap", "file-drawer", "split-view", "unopened-seals")} == {"unable"}
 

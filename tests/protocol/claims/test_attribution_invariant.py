@@ -1,4 +1,7 @@
-"""Q6: no attestation of a third party, unless it is a graded finding or a replay, harms another author's claim."""
+"""Q6: no attestation of a third party, unless it is a graded finding or a replay, harms another author's claim.
+
+I11: no attestation of a publisher changes a member's verdict at all.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +14,11 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from glasslog.claims import Claims, ClaimsReader, Judgement, Outcome, assess
+from glasslog.claims import Claims, ClaimsReader, Judgement, Outcome, assess, check_claims
 from glasslog.claims.claim_store import Height, MemoryClaimStore, SealedCommitment
 from glasslog.claims.typed_attestation import read_entry
 from glasslog.entry import STATEMENT_START, number_entry
+from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Quantity, Resource
@@ -22,12 +26,14 @@ from glasslog.predicates.model import pin_base
 from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.usage_terms_and_reports import Rule as Term
 from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.publishers.statements import check_relayable
 from glasslog.statement import Statement, encode_statement
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, Story, names, root, subject
 from support.example_counts import few
 from support.predicate_values import predicates
+from support.publishers import FakePublisher
 from system.tamperings.histories import DISHONEST, Edit
 
 THIRD_PARTIES = ("third.example", "fourth.example")
@@ -134,9 +140,9 @@ class Verdict:
     undetermined: frozenset[str]
 
 
-def judge(number: int, inserted: Sequence[Intrusion]) -> Verdict:
+def collect(number: int, inserted: Sequence[Intrusion]) -> Claims:
     story, judgement = tell(number)
-    reader, shelf = Reader(), MemoryClaimStore()
+    reader = Reader(None, story.world.membership.genesis_hash)
     for place, name in enumerate([*story.steps, None]):
         time = judgement.claims.now if name is None else judgement.claims.time_of(story.indices[name])
         for _, author, statement in (intrusion for intrusion in inserted if intrusion[0] == place):
@@ -145,10 +151,14 @@ def judge(number: int, inserted: Sequence[Intrusion]) -> Verdict:
             leaf = story.world.leaves[story.indices[name]]
             said = read_entry(leaf)[2] if leaf.startswith(STATEMENT_START) else leaf
             reader.take(story.steps[name].author, said, time, story.roots[name])
-    shelf.add(reader.batch)
-    claims = Claims(shelf)
+    claims = Claims(MemoryClaimStore())
+    claims.add(reader.batch)
     claims.epoch_history = judgement.claims.epoch_history
-    assessment = assess(claims, judgement.report, root("tuned"), publisher=LAB)
+    return claims
+
+
+def judge(number: int, inserted: Sequence[Intrusion]) -> Verdict:
+    assessment = assess(collect(number, inserted), tell(number)[1].report, root("tuned"), publisher=LAB)
     failed, undetermined = (
         frozenset(result.rule.name for result in assessment.judgement.weighing if result.counts[outcome])
         for outcome in (Outcome.FAIL, Outcome.UNABLE)
@@ -180,3 +190,73 @@ def test_third_parties_cause_no_failure_and_no_gap(data: st.DataObject) -> None:
     assert before.failed - after.failed <= {"data-committed-late"}, "only an earlier commitment removes a failure"
     assert before.status != 0 or after.status == 0
     assert judge(number, [(len(story.steps), author, statement) for _, author, statement in inserted]) == before
+
+
+# --- publishers ---
+
+
+@cache
+def list_accusations() -> list[Statement]:
+    """A diverged replay, and findings of the highest grade, which would count if a member made them."""
+    story = Story().change("replay", outcome="diverged").add("evidence", Step(LAB, told.evidence("tuned", "wild")))
+    story.grow()
+    return [read_entry(story.world.leaves[story.indices[name]])[2] for name in ("replay", "evidence")]
+
+
+def is_relayable(statement: Statement) -> bool:
+    try:
+        check_relayable(statement)
+    except ProtocolError:
+        return False
+    return True
+
+
+def relay(number: int, inserted: Sequence[Intrusion]) -> list[Intrusion]:
+    """Make each third party a publisher of lab 2, and put its statements into envelopes."""
+    genesis_hash, found = tell(number)[0].world.membership.genesis_hash, list[Intrusion]()
+    publishers: dict[str, FakePublisher] = {}
+    for place, author, statement in sorted(inserted, key=lambda intrusion: intrusion[0]):
+        if author not in publishers:
+            new = publishers[author] = FakePublisher(f"{author}@{OTHER_LAB}", genesis_hash)
+            found += [(place, OTHER_LAB, new.key_set()), (place, OTHER_LAB, new.admission())]
+        found += [(place, OTHER_LAB, publishers[author].envelope(statement))] if is_relayable(statement) else []
+    return found
+
+
+def summarize(number: int, claims: Claims) -> list[object]:
+    """Return every verdict and count: of the whole log, and of both models without choosing their author."""
+    report = tell(number)[1].report
+    assessed = [assess(claims, report, root(name)) for name in ("tuned", "base")]
+    found: list[object] = [
+        (each.status, each.lineage.publisher, len(each.lineage.missing), [one.is_answered for one in each.answers])
+        for each in assessed
+    ]
+    for judgement in (check_claims(claims, report), *(each.judgement for each in assessed)):
+        counts = {result.rule.name: result.counts for result in judgement.results}
+        counts.pop("relay-rejected", None)
+        found.append((judgement.result, judgement.signer, judgement.contested, counts))
+    return found
+
+
+@pytest.mark.extended
+def test_acceptance_7_a_thousand_hostile_publishers_change_no_members_verdict() -> None:
+    story, _ = tell(1)
+    hostile = list(filter(is_relayable, [*list_accusations(), *list_hostile(), *list_statements(story)]))
+    places = (0, 0, len(story.steps) // 2, len(story.steps))
+    inserted = [(places[n // len(hostile) % 4], f"p{n}", hostile[n % len(hostile)]) for n in range(1_000)]
+    claims = collect(1, relay(1, inserted))
+    assert claims.store.count_publishers() == (1_000, 1_000)
+    assert summarize(1, claims) == summarize(1, collect(1, []))
+    accusers = claims.trusting([f"p0@{OTHER_LAB}"])
+    assert assess(accusers, tell(1)[1].report, root("tuned")).status == 1
+
+
+@pytest.mark.extended
+@settings(max_examples=few(25), derandomize=True, deadline=None, suppress_health_check=list(HealthCheck))
+@given(st.data())
+def test_publishers_change_no_verdict_and_no_count(data: st.DataObject) -> None:
+    number = data.draw(st.integers(0, len(HONEST) + len(FAULTY) - 1))
+    story, _ = tell(number)
+    place = data.draw(st.integers(0, len(story.steps)))
+    inserted = [*data.draw(intrusions(story)), *((place, THIRD_PARTIES[1], each) for each in list_accusations())]
+    assert summarize(number, collect(number, relay(number, inserted))) == summarize(number, collect(number, []))

@@ -41,6 +41,7 @@ from glasslog.predicates.field_types import (
     Resource,
 )
 from glasslog.predicates.network_members import CompromiseNotice, SearchIndex, ValidatorRules
+from glasslog.predicates.publishers import Admission, Envelope, KeySet
 from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.release import Source
 from glasslog.predicates.usage_terms_and_reports import Constraint
@@ -83,7 +84,7 @@ def test_honest_history_passes_every_rule(honest: Judgement) -> None:
 
 
 def test_every_rule_applies_to_the_honest_history(honest: Judgement) -> None:
-    assert {one.rule.name for one in honest.results} == set(CUSTODY_RULES)
+    assert {one.rule.name for one in honest.results} == set(CUSTODY_RULES) - {"relay-rejected"}  # no publishers
 
 
 @pytest.mark.parametrize(("seconds", "outcome"), [(-1, Outcome.FAIL), (1, Outcome.PASS)])
@@ -339,5 +340,6 @@ def test_any_statements_are_judged(said: list[tuple[Predicate, list[Subject], st
     statements = [(author, one.statement(*about)) for one, about, author in said]
     story.steps = {str(at): Step(author, partial(say, statement)) for at, (author, statement) in enumerate(statements)}
     judgement = story.tell()
-    assert len(judgement.claims) == sum(not isinstance(one, ValidatorRules | SearchIndex) for one, _, _ in said)
+    uncounted = (ValidatorRules, SearchIndex, Admission, KeySet, Envelope)
+    assert len(judgement.claims) == sum(not isinstance(one, uncounted) for one, _, _ in said)
     json.dumps(judgement.to_value())

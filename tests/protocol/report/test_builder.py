@@ -31,7 +31,7 @@ def test_honest_story_is_reported_with_its_four_verdicts_apart() -> None:
     document = report_story(Story())
     verdicts = document.to_value()["verdicts"]
     assert verdicts == {"ledger": "intact", "signer": "known", "claims": "consistent", "world": "not assessed"}
-    assert {rule.rule for rule in document.custody_rules} == CUSTODY_RULES.keys()
+    assert {rule.rule for rule in document.custody_rules} == CUSTODY_RULES.keys() - {"relay-rejected"}
     assert {rule.rule for rule in document.ledger_rules} == RULES.keys()
     results = {rule.rule: rule.result for rule in document.ledger_rules}
     assert (results["AUDIT-01"], results["AUDIT-16"], results["AUDIT-17"], results["AUDIT-22"]) == (

@@ -20,6 +20,7 @@ from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB, make_statement
 from support.claims_ledger import DAY, LAB_ORG, Step, Story, fixes, names, root, subject
 from support.published_attestations import derivation
+from support.publishers import FakePublisher
 from system.tamperings.row import Found, Original, Tampering
 
 Edit = Callable[[Story], object]
@@ -65,6 +66,10 @@ def mining_reserved(story: Story) -> Story:
     other_terms(story, action="mine", target=(Resource(uri="https://news.example"),))
     state = Reservation(reserved="none-found")
     return story.change("corpus", reservation=state, sources=(Resource(uri="https://news.example"),))
+
+
+def unadmitted_envelope(story: Story) -> Statement:
+    return FakePublisher(f"acme@{LAB}", story.world.membership.genesis_hash).envelope(odd_statement())
 
 
 def second_bar(story: Story) -> Story:
@@ -288,6 +293,8 @@ DISHONEST: tuple[History, ...] = (
               lambda s: s.copy("taken", "tuned").by("taken", OTHER_LAB), "tuned taken", is_gap=True),
     History("an attestation does not match the schema of its type", "unreadable-statement",
               lambda s: s.add("odd", Step(LAB, lambda _: odd_statement())), "odd"),
+    History("a member relays for a publisher that it never admitted", "relay-rejected",
+              lambda s: s.add("relayed", Step(LAB, unadmitted_envelope)), "relayed"),
 )  # fmt: skip
 
 

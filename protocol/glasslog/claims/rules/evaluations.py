@@ -51,7 +51,9 @@ def _sealed_bars(case: Case, author: str | None = None) -> list[HiddenThreshold]
     if claims.membership is None or (author is None and not any(case.ever(EvaluationBar))):
         return []
     log = (
-        LoggedAttestation(claim.index, claim.author, claim.day, claims.statement(claim))
+        LoggedAttestation(
+            claim.index, claim.author, claim.day, claims.statement(claim), claim.credit and claim.credit.publisher
+        )
         for claim in claims.every(EvaluationBar)
     )
     return list_thresholds(log, genesis_hash=claims.membership.genesis_hash, today=day_of(claims.now))

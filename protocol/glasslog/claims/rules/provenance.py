@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from glasslog.claims.attestation_index import Claims, count_unrevealed
+from glasslog.claims.attestation_reader import qualify_id
 from glasslog.claims.finding_descriptions import describe_link, examine
 from glasslog.claims.lineage import Node, PartKind, follow
 from glasslog.claims.rule_engine import (
@@ -43,14 +44,18 @@ from glasslog.predicates.training import TrainingSegment
 )
 def dangling_reference(case: Case) -> Iterator[RuleInstance]:
     """Check that every reference is in the log. Only the referring author can add a missing one later (Q6)."""
-    claims, is_sound = case.claims, False
+    is_sound = False
     for claim in case.all():
+        claims = case.claims.citing(claim)
         lost = [
             mention for mention in list_mentions(claim.predicate) if mention.names and _is_lost(claims, claim, mention)
         ]
         for mention in lost:
-            if any(index > claim.index for index in claims.store.about((mention.algorithm, mention.digest))):
+            about = claims.store.about((mention.algorithm, mention.digest))
+            if any(index > claim.index for index in claims.select(about)):
                 why = "which had no attestation when this one was logged"
+            elif any(map(claims.store.attribution, {*about, *claims.store.named(mention.digest)} - {claim.index})):
+                why = "which a publisher attested, but the reference lacks the id of that envelope"
             elif mention.algorithm not in (STATEMENT, HEAD):
                 why = "which has no attestation in the log"
             elif mention.algorithm == HEAD or claims.is_absent(mention.digest):
@@ -66,12 +71,14 @@ def dangling_reference(case: Case) -> Iterator[RuleInstance]:
 def _is_lost(claims: Claims, claim: Claim[Predicate], mention: Mention) -> bool:
     algorithm, digest, store = mention.algorithm, mention.digest, claims.store
     if algorithm == STATEMENT:
-        return not store.named(digest) and store.is_foreign(digest) is not True
+        if next(claims.select(store.named(digest), digest), None) is not None:
+            return False
+        return not (store.is_foreign(digest) or store.is_foreign(qualify_id(claim.author, digest)))
     if algorithm == HEAD and digest in claim.digests(HEAD):
         return False
     if isinstance(claim.predicate, TrainingSegment) and digest == digest_of(claim.predicate.checkpoint, TENSORS):
         return False
-    if any(index < claim.index for index in store.about((algorithm, digest))[:1]):
+    if next(claims.select(store.about((algorithm, digest))), claim.index) < claim.index:
         return False
     own = claims.by(claim.author)
     if any(other.index != claim.index for other in own.logged.about(algorithm, digest)):
@@ -160,11 +167,13 @@ def _check_link(
     """
     (suspect, reference), kind = pair, pair[0].kind
     predicate: type[Model | Dataset] = Model if kind is PartKind.MODEL else Dataset
-    everyone = case.claims.everyone
+    everyone = case.claims.everyone.citing(finding)
     if not suspect.digest or not reference.digest or reference.kind is not kind:
         gap = "the finding does not identify two models or two datasets by their roots"
     elif not everyone.logged.of(predicate, kind.algorithm, suspect.digest):
-        gap = f"suspect {suspect.digest.hex()[:16]} has no attestation in the log"
+        is_uncited = bool(everyone.logged.with_publishers.of(predicate, kind.algorithm, suspect.digest))
+        why = "is attested only by publishers that are not cited" if is_uncited else "has no attestation in the log"
+        gap = f"suspect {suspect.digest.hex()[:16]} {why}"
     else:
         gap = None
     if gap is not None:
@@ -244,7 +253,7 @@ def unopened_seals(case: Case) -> Iterator[RuleInstance]:
     """Count each author's sealed entries that the author has not revealed."""
     if case.scope is not None:
         return
-    for _, index, is_open in case.claims.store.seals():
+    for _, index, is_open in case.claims.seals():
         if is_open:
             yield passed(index)
     for author, count, first in count_unrevealed(case.claims):

@@ -31,6 +31,7 @@ from glasslog.predicates.model import Model, read_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.usage_terms_and_reports import ApiUsage, Rights, Rule
+from glasslog.publishers.statements import sponsor_of
 
 _MODEL_ACTIONS = {
     "finetune": {"finetune", "derive"},
@@ -89,7 +90,10 @@ def licence_forbids(case: Case) -> Iterator[RuleInstance]:
         source = resolve(claims, use, kind, reference)
         if source.digest is None:
             continue
-        terms = [found for found in find_terms(ALGORITHMS[kind], source.digest) if _applies(found, use)]
+        stated = {found.index: found for found in find_terms(ALGORITHMS[kind], source.digest)}
+        for view in (each.view for each in source.candidates if sponsor_of(each.author)):  # a cited publisher's
+            stated |= {found.index: found for found in rights_in(view, ALGORITHMS[kind], source.digest)}
+        terms = [stated[index] for index in sorted(stated) if _applies(stated[index], use)]
         used = _Use(use, source.digest, actions, terms, claims.by(use.author))
         others = [each for each in source.candidates if each.author != use.author]
         yield from used.check_terms(used.own, *(each.view for each in others if source.binds))

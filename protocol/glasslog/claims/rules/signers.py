@@ -1,4 +1,4 @@
-"""Custody rules for signers: equivocation, unadmitted authors, split views and compromised keys."""
+"""Custody rules for signers: equivocation, unadmitted authors, split views, compromised keys and relaying."""
 
 from __future__ import annotations
 
@@ -15,6 +15,8 @@ from glasslog.predicates.base import Predicate
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.reconfiguration.epoch_history import EpochHistory, epoch_at
 from glasslog.timestamps import format_timestamp
+
+RELAY_REJECTED = "relay-rejected"
 
 
 @rule(
@@ -135,3 +137,23 @@ def _owner(epoch_history: EpochHistory, fingerprint: bytes | None) -> str | None
 
 def _is_of(key: bytes | None, fingerprint: bytes | None) -> bool:
     return key is not None and sha256(key).digest() == fingerprint
+
+
+@rule(
+    RELAY_REJECTED,
+    Severity.MINOR,
+    holds="admissions, key sets and envelopes must satisfy the acceptance rule and carry well-formed attestations",
+    cites="specs/protocol/publishers.md I6 and I11",
+    shows="A member logged an admission, key set or envelope that does not count.",
+    does_not_show="Any fault of the publisher that the entry names: any member can log such an entry.",
+)
+def relay_rejected(case: Case) -> Iterator[RuleInstance]:
+    """List the rejected entries, and note how many attestations the verdicts on the whole log leave out."""
+    if case.scope is not None:
+        return
+    store = case.claims.store
+    yield from (failed(why, index) for index, why in store.rejected())
+    if store.has_publishers:
+        publishers, attestations = store.count_publishers()
+        counts = f"publishers: {publishers:,}, their attestations: {attestations:,}"
+        yield passed(note=f"{counts}; these affect no verdict on the whole log, and model assess checks them")

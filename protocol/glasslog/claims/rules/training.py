@@ -234,7 +234,7 @@ def data_committed_late(case: Case) -> Iterator[RuleInstance]:
     """Check that each dataset was logged before the run that uses it. A correction keeps the original's date."""
     for run in case.every(TrainingRun):
         for root in filter(None, (digest_of(reference, RECORDS) for reference in run.predicate.datasets)):
-            if earlier := case.claims.by(None, run.index).logged.of(Dataset, RECORDS, root):
+            if earlier := case.claims.citing(run).by(None, run.index).logged.of(Dataset, RECORDS, root):
                 yield passed(run.index, earlier[0].index)
             elif later := case.claims.by(run.author).logged.of(Dataset, RECORDS, root):
                 yield failed(f"dataset {root.hex()[:16]} was attested after the run", run.index, later[0].index)
