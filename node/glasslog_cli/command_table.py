@@ -372,6 +372,7 @@ COMMANDS: Words = {
             "wan": ("Measure catch-up, audits and latency over long distances.", ".trials.bench_wan:command"),
             "compare": ("Measure each performance goal against its baseline.", ".trials.bench_compare:command"),
             "audit": ("Measure the audit of a log with a million attestations.", ".trials.bench_throughput:audit"),
+            "publishers": ("Measure audits of a log with many publishers.", ".trials.bench_throughput:publishers"),
             "overlap": ("Measure the accuracy of dataset overlap estimates.", ".trials.bench_detection:bench_overlap"),
             "fingerprint": (
                 "Measure false and true match rates of weight fingerprints.",
