@@ -39,6 +39,7 @@ PARSED_ONLY = {
     "node run ": "a server, whose peers have documentation addresses",
     "node serve-public ": "a server",
     "bench audit ": "a long benchmark",
+    "bench publishers ": "a long benchmark",
     "bench load ": "a long benchmark",
     "bench wan ": "a long benchmark that needs root",
     "bench compare --against ": "a long benchmark",
