@@ -199,7 +199,7 @@ DEFAULTS: Mapping[str, Decisions] = {
     },
     "publisher new": {"policy": POLICY},
     "publisher join": {"policy": POLICY},
-    "publisher keys": _READING,
+    "publisher keys": {**_READING, "from_index": "a log index, not a log"},
     "publisher status": _READING,
     "vault decrypt": {"policy": POLICY},
     "vault threshold": _DESTINATION,
