@@ -91,7 +91,7 @@ def add(
         contexts.named[name] = context
     is_current = contexts.current == name
     if json:
-        print_json({"name": name, "current": is_current, **context._asdict()})
+        print_json({"name": name, "current": is_current, **_describe(context)})
     else:
         print_line(f"Saved context {name}" + (", which is the current one" if is_current else ""))
         _print_settings(settings)
@@ -124,7 +124,7 @@ def list_contexts(json: JsonFlag = False) -> None:
     contexts = read_contexts()
     named = sorted(contexts.named.items())
     if json:
-        listed = [{"name": name, "current": name == contexts.selected, **context._asdict()} for name, context in named]
+        listed = [{"name": name, "current": name == contexts.selected, **_describe(context)} for name, context in named]
         print_json({"contexts": listed, "file": str(path) if (path := find_contexts_file()) else None})
         return
     if not named:
@@ -151,8 +151,8 @@ def show(
         node = resolve_node()
         token_file = resolve_token_file(None, node)
         settings = {"node": node, "log": resolve_log(), "policy": resolve_policy(), "token_file": token_file}
-        folder = None if node is None or token_file is not None else resolve_publisher(node.value)
-        settings["publisher"] = None if folder is None else Setting(str(folder), f"context {name}")
+        if node is not None and token_file is None and (folder := resolve_publisher(node.value)) is not None:
+            settings["publisher"] = Setting(str(folder), f"context {name}")
     else:
         settings = _list_stored(name, read_contexts().get(name))
     if json:
@@ -175,8 +175,12 @@ def remove(name: Name, json: JsonFlag = False) -> None:
         print_line(f"Removed context {name}" + (". No context is current now" if was_current else ""))
 
 
+def _describe(context: Context) -> dict[str, str | None]:
+    return {kind: value for kind, value in context._asdict().items() if kind != "publisher" or value is not None}
+
+
 def _list_stored(name: str, context: Context) -> dict[str, Setting | None]:
-    values = context._asdict()
+    values = _describe(context)
     if context.log is None and context.node is not None:
         values["log"] = find_node_log(context.node)
     return {kind: None if value is None else Setting(value, f"context {name}") for kind, value in values.items()}
@@ -187,7 +191,7 @@ def _print_settings(settings: Mapping[str, Setting | None]) -> None:
         if setting is not None:
             source = f" (from {VARIABLES[kind]})" if setting.source == ENVIRONMENT else ""
             print_line(f"  {kind.replace('_', ' '):<10}  {setting.value}{source}")
-        elif kind not in ("token_file", "publisher"):
+        elif kind != "token_file":
             print_line(f"  {kind:<10}  none")
 
 

@@ -119,6 +119,10 @@ class Scenario:
     def after_network_testnet_up(self) -> None:
         testnet = load_testnet(Path("net"))
         wait_until(lambda: has_settled(testnet))
+        wait_until(lambda: not testnet.list_publishers()[0].request)
+        self.values |= {
+            f"https://relay.{node.jurisdiction.lower()}.example": url for url, node in testnet.relays.items()
+        }
         hosts = zip(("de", "fr", "jp", "log"), [*testnet.validators[:3], *testnet.labs], strict=True)
         self.values |= {f"https://{host}.example": f"http://{node.config.http.bind}" for host, node in hosts}
         self.settle()
@@ -223,6 +227,15 @@ class Scenario:
 
     def before_watermark_reveal(self) -> None:
         self.settle()
+
+    def after_publisher_new(self) -> None:
+        self.values["$REQUEST"] = self.output.split()[-1]
+
+    def before_publisher_status(self) -> None:
+        self.type("context use acme")
+
+    def after_publisher_join(self) -> None:
+        self.type("context use lab")
 
     def before_network_change_close(self) -> None:
         lines = [
