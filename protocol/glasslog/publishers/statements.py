@@ -25,6 +25,7 @@ KEY_SET_DOMAIN = "glasslog/publisher-keys/v1"
 SEAL_DOMAIN = "glasslog/publisher-seal/v1"
 ID_BYTES = 32
 INNER_BYTES_MAX = 59_000
+RESTATED_FORMAT = "restated"  # marks a model attestation that is only for verifiers that know no publishers (I10)
 ADMISSION_TYPE, KEY_SET_TYPE, ENVELOPE_TYPE = Admission.type_uri(), KeySet.type_uri(), Envelope.type_uri()
 OUTER_TYPES = frozenset((ADMISSION_TYPE, KEY_SET_TYPE, ENVELOPE_TYPE))
 
