@@ -11,6 +11,7 @@ from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.claims.publisher_records import UNWEIGHED_MAX
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model
+from glasslog.publishers.statements import RESTATED_FORMAT
 from glasslog_api.assess_model import assess as assess_log
 from glasslog_cli.investigate.assess_model import describe
 from glasslog_host.errors import OperatingError
@@ -81,6 +82,12 @@ def test_attack_rolls_back_a_key_set_or_attaches_a_misleading_name() -> None:
     assert rejected(found) == [(rollback, "ENVELOPE-08"), (revoked, "ENVELOPE-07"), (renamed, "ENVELOPE-07")]
     assert credited(found.claims) == [(acme.name, "c")]
     assert assess(found.claims, found.report, root("c")).lineage.publishers[0].names == (acme.name,)
+
+
+def test_a_restatement_for_earlier_readers_is_no_claim() -> None:
+    log = PublisherLog()
+    log.add(LAB, Model(name="m", format=RESTATED_FORMAT).statement(subject(TENSORS, "m")))
+    assert credited(read(log).claims) == []
 
 
 def test_a_resumed_audit_continues_the_sequence(tmp_path) -> None:

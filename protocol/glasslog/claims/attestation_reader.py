@@ -18,11 +18,19 @@ from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.membership import Membership
 from glasslog.predicates.base import TYPE_PREFIX, Subject, read_subjects, statement_id
 from glasslog.predicates.field_types import SEALED
+from glasslog.predicates.model import Model
 from glasslog.predicates.publishers import Sealed
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import load_record
 from glasslog.publishers.registry import Credit, Registry
-from glasslog.publishers.statements import OUTER_TYPES, VerifiedEnvelope, sponsor_of, unwrap, verify_publisher_entry
+from glasslog.publishers.statements import (
+    OUTER_TYPES,
+    RESTATED_FORMAT,
+    VerifiedEnvelope,
+    sponsor_of,
+    unwrap,
+    verify_publisher_entry,
+)
 from glasslog.statement import Statement
 
 _OURS = TYPE_PREFIX.encode()  # only entries that contain this prefix are decoded
@@ -122,6 +130,9 @@ def _read_rows(batch: Batch, index: int, author: str, leaf: bytes, statement: St
         record = load_record(predicate, statement.get("predicate", {}), "predicate")
     except ProtocolError as error:
         batch.unreadable.append((index, str(error)))
+        return batch
+    if isinstance(record, Model) and record.format == RESTATED_FORMAT:  # written only for earlier readers (I10)
+        batch.foreign.append(identifier)
         return batch
     for evidence in record.evidence:
         commitment = digest_of(evidence, SEALED)
