@@ -214,8 +214,8 @@ def _verify_key_set(statement: Statement, key_set: KeySet, genesis_hash: bytes) 
 
 def _read_subject(statement: Statement) -> tuple[str, bytes]:
     subject, *more = read_subjects(statement)
-    if more or not is_publisher_name(subject.name):
-        raise DecodeError("ENVELOPE-01", "the statement must have one subject, named label@sponsor")
+    if more or len(subject.digest) > 1 or not is_publisher_name(subject.name):  # or it could be indexed as another's
+        raise DecodeError("ENVELOPE-01", "the statement must have one subject, named label@sponsor, with one digest")
     return subject.name, _read_id(subject.digest.get(PUBLISHER))
 
 

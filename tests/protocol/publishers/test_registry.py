@@ -79,6 +79,9 @@ def test_a_root_key_cannot_sign_for_another_id():
     key_set = FakePublisher(acme.name, GENESIS, seed="thief").key_set(serial=9)
     key_set["subject"] = acme.admission()["subject"]
     assert log.add(key_set) == "ENVELOPE-03"
+    key_set = FakePublisher(f"other@{DE}", GENESIS).key_set()
+    key_set["subject"][0]["digest"]["sha256"] = acme.id
+    assert log.add(key_set) == "ENVELOPE-01"
 
 
 def test_acceptance_3_only_the_sponsor_admits_and_relays_and_it_cannot_rebind_a_name():
