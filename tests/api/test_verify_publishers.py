@@ -200,6 +200,7 @@ def test_publishers_neither_displace_nor_contest_a_members_release(scene):
         model = scene.verify(LAB, online=online)
         assert (model.release.log_index, model.release.publisher_id, model.revocation_checked) == (own[-1], None, None)
         assert (model.claims, model.contested) == ((), False)
+        assert {claim.author for claim in scene.verify(online=online).claims} == {ACME, LAB}, "a member's claim shows"
 
 
 def make_replay(run, outcome="exact"):

@@ -160,8 +160,12 @@ def _note_withdrawn(released: LoggedRelease, evidence: _Evidence) -> Iterator[st
 
 def _describe_entries(evidence: _Evidence) -> tuple[dict[str, object], ...]:
     return tuple(
-        {"author": entry.author, "log_index": entry.index, "statement": json.loads(to_json(entry.statement))}
-        | ({} if entry.credit is None else {"publisher": entry.credit.publisher.hex()})
+        {
+            "author": entry.author,
+            "log_index": entry.index,
+            "statement": json.loads(to_json(entry.statement)),
+            **({} if entry.credit is None else {"publisher": entry.credit.publisher.hex()}),
+        }
         for entry in evidence.entries
         if entry.type not in (KEY_SET_TYPE, ADMISSION_TYPE)
     )
