@@ -16,6 +16,7 @@ from glasslog.bundle.disclosure import check_openings, disclosure_statement
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, entry_bundle
 from glasslog.bundle.verifier import read_policy
 from glasslog.policy import POLICY_BYTES_MAX
+from glasslog.publishers.statements import make_sealed
 from glasslog.sealing import sealed_evaluation_thresholds
 from glasslog.sealing.commitments import SEALED_ITEM, FieldOpening, StatementOpening, open_field
 from glasslog.sealing.disclosure_encryption import ENVELOPE_BYTES_MAX, Reader, ReaderKey
@@ -33,7 +34,7 @@ from glasslog_cli.output import (
     print_text,
 )
 from glasslog_cli.publish.destination import Destination, check_items, emit, with_destination
-from glasslog_host.contexts import describe_policy
+from glasslog_host.contexts import describe_policy, find_selected
 from glasslog_host.entry_preview import show_entry
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.file_io import make_private_folder, read_small, write_private
@@ -197,6 +198,10 @@ def seal(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
 
 def print_sealed_entry(author: str | None) -> None:
     """Print what the log shows of any sealed entry, for a dry run."""
+    if _is_publisher():
+        print_text(f"{to_json(make_sealed(bytes(32))).replace('0' * 64, '<commitment>')}\n")
+        print_line("  a 32-byte commitment, in an envelope with your name, ID, key, sequence number and signature")
+        return
     entry, explanation = show_entry(SEALED_ITEM + bytes(66), author)
     print_text(f"{entry}\n")
     print_line(f"  {explanation}")
@@ -213,7 +218,7 @@ def seal_into(
     """
     name, item = vault.keep(statement, whole=whole)
     write_private(output, item, replace=replace)
-    return name, format_node_command("log", "submit", output, "--wait", key=f"seal-{name}")
+    return name, _format_step("log", "submit", output, "--wait", key=f"seal-{name}")
 
 
 @as_operating()
@@ -242,10 +247,11 @@ def reveal(
     openings = kept.openings(field)
     write_private(output, encode_openings(openings))
     shown = open_field(openings[0])[1][0] if isinstance(openings[0], FieldOpening) else None
-    step = format_node_command("log", "prove", "ENTRY", "-o", "bundle", opening=output, field=shown)
+    step = _format_step("log", "prove", "ENTRY", "-o", "bundle", opening=output, field=shown)
+    joint = "where ENTRY is" if _is_publisher() else "and ENTRY"
     print_result(
         {"id": entry, "opening": str(output)},
-        [f"{output}: anyone who has this file can read what it reveals. Next: {step}, and ENTRY the entry's log index"],
+        [f"{output}: anyone who has this file can read what it reveals. Next: {step}, {joint} the entry's log index"],
         json=json,
     )
 
@@ -475,6 +481,15 @@ def heartbeat(
 
     move = tick(Vault.open(vault), int(time.time()), send, period_seconds=period)
     print_line(move.value)
+
+
+def _format_step(*words: object, **options: object) -> str:
+    """Format a command that needs the node. A publisher has no configuration file: its context names the sponsor."""
+    return (format_command if _is_publisher() else format_node_command)(*words, **options)
+
+
+def _is_publisher() -> bool:
+    return (selected := find_selected()) is not None and selected[1].publisher is not None
 
 
 def _read_reader(path: Path) -> Reader:

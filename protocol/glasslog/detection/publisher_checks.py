@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from typing import cast
+from typing import Literal, cast
 
 from glasslog.bundle.encoding import PublisherBundle, decode_bundle
 from glasslog.entry import StatementEntry, decode_leaf
@@ -45,5 +45,5 @@ def check_trust(publishers: Mapping[bytes, str], trusted: Collection[bytes]) -> 
         )
         for at in doubted or publishers
     ]
-    state = "unknown" if doubted else "held"
+    state: Literal["unknown", "held"] = "unknown" if doubted else "held"
     return (TestedRule(rule=PUBLISHER_RULE, state=state, note="; ".join(notes)),) if publishers else ()

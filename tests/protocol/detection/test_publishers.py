@@ -263,6 +263,18 @@ def test_a_publishers_measurement_neither_blocks_a_test_nor_prompts_a_reveal():
     assert (result.grade, result.logged.author, result.tries[1].count) == ("evidence", EXAMINER, "1")
 
 
+def test_a_publishers_sealed_measurement_counts_all_publishers_commitments():
+    trial, coins, table = begin_as_member()
+    trial.state_model()
+    flood(trial, 3, lambda number: [make_sealed(seed(number))])
+    _, opening, index = trial.seal_statement(trial.find(table, coins, STRANGER), STRANGER)
+    claims, given = trial.hear(), WatermarkInputs(table, sha256(table.encode()).digest())
+    bundle = open_bundle(prove_entry(claims, trial.world.reader(), index), opening)
+    case = add_entry(bundle, trial.world.policy, trial.open(coins))
+    result = evaluate(given, case, count_attempts(claims, case, {TENSORS: SUSPECT}, {}))
+    assert (result.grade, broken(result), result.tries[1].count) == ("lead", ["COINS-05"], "4")
+
+
 def test_attack_a_copy_that_is_entered_first_does_not_take_over_a_secret():
     trial = Trial()
     trial.admit(STRANGER)

@@ -124,8 +124,8 @@ def precheck(
 ) -> None:
     """Check a measured model for your watermark locally, before you reveal anything.
 
-    This computes the z-score of your SynthID-Text watermark. It proves nothing to others. The thresholds assume one
-    announced secret; for a publisher the test counts all publishers' secrets, and needs more.
+    This computes the z-score of your SynthID-Text watermark. It proves nothing to others. The thresholds assume that
+    only one secret was announced.
 
     Exit status: 0 strong enough for evidence, 3 strong enough for a lead, 4 too weak.
     """
@@ -140,11 +140,16 @@ def precheck(
     thresholds = {"evidence": required_z_score(EVIDENCE_BOUND, tries), "lead": required_z_score(LEAD_BOUND, tries)}
     found = next((grade for grade, least in thresholds.items() if z >= least), "nothing")
     if json:
-        print_json({"z": z, "takes": thresholds, "would_be": found})
+        print_json(
+            {"z": z, "takes": thresholds, "would_be": found}
+            | ({"publisher": served.publisher} if served.publisher else {})
+        )
     else:
         evidence, lead = (format_required_z_score(least, tries) for least in (EVIDENCE_BOUND, LEAD_BOUND))
         print_line(f"z = {z:.2f}; evidence needs {evidence}, a lead {lead}")
         print_line(say(f"finding.watermark.look.{found}"))
+        if served.publisher is not None:
+            print_line(say("detection.publisher.key", id=served.publisher))
     raise typer.Exit({"evidence": 0, "lead": EXIT_LEAD, "nothing": EXIT_NOTHING}[found])
 
 

@@ -17,6 +17,7 @@ from glasslog.detection.watermark.multiple_testing import KEYS
 from glasslog.policy import Policy
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.publishers.statements import sponsor_of
+from glasslog.sentences import say
 from glasslog.timestamps import format_timestamp
 from glasslog_cli.node.client import find_policy
 from glasslog_cli.options import POLICY_HELP, JsonFlag, Waivers, location_option
@@ -101,7 +102,8 @@ def init(  # noqa: PLR0913 - a command's options
     _check_institute_options(institute, without_institute=without_institute)
     check_destination(Destination(), output)  # before the announcement, because each secret counts as an attempt
     if node is None:
-        refuse("CLIENT-03", "no node is given", "add --node CONFIG, where CONFIG is your node's configuration file")
+        step = "add --node CONFIG, where CONFIG is your node's configuration file, or a publisher's sponsor's URL"
+        refuse("CLIENT-03", "no node is given", step)
     test_plan = read_plan(plan)
     request = KeyPurpose(find_given_model(model, "--model")[0], _choose_use(use, test_plan), institute, group)
     opened, trusted = Vault.open(vault), _load_policy(node, policy)
@@ -165,11 +167,8 @@ class _DerivedKey:
             )
         else:
             lines.append(f"the key includes the beacon value at log index {self.drawn.first}")
-        if (credit := self.announced.verified.credit) is not None:
-            lines.append(
-                "You are a publisher: tests of this key count all publishers' secrets as attempts, and give a lead at "
-                f"most unless the examiner adds --trust {credit.publisher.hex()}"
-            )
+        if self.key.publisher is not None:
+            lines.append(say("detection.publisher.key", id=self.key.publisher))
         opening = format_command("vault", "reveal", self.secret, "-o", "secret.opening", vault=vault)
         lines.append(f"Once a suspect's measurement is logged, run {opening}, then `glasslog watermark reveal`")
         return [*lines, self._describe_next_step(output, plan)]

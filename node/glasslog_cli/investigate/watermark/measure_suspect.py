@@ -107,7 +107,8 @@ def measure(  # noqa: PLR0913 - a command's options
         table = _measure(suspect, plan, reference, output, model, interface_token, root, as_text=as_text)
     write_atomically(output, data := table.encode())
     if not to.as_json:
-        print_error(f"{output}: {len(table):,} token pairs, measured at {table.about['places']:,} positions")
+        where = f", measured at {places:,} positions" if isinstance(places := table.about.get("places"), int) else ""
+        print_error(f"{output}: {len(table):,} token pairs{where}")
     shown = {"table": str(output), "sha256": sha256(data).hexdigest(), "pairs": len(table), **table.about}
     if log:
         statement = _make_pending_finding(table, data, name, str(watermark_id), str(examiner))

@@ -29,6 +29,7 @@ class ServingKey:
     group: str | None = None
     institute: str | None = None  # the operator of the beacon that went into the key
     quality: str | None = None  # the summary from `watermark evaluate`, once it has run
+    publisher: str | None = None  # the owner's ID in hexadecimal, if it is a publisher
 
     def require(self, use: Use) -> None:
         """Raise COINS-13 unless the watermark key was created for this use, such as text or labels."""
@@ -50,6 +51,8 @@ class ServingKey:
 
     def _write(self, path: Path, *, replace: bool, **other: str) -> None:
         value = {**asdict(self), "key": self.key.hex(), "coins": self.coins.hex(), **other}
+        if self.publisher is None:
+            del value["publisher"]  # earlier releases refuse unknown fields
         data = json.dumps({_FORMAT_FIELD: 1, **value}, indent=2).encode() + b"\n"
         write_private(path, data, replace=replace)
 

@@ -182,7 +182,8 @@ class KeySetup:
         secret = base64.b64decode(WatermarkSecret.read(kept).secret)
         layers = WatermarkPlan.read(from_json(self._state.plan)).layers
         purpose, key = self._state.wanted, derive_key(secret, announced.root, random)
-        return ServingKey(key, announced.cited, purpose.use, layers, purpose.group, purpose.institute)
+        publisher = None if announced.verified.credit is None else announced.verified.credit.publisher.hex()
+        return ServingKey(key, announced.cited, purpose.use, layers, purpose.group, purpose.institute, None, publisher)
 
     def finish(self) -> None:
         """Record that the key file was written."""
