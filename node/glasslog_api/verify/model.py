@@ -43,7 +43,7 @@ from glasslog_api.verify.publishers import (
     name_author,
 )
 from glasslog_api.verify.requirements import Requirements
-from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, VerifiedModel
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, VerifiedModel, WeightsClaim
 from glasslog_host.contexts import Setting, describe_policy, find_selected, resolve_explicit, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import read_small
@@ -90,8 +90,7 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
 
     Args:
         model: A folder, a file, a Hugging Face cache snapshot, ``hf://ORG/NAME[@REVISION]`` or an object-store URL.
-        publisher: Who must have released it: a member, such as ``lab-1.example``, or a sponsored publisher, by its
-            full name (``acme@de.example``) or, more safely, by its ID. A sponsor's name never matches its publishers.
+        publisher: Who must have released it: a member (``lab-1.example``), or a sponsored publisher's full name or ID.
         policy: The trust policy. Default: ``GLASSLOG_POLICY``, then the context's. It may not be in the model's folder.
         log: A node, a mirror or a copy of the log, which is searched for the release and for withdrawals. Default:
             ``GLASSLOG_LOG``, then a log that was saved in the context.
@@ -139,8 +138,7 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
         raise
     except OperatingError as error:
         raise VerificationError(UNDETERMINED, [Reason.from_error(error)], trust_policy=used) from error
-    weighed = [entry for entry in evidence.entries if entry.credit is None or entry.author == released.entry.author]
-    claims, contested = released.list_claims(weighed)  # other publishers cannot contest a release (I11)
+    claims, contested = _list_claims(released, evidence)
     return VerifiedModel(
         path=location.path or location.text, release=released.summarize(evidence.entries),
         files=None if weights_only else len(files.entries), origin=evidence.origin, log_size=evidence.size,
@@ -149,6 +147,12 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
         notes=(*evidence.notes, *redone, *_note_withdrawn(released, evidence)),
         claims=claims, contested=contested, statements=_describe_entries(evidence),
     )  # fmt: skip
+
+
+def _list_claims(released: LoggedRelease, evidence: _Evidence) -> tuple[tuple[WeightsClaim, ...], bool]:
+    """Return the claims on the weights, without those of other publishers, who cannot contest a release (I11)."""
+    author = released.entry.author
+    return released.list_claims([entry for entry in evidence.entries if entry.credit is None or entry.author == author])
 
 
 def _note_withdrawn(released: LoggedRelease, evidence: _Evidence) -> Iterator[str]:
