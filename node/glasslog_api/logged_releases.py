@@ -14,6 +14,7 @@ from glasslog.predicates.model import Model, read_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.withdrawal import Withdrawal, withdrawal_applies
+from glasslog.publishers.statements import RESTATED_FORMAT
 from glasslog_api.verify.result import ReleaseFacts, WeightsClaim, describe_credit
 from glasslog_host.text_files import quote
 from glasslog_reader._searching.query import Entry
@@ -35,8 +36,10 @@ def list_subject_digests(entry: Entry, algorithm: str) -> list[bytes]:
 
 
 def select(entries: Iterable[Entry], kind: type[_P], author: str | None = None) -> Iterator[tuple[Entry, _P]]:
-    """Yield the well-formed attestations of one type, by one author or by any."""
+    """Yield the well-formed attestations of one type, by one author or by any, without restated models (I10)."""
     for entry in entries:
+        if kind is Model and getattr(entry.predicate, "format", None) == RESTATED_FORMAT:
+            continue
         if entry.type == kind.type_uri() and author in (None, entry.author) and isinstance(entry.predicate, kind):
             yield entry, entry.predicate
 
@@ -125,7 +128,7 @@ class LoggedRelease:
         )
         from glasslog_reader._lineage_rules_precheck import make_claims
 
-        found = list_claimants(make_claims(entries, {}), self.root)
+        found = list_claimants(make_claims(entries, {}).with_publishers, self.root)
         claims = tuple(
             WeightsClaim(
                 author=claim.author, name=claim.name, licenses=claim.licences, log_index=claim.first.index,

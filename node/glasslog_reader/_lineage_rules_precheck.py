@@ -114,7 +114,7 @@ def precheck(statements: Sequence[Statement | bytes], author: str, lookup: Looku
         dated = (entry for entry in related.entries if not isinstance(entry.predicate, TrainingSegment))
         times |= {entry.index: lookup.time_of(entry.index) for entry in dated}
     before = make_claims(related.entries, times)
-    seen = {claim.id for claim in before.effective().all() if claim.author == author}
+    seen = {claim.id for claim in before.effective().by(author).all()}
     new = [entry for entry in {entry.id: entry for entry in reversed(pending)}.values() if entry.id not in seen]
     after = make_claims([*related.entries, *new], times)
     if lookup is None:

@@ -18,6 +18,7 @@ from glasslog.statement import Statement, decode_statement, from_json
 from glasslog_api.arguments import OnNote, OnProgress, StrPath, ignore_note, optional_path
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small
+from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8
 
 _ID = re.compile("[0-9a-fA-F]{64}")
@@ -182,8 +183,12 @@ def read_statements(path: Path) -> list[Statement]:
 
 def parse_statements(data: bytes, path: Path) -> list[Statement]:
     """Return the statements in the contents of a file; raises as ``read_statements``."""
+    from glasslog.bundle.encoding import is_bundle
     from glasslog_lab._formats.parsing import load_json
 
+    if is_bundle(data):
+        step = f"give the attestation's own file; `{format_command('verify', path, '--json')}` prints its statement"
+        raise OperatingError("EXPORT-01", f"{path} is a proof bundle, not a file of attestations", step)
     data = in_utf8(data)
     try:
         if data[:1] in _CBOR_HEADS:

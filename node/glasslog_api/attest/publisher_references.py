@@ -19,7 +19,7 @@ from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.withdrawal import Withdrawal, list_targets
-from glasslog.publishers.statements import sponsor_of
+from glasslog.publishers.statements import RESTATED_FORMAT, sponsor_of
 from glasslog.search_index.search_keys import Role
 from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote
@@ -33,7 +33,7 @@ from glasslog_reader._lookup import Entry, Lookup, open_lookup
 from glasslog_reader._searching.query import Query
 
 RESTATED_MAX = 64
-_RESTATES = "Repeats the earlier base models that the cited publishers declare, for verifiers that know no publishers."
+_RESTATES = "Repeats the origin that the cited publishers declare, for verifiers that know no publishers."
 
 
 def identify(node: str) -> tuple[str, bytes | None]:
@@ -175,7 +175,8 @@ def _list_cited(statements: Sequence[Statement]) -> set[bytes]:
 
 def _find_hidden(wanted: set[bytes], lookup: Lookup, author: str, node: str) -> list[Entry]:
     found = [*lookup.find(wanted, subjects_only=True), *lookup.find(wanted, author=author, subjects_only=True)]
-    for digest in sorted(wanted):
+    ids = {entry.id for entry in found}
+    for digest in (*sorted(wanted & ids), *sorted(wanted - ids)):  # a head may only be copied from what an ID names
         entries = [entry for entry in found if digest in (entry.id, *list_subject_digests(entry, HEAD))]
         if entries and all(entry.envelope is not None and entry.author != author for entry in entries):
             with Client(node, patience=0) as client:
@@ -201,35 +202,43 @@ def warn_of_foreign_withdrawals(statements: Sequence[Statement], lookup: Lookup,
 def restate_bases(statements: Sequence[Statement], lookup: Lookup, author: str, on_note: OnNote) -> list[Statement]:
     """Return, for each model or release of a member, an attestation of the ancestors that only envelopes declare.
 
-    It is about the member's own weights, so that the member claims no weights of others.
+    It is about the weights that the member attests anyway, so the member claims no others. Current readers ignore it.
     """
     works = {
-        root: (subject, predicate)
-        for statement in reversed(statements)
+        root: predicate
+        for statement in statements
         if isinstance(predicate := read_statement(statement), Model | Release)
-        for subject in list_subjects(statement)[:1]
-        if (root := digest_of(subject, TENSORS)) is not None and getattr(predicate, "format", "") != "memory"
+        and getattr(predicate, "format", "") != "memory"  # a run's initial weights
+        and (root := digest_of(list_subjects(statement)[0], TENSORS)) is not None
     }
     if not works or sponsor_of(author) is not None:
         return []
     own, restated = make_pending_claims(statements, author, lookup).effective().by(author), list[Statement]()
-    for root, (subject, predicate) in works.items():
+    for root, predicate in works.items():
         lineage = follow(own, root)
-        models = lineage.models.get(root, [])
-        visible = _reach(lineage, members_only=True)
-        hidden = [edge for source, edge in _reach(lineage, members_only=False).items() if source not in visible]
-        bases = tuple(_cite(edge) for edge in hidden if lineage.nodes[edge.source].kind is PartKind.MODEL)
-        if bases and models:
-            known = models[0].predicate
+        if bases := _list_hidden_bases(lineage):
+            first = lineage.models[root][0]
+            known = first.predicate
             model = Model(
-                name=known.name, version=known.version, format=known.format, content_root=known.content_root,
-                base_model=bases[:RESTATED_MAX], description=_RESTATES,
+                name=known.name, version=known.version, format=RESTATED_FORMAT, content_root=known.content_root,
+                tensors=known.tensors, parameters=known.parameters, base_model=bases[:RESTATED_MAX],
+                license=known.license if first.author == author else predicate.license, description=_RESTATES,
             )  # fmt: skip
-            restated.append(model.statement(Subject(subject.called, {TENSORS: root})))
-            on_note(f"A further attestation lists the earlier base models of {known.name} for glasslog 0.2.0.")
-        elif isinstance(predicate, Release) and not visible and any(sponsor_of(model.author) for model in models):
-            on_note("warning: glasslog 0.2.0 cannot read the publisher's attestations, and will report orphan-weights")
+            restated.append(model.statement(Subject(known.name, {TENSORS: root})))
+            on_note("One more attestation repeats the origin that publishers declare, for glasslog 0.2.0 and earlier.")
     return restated
+
+
+def _list_hidden_bases(lineage: Lineage) -> tuple[Resource, ...]:
+    """Return the models above a root that only envelopes lead to, or else the envelope of a publisher's own weights."""
+    visible, models = _reach(lineage, members_only=True), lineage.models.get(lineage.root)
+    hidden = [edge for source, edge in _reach(lineage, members_only=False).items() if source not in visible]
+    if not hidden or not models:
+        return ()
+    bases = tuple(_cite(edge) for edge in hidden if lineage.nodes[edge.source].kind is PartKind.MODEL)
+    if bases or visible or models[0].envelope is None:
+        return bases
+    return (Resource(digest={STATEMENT: models[0].envelope}),)  # the publisher trained them from scratch
 
 
 def _reach(lineage: Lineage, *, members_only: bool) -> dict[bytes, Derivation]:
@@ -239,8 +248,9 @@ def _reach(lineage: Lineage, *, members_only: bool) -> dict[bytes, Derivation]:
     for digest in reached:  # grows during the loop
         for edge in lineage.edges:
             is_new = edge.target == digest and edge.source != lineage.root and edge.source not in found
-            is_hidden = members_only and sponsor_of(edge.author) is not None
-            if is_new and not is_hidden and lineage.nodes[edge.source].kind is not PartKind.DATASET:
+            source = lineage.nodes[edge.source]  # a member's reference shows a base, but not a publisher's run
+            is_hidden = sponsor_of(edge.author) or (source.kind is PartKind.RUN and sponsor_of(source.author))
+            if is_new and not (members_only and is_hidden) and source.kind is not PartKind.DATASET:
                 found[edge.source] = edge
                 reached.append(edge.source)
     return found

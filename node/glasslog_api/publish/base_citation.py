@@ -33,7 +33,7 @@ def find_attested_base(base: str | None, own: OwnEntries) -> Entry | None:
         entry = lookup.entry(int(base)) if int(base) < lookup.size else None
     else:
         entry = find_by_id(lookup, bytes.fromhex(base), own.publisher)
-    if entry is None or not isinstance(entry.predicate, Model) or not list_subject_digests(entry, TENSORS):
+    if entry is None or not any(select([entry], Model)) or not list_subject_digests(entry, TENSORS):
         step = "give the base's weights, or the id or log index of its model attestation"
         refuse("PUBLISH-01", f"{base} is neither a file nor a logged attestation of a model's tensors", step)
     if is_retracted(entry, OwnEntries(entry.author, lookup).with_withdrawals([entry])):

@@ -17,8 +17,10 @@ from glasslog.gate.submission_check import GATE
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.licences import check_licence
+from glasslog.predicates.model import Model
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
+from glasslog.publishers.statements import RESTATED_FORMAT
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, encode_statement, to_json
 from glasslog_api.arguments import (
@@ -69,7 +71,8 @@ class PublishedAttestation:
     """One attestation of a publication.
 
     Attributes:
-        kind: ``dataset``, ``model``, ``run``, ``segment``, ``fingerprint``, ``evaluation`` or ``release``.
+        kind: ``dataset``, ``model``, ``run``, ``segment``, ``fingerprint``, ``evaluation`` or ``release``;
+            ``restated`` repeats a publisher's lineage for older verifiers.
         title: What it is about.
         id: Its id, in hexadecimal.
         log_index: Where it is in the log; None if a dry run would send it.
@@ -463,12 +466,13 @@ def _write_proof(
 def _describe(planned: PlannedAttestation, *, is_new: bool) -> PublishedAttestation:
     predicate, title = read_statement(planned.statement), list_subjects(planned.statement)[0].called
     assert predicate is not None, "publish makes only attestations of its own types"
-    if isinstance(predicate, Evaluation):
+    kind = _KINDS.get(predicate.NAME, predicate.NAME)
+    if isinstance(predicate, Model) and predicate.format == RESTATED_FORMAT:
+        kind = RESTATED_FORMAT
+    elif isinstance(predicate, Evaluation):
         title = describe_evaluation(predicate)
     elif isinstance(predicate, Release):
         title = f"{predicate.purl}, {predicate.license}"
     index = None if planned.logged is None else planned.logged.index
     value = json.loads(to_json(planned.statement))
-    return PublishedAttestation(
-        _KINDS.get(predicate.NAME, predicate.NAME), title, planned.id.hex(), index, is_new, value
-    )
+    return PublishedAttestation(kind, title, planned.id.hex(), index, is_new, value)

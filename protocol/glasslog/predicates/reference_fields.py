@@ -93,8 +93,8 @@ REPEATED: Mapping[PredicateType, str] = {
 def refer_to(statement: Statement, accepted: ReferenceTarget, envelope: bytes | None = None) -> Resource:
     """Return a reference to a statement: by its content digest if it has one, else by its id.
 
-    For another author's attestation in an envelope, that ``envelope``'s id replaces its id and its head (I10). Only a
-    field that must name the run itself keeps the head.
+    For another author's attestation in an envelope, that ``envelope``'s id replaces its id and its head, and joins any
+    other digest (I10). Only a field that must name the run itself keeps the head.
 
     Raises:
         DecodeError: STMT-nn or PRED-nn, the statement is malformed.
@@ -108,5 +108,7 @@ def refer_to(statement: Statement, accepted: ReferenceTarget, envelope: bytes | 
     is_hidden = envelope is not None and algorithm == HEAD and accepted != _RUN
     if algorithm == STATEMENT or is_hidden or not isinstance(digest, bytes):
         algorithm, digest = STATEMENT, envelope or statement_id(statement)
-    cited = {STATEMENT: envelope or statement_id(statement)} if accepted.cites else {}
+    cited = (
+        {STATEMENT: envelope or statement_id(statement)} if accepted.cites or (envelope and algorithm != HEAD) else {}
+    )
     return Resource(name=name if isinstance(name, str) else None, digest={algorithm: digest, **cited})
