@@ -250,7 +250,7 @@ def _describe_request(folder: PublisherFolder) -> list[str]:
 def _describe(found: PublisherStatus, folder: PublisherFolder | None) -> dict[str, Any]:
     record, key_set = found.record, found.key_set
     names: list[dict[str, Any]] = []
-    for name in dict.fromkeys([*record.names, *([] if folder is None else [folder.name])]):
+    for name in record.names if folder is None or folder.name in record.names else (*record.names, folder.name):
         state = record.registry.name(name) if name in record.names else None
         quota = state and {"entries_per_day": state.entries_per_day, "bytes_per_day": state.bytes_per_day}
         names.append({"name": name, "status": found.name_status(name), "quota": quota})

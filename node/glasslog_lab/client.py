@@ -481,6 +481,7 @@ class Stream:
         self._items = list[bytes]()
         self._bytes = 0
         self._since = 0.0
+        self._tried = 0  # the number of items in a flush that failed
 
     def __enter__(self) -> Self:
         return self
@@ -512,8 +513,13 @@ class Stream:
 
     def flush(self) -> list[Receipt]:
         """Submit the buffer and return the receipts. Raises as ``Client.submit``, keeping the buffer for a retry."""
-        receipts = self._client.submit_encoded(self._items, as_is=self._as_is, waive=self._waivers)
-        self._items, self._bytes = [], 0
+        receipts = list[Receipt]()
+        while self._items:
+            # A failed flush may still be logged, so it is repeated alone, which keeps its idempotency key.
+            self._tried = self._tried or len(self._items)
+            receipts += self._client.submit_encoded(self._items[: self._tried], as_is=self._as_is, waive=self._waivers)
+            self._items, self._tried = self._items[self._tried :], 0
+        self._bytes = 0
         return receipts
 
 

@@ -137,8 +137,14 @@ def test_a_lost_answer_and_a_rejection_leave_no_duplicate_and_no_gap(network, tm
         assert refused.value.is_for_good
         with pytest.raises(ClientError, match="SUBMIT-09"):
             client.submit_packed(replace(next(pack([make_statement(6)])), key=id_of(0)))
-    submit(machine, 7)
-    assert numbered(network, machine) == list(enumerate(map(id_of, [0, 10, 1, 11, 7])))
+    faults = iter([lose_request])
+    once = Interfering(lambda request, forward: next(faults, lambda *_: forward(request))(request, forward))
+    with Client(publisher=machine.folder, transport=once, patience=0) as client, client.stream(count=1) as stream:
+        with pytest.raises(ClientError, match="CLIENT-01"):
+            stream.send(statement(7))
+        stream.send(statement(8))
+    submit(machine, 9)
+    assert numbered(network, machine) == list(enumerate(map(id_of, [0, 10, 1, 11, 7, 8, 9])))
 
 
 def test_a_large_submission_and_parallel_clients_keep_one_sequence(network, tmp_path):

@@ -29,7 +29,7 @@ _DENIED, _REJECTED = 403, 422  # a spool keeps what is denied, and sets aside wh
 _RENUMBERINGS_MAX = 5
 _REQUEST_BYTES_MAX = 256 << 10  # fewer than the 1,000 envelopes and half a block that a relay accepts
 _SEQ_MAX = 1 << 62
-_NOT_ABOUT_CONTENT = frozenset(f"ENVELOPE-0{number}" for number in range(3, 10))
+_NOT_ABOUT_CONTENT = frozenset(["CLIENT-02", *(f"ENVELOPE-0{number}" for number in range(3, 10))])
 
 
 class Standing(NamedTuple):
@@ -60,7 +60,7 @@ class RelayConnection(NodeConnection):
         """Return a submission's state, after sending it again if the sponsor lacks it; None if it was never signed."""
         with open_journal(self.publisher.path) as journal:
             if (batch := journal.find(key)) is None or batch.published is not None:
-                return batch and batch.published
+                return None if batch is None else batch.published
             if batch.submission is None or batch.name != self.publisher.name:
                 self._send_due(journal, self.publisher.read_key())
                 batch = journal.find(key) or batch
@@ -150,9 +150,9 @@ class RelayConnection(NodeConnection):
         """Journal a batch, then send it from the number ``first`` on."""
         if batch.name != self.publisher.name:
             batch.name, batch.moved, batch.submission = self.publisher.name, True, None
+        accepted = list[str]()
         for attempt in range(_RENUMBERINGS_MAX + 1):
             journal.save(batch)
-            accepted = list[str]()
             try:
                 for body in _pack_requests(self._sign(batch, key, first)):
                     accepted.append(self.post_signed(body, batch.query))
