@@ -113,10 +113,10 @@ class EntryChecker(ExitStack):
             OperatingError: LIST-04, the log has no such publisher; or as ``Lookup.find``.
         """
         lookup = self._lookup
-        record = lookup.publisher(name_or_id)
-        if record is None or ("@" in name_or_id and name_or_id not in record.names):
+        author = lookup.identify(name_or_id)
+        if "@" in author or (author == name_or_id and lookup.publisher(author) is None):
             step = "list the admitted names with --type admission instead of --author"
             refuse("LIST-04", f"{name_or_id} is not a publisher in {lookup.origin}", step)
-        query = Query(author=record.id.hex())
+        query = Query(author=author)
         named, unindexed = lookup.plan(query)
         return [entry.index for entry in lookup.read(query, named | unindexed)]

@@ -146,7 +146,7 @@ class Publishers:
         if (publisher := envelope.claimed_publisher) is not None:
             last = envelope.index // TILE_WIDTH
             yield {number for number in self.log.plan(Query().for_envelopes(publisher))[0] if number <= last}
-            yield self.log.plan(_query_subject(publisher, KEY_SET_TYPE))[0]
+            yield from (self.log.plan(_query_subject(publisher, kind))[0] for kind in (KEY_SET_TYPE, ADMISSION_TYPE))
             for name in filter(
                 is_publisher_name, {_read_claimed_name(envelope), *self._history(publisher).listed_names}
             ):
@@ -155,14 +155,22 @@ class Publishers:
     def _look_up(self, name_or_id: str) -> bytes | None:
         if "@" not in name_or_id:
             return bytes.fromhex(name_or_id) if is_publisher(name_or_id) else None
-        return next((entry.claimed_publisher for entry in self.admissions(name_or_id) if not entry.rejection), None)
+        return next((entry.claimed_publisher for entry in self.admissions(name_or_id)), None)
 
-    def _find_admissions(self, name: str) -> tuple[Entry, ...]:
-        """Return a sponsor's admissions of a name, for any ID."""
-        if not is_publisher_name(name):
-            return ()
-        found = self.log.find(_query_admissions(name))
-        return _mark(Registry(), (entry for entry in found if _read_name(entry) == name), self.genesis_hash())
+    def find_named(self, name: str) -> Iterator[Entry]:
+        """Yield a sponsor's admissions of a name, for any ID."""
+        found = self.log.find(_query_admissions(name)) if is_publisher_name(name) else ()
+        return (entry for entry in found if _read_name(entry) == name)
+
+    def _find_admissions(self, name: str) -> list[Entry]:
+        """Return the admissions that can change a name's state: the first valid one, and the others for its ID."""
+        first = next(
+            (each for each in self.find_named(name) if not _apply(Registry(), each, self.genesis_hash())), None
+        )
+        if first is None or (publisher := first.claimed_publisher) is None:
+            return []
+        found = self.log.find(_query_subject(publisher, ADMISSION_TYPE))
+        return [first, *(entry for entry in found if entry.index > first.index and _read_name(entry) == name)]
 
     def _open_history(self, publisher: bytes) -> _History:
         return _History(self, publisher)
@@ -200,7 +208,7 @@ class _History:
         admissions = {entry.index: self._publishers.credit(entry) for entry in self._find_about(ADMISSION_TYPE)}
         for name in {*self.listed_names, *map(_read_name, admissions.values())}:
             self._apply_admissions(name, _END)
-            admissions |= {entry.index: entry for entry in self._publishers.admissions(name)}
+            admissions |= {entry.index: self._publishers.credit(entry) for entry in self._publishers.find_named(name)}
         bound = ((self._registry.name(name), name) for name in self.listed_names)
         own = sorted((record.first_index, name) for record, name in bound if record and record.publisher == self._id)
         ordered = tuple(admissions[index] for index in sorted(admissions))

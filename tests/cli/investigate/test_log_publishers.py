@@ -97,8 +97,9 @@ def test_an_envelope_that_cannot_be_checked_is_credited_to_no_publisher(story, m
     assert "LOOKUP-01" in rows[1]["note"]
 
 
-def test_a_search_lists_members_first_and_credits_envelopes(story, tmp_path):
-    found = run(story, "search", ROOT, "--json", "--proofs", tmp_path).json["found"]
+@pytest.mark.parametrize("copy", ["site", "store"])
+def test_a_search_lists_members_first_and_credits_envelopes(story, tmp_path, copy):
+    found = run(story, "search", ROOT, "--json", "--proofs", tmp_path, log=vars(story)[copy]).json["found"]
     assert [(hit["index"], hit["author"], hit["statement"], hit.get("disowned_at")) for hit in found] == [
         (story.own, LAB, ID, None),
         (story.first, story.acme.name, ID, story.rotation),
