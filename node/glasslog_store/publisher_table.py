@@ -72,10 +72,14 @@ class PublisherTable:
         """
         with store_errors("reading", self._path):
             txn = self._open().begin()
-        with txn:
-            tag = txn.get(_COVERED, b"")
-            size = int.from_bytes(tag[:8])
-            yield Rows(txn, size) if 0 < size <= self._log.size and tag == self._tag(size) else Rows(None, 0)
+        try:
+            with txn:
+                tag = txn.get(_COVERED, b"")
+                size = int.from_bytes(tag[:8])
+                yield Rows(txn, size) if 0 < size <= self._log.size and tag == self._tag(size) else Rows(None, 0)
+        except lmdb.Error:  # only these: ``store_errors`` would take the caller's own errors for damage
+            with store_errors("reading", self._path):
+                raise
 
     def write(self, rows: Rows, size: int) -> None:
         """Store a snapshot's changes, with which the table covers ``size`` leaves.

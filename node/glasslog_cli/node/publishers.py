@@ -101,7 +101,7 @@ def check_domain(label: str, identifier: str) -> None:
                 if len(body) > _DOCUMENT_BYTES_MAX or time.monotonic() > deadline:
                     break
     except (httpx.HTTPError, httpx.InvalidURL, UnicodeError) as error:
-        raise OperatingError("RELAY-08", f"cannot read {url}: {error or type(error).__name__}", step) from error
+        raise OperatingError("RELAY-08", f"cannot read {url}: {str(error) or type(error).__name__}", step) from error
     if identifier.encode() not in body.split():
         refuse("RELAY-08", f"{url} does not list the publisher's ID", step)
 

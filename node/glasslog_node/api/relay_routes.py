@@ -6,7 +6,7 @@ import json
 import math
 import re
 from collections import OrderedDict
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from datetime import date
 from ipaddress import ip_address, ip_network
@@ -49,6 +49,7 @@ _CLIENTS_MAX = 65_536
 _POLL_SECONDS = 0.05
 _LIMITS = BodyLimits(BODY_BYTES_MAX, 20.0)
 T = TypeVar("T")
+_Endpoint = Callable[[Request], Awaitable[Response]]
 _Amount = Annotated[int, Field(ge=0, lt=1 << 53)]
 
 
@@ -84,7 +85,7 @@ class ClientLimits:
         self._buckets = OrderedDict[str, tuple[float, float]]()  # units left, and when
         self._running: list[str] = []
 
-    def guard(self, handler: Callable[[Request], Any]) -> Callable[[Request], Any]:
+    def guard(self, handler: _Endpoint) -> _Endpoint:
         """Return a handler that first applies the limits."""
 
         async def endpoint(request: Request) -> Response:
@@ -97,10 +98,9 @@ class ClientLimits:
                 raise RequestError("RELAY-04", "too many requests to the relay are in progress", status=429)
             self._running.append(client)
             try:
-                response: Response = await handler(request)
+                return await handler(request)
             finally:
                 self._running.remove(client)
-            return response
 
         return endpoint
 
@@ -154,7 +154,7 @@ def public_relay_routes(
             raise
         return await _forward(node, config.relay_token, parsed, record)
 
-    return [Route(PATH, limits.guard(relay), methods=["POST"]), *_read_routes(checks, origin, wait_seconds_max, limits)]
+    return _make_routes(limits.guard(relay), checks, origin, wait_seconds_max, limits)
 
 
 async def _screen(checks: RelayChecks, request: RelayRequest) -> Acknowledgement | None:
@@ -201,9 +201,14 @@ def node_relay_routes(
         })  # fmt: skip
 
     return [
-        writes.access.route("POST", PATH, "relay", relay),
         writes.access.route("POST", "/v1/publishers", "admit", admit),
-        *_read_routes(checks, origin, writes.wait_seconds_max, ClientLimits()),
+        *_make_routes(
+            writes.access.route("POST", PATH, "relay", relay).endpoint,
+            checks,
+            origin,
+            writes.wait_seconds_max,
+            ClientLimits(),
+        ),
     ]
 
 
@@ -226,7 +231,14 @@ async def _admit(sponsor: Sponsor, body: bytes, member: str) -> Admitted:
     return await sponsor.change(name or "", change.edit)
 
 
-def _read_routes(checks: RelayChecks | None, origin: str, wait_seconds_max: float, limits: ClientLimits) -> list[Route]:
+def _make_routes(
+    post: _Endpoint, checks: RelayChecks | None, origin: str, wait_seconds_max: float, limits: ClientLimits
+) -> list[Route]:
+    """Return the routes that both processes serve. They differ only in the handler of ``post``."""
+
+    async def dispatch(request: Request) -> Response:
+        return await (post if request.method == "POST" else limits.guard(describe))(request)
+
     async def describe(_request: Request) -> Response:
         state, rules = _require(checks).state, _require(checks).read_terms()[1]
         value = {
@@ -261,7 +273,7 @@ def _read_routes(checks: RelayChecks | None, origin: str, wait_seconds_max: floa
         return json_response(await state.use(identifier, lambda view: _describe(view, identifier, state.sponsor)))
 
     return [
-        Route(PATH, limits.guard(describe)),
+        Route(PATH, dispatch, methods=["GET", "POST"]),
         Route(f"{PATH}/submissions/{{submission}}", follow),
         Route(f"{PATH}/publishers/{{publisher}}", limits.guard(publisher)),
     ]

@@ -241,7 +241,7 @@ def refusal(error: ProtocolError, position: int | None = None) -> RequestError:
 def _refuse_unsigned(statement: Statement, entry: VerifiedEnvelope) -> None:
     """Refuse fields that an envelope's signature does not cover: they would pass the gate and use up the quota."""
     fields = cast("Map", statement["predicate"])
-    signed = {
+    signed: Map = {
         name: fields[name]
         for name in ("name", "key", "seq", "predicateType", "predicate", "signature")
         if name in fields

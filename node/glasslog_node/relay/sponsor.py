@@ -51,6 +51,9 @@ class Sponsor:
             except StoreError as error:
                 structlog.get_logger("relay").error("relaying is paused", code=error.code, fact=error.fact)
                 await trio.sleep(_RETRY_SECONDS)
+            except Exception:  # noqa: BLE001 - the boundary: another member's entry must not end this node
+                structlog.get_logger("relay").exception("bug: relaying is paused")
+                await trio.sleep(_RETRY_SECONDS)
             else:
                 await finalized.wait()
 

@@ -96,7 +96,7 @@ def test_commands_keep_comments_and_store_only_the_hash(config: Path) -> None:
     with pytest.raises(OperatingError, match="ACCESS-08"):
         commands.add("b", ["submit"], config=config)
     with pytest.raises(OperatingError, match="CONFIG-05 scopes"):
-        commands.add("c", ["relay"], config=config)
+        commands.add("c", ["root"], config=config)
     commands.revoke("a", config)
     assert config.read_text().startswith(before.replace(make_table("a"), ""))
     assert open_store(config).tokens.find(output.read_bytes().strip()) == load_http(config).tokens[0]
