@@ -83,8 +83,11 @@ class Journal:
 
     def list_due(self, signer: bytes, expected: int) -> list[Batch]:
         """Return a key's batches to send to a sponsor that expects the number ``expected``, in order."""
-        due = "outcome IS NULL AND signer = ? AND (seq + count > ? OR submission IS NULL) ORDER BY seq"
-        rows = self._database.execute(f"SELECT * FROM batches WHERE {due}", (signer, expected))  # noqa: S608 - constant
+        rows = self._database.execute(
+            "SELECT * FROM batches WHERE outcome IS NULL AND signer = ? AND (seq + count > ? OR submission IS NULL) "
+            "ORDER BY seq",
+            (signer, expected),
+        )
         return [Batch(*row) for row in rows]
 
     def next_seq(self, signer: bytes) -> int:
