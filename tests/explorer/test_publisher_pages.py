@@ -8,17 +8,20 @@ from dataclasses import replace
 import pytest
 
 from explorer.browser import host
+from explorer.indexed_logs import grow
+from explorer.javascript import ask
 from explorer.page_content import list_said, outline, tell
 from explorer.sites import write_page
 from explorer.test_pages import SIDEWAYS, find_barriers
 from glasslog.bundle.verifier import verify_bundle
-from glasslog.entry import StatementEntry, decode_leaf
+from glasslog.entry import StatementEntry, decode_leaf, number_entry
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import decode_statement
-from support.audit_ledger import LAB, OTHER_LAB
+from support.audit_ledger import LAB, OTHER_LAB, make_statement
 from support.claims_ledger import Story, evaluation, model, replay, root
+from support.graded_findings import GRADED
 from support.publisher_log import PublisherLog
 
 pytestmark = pytest.mark.xdist_group("browser")
@@ -86,9 +89,33 @@ def test_acceptance_7_hostile_publishers_change_no_other_authors_page(work, tmp_
     log.add(LAB, *(stranger.envelope(statement) for stranger in strangers for statement in hostile))
     *after, found, listed = describe(log, tmp_path / "after", MODEL, DATASET, IDENTIFY, ("unweighed", TUNED))
     assert after == before
-    assert [page["thing"]["author"] for page in after] == [found["things"][0]["author"]] * 2
+    assert {page["thing"]["author"] for page in after} == {thing["author"] for thing in found["things"]}
     assert (after[0]["thing"]["author"], after[0]["isCut"]) == (LAB if is_member else ACME, False)
     assert (len(listed["entries"]), listed["hasMore"]) == (8, True)
+
+
+def test_a_flood_in_more_bundles_than_a_search_reads_leaves_a_members_page_complete(work, tmp_path):
+    log = PublisherLog()
+    stranger, filler = log.admit("stranger"), make_statement(0)
+    for _ in range(135):
+        log.relay(stranger, attest(evaluation))
+        grow(log.world, len(log.world.leaves) + 256, OTHER_LAB, lambda number: number_entry(OTHER_LAB, number, filler))
+    log.add(LAB, *work.values())
+    site, policy = log.write(tmp_path, indexed=True)
+    request = {"folder": str(site), "policy": policy.read_text(), "genesis": log.genesis_hash.hex()}
+    questions = [("model", TUNED.hex()), ("identify", [TUNED.hex()]), ("unweighed", TUNED.hex())]
+    page, found, listed = (
+        answer["told"] for answer in ask("claims", {"logs": [{**request, "questions": questions}]})["logs"][0]
+    )
+    assert (page["thing"]["author"], page["isCut"], found["things"][0]["author"]) == (LAB, False, LAB)
+    assert (len(listed["entries"]), listed["hasMore"]) == (8, True)
+
+
+def test_a_publishers_finding_is_at_most_a_lead(tmp_path):
+    log, finding = PublisherLog(), GRADED.statement(Subject("suspect", {TENSORS: TUNED}))
+    indices = [*log.add(LAB, finding), *log.relay(log.admit("acme"), finding)]
+    entries = describe(log, tmp_path, *(("entry", index) for index in indices))
+    assert ["at most a lead" in entry["sentence"] for entry in entries] == [False, True]
 
 
 def test_a_sponsor_is_no_second_party(work, tmp_path):
@@ -98,6 +125,7 @@ def test_a_sponsor_is_no_second_party(work, tmp_path):
         log.add(member, attest(replay))
         (page,) = describe(log, tmp_path / member, MODEL)
         assert page["answers"][3]["isAnswered"] == is_answered
+        assert ("Not independent" in str(page["answers"][3]["more"])) != is_answered
 
 
 def test_a_reference_resolves_to_a_publisher_only_by_its_envelope(tmp_path):
@@ -106,8 +134,10 @@ def test_a_reference_resolves_to_a_publisher_only_by_its_envelope(tmp_path):
     log.add(OTHER_LAB, envelope)
     for name, cited in (("cites", {STATEMENT: statement_id(envelope)}), ("matches", {})):
         log.add(LAB, attest(model(name), base_model=(Resource(digest={TENSORS: root("base"), **cited}),)))
+    log.add(LAB, attest(model("base"), format="restated", base_model=(Resource(digest={TENSORS: root("other")}),)))
     cites, matches, base = describe(log, tmp_path, *(("model", root(name)) for name in ("cites", "matches", "base")))
     assert [page["up"]["branches"][0]["thing"]["author"] for page in (cites, matches)] == [ACME, None]
+    assert (base["thing"]["author"], outline(base["up"])) == (ACME, [])
     assert "nor cites" in list_said(matches["missing"])[0]
     assert [name for _, name in outline(base["down"])] == ["cites", "matches"]
     assert [branch["note"] is None for branch in base["down"]["branches"]] == [True, False]

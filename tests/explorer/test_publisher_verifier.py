@@ -10,6 +10,7 @@ from explorer.test_predicate_parser import vary
 from glasslog.bundle.verifier import read_policy, verify_bundle
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import statement_id
+from glasslog.predicates.field_types import PUBLISHER
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.statements import VerifiedEnvelope, encode_key, verify_publisher_entry
 from glasslog.statement import decode_statement, encode_statement
@@ -52,7 +53,8 @@ def spell_credit(credit):
 def test_acceptance_3_every_altered_field_gives_the_code_of_python():
     acme, chance, cases = FakePublisher("acme@a.example", GENESIS), random.Random(1), []
     valid = [acme.admission(), acme.key_set((0, 1), disowned=[(2, 5)]), acme.envelope(inner(1), seq=2**63)]
-    for statement in [*valid, *(varied for original in valid * 3 for varied in vary(original, chance))]:
+    doubled = {**valid[0], "subject": [{"name": acme.name, "digest": {PUBLISHER: acme.id, "sha256": GENESIS}}]}
+    for statement in [doubled, *(varied for original in valid * 3 for varied in vary(original, chance))]:
         try:
             cases.append(("publisher-entry", encode_statement(statement), GENESIS))
         except ProtocolError:

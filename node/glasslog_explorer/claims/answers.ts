@@ -2,8 +2,18 @@
 
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
-import { type Artifact, artifactKey, authorOf, toArtifactRef } from "./artifact.ts";
-import { type Claim, digestOf, distinct, filterKinds, flatMapAsync, prioritize, STATEMENT } from "./claim.ts";
+import { type Artifact, artifactKey, artifactOf, authorOf, toArtifactRef } from "./artifact.ts";
+import {
+  type Claim,
+  digestOf,
+  distinct,
+  filterKinds,
+  flatMapAsync,
+  HEAD,
+  hasDigest,
+  prioritize,
+  STATEMENT,
+} from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import { byStrength, type Examination } from "./findings.ts";
 import { describeOrigin, displayName, formatPin, sentenceKey, truncate, withdrawalValues } from "./formatting.ts";
@@ -229,11 +239,19 @@ function listResults(known: ModelFacts): CitedSentence[] {
 
 /** Describe others' checks of the model, evidence first. Checks by its own authors are marked as such. */
 function answerChecked(known: ModelFacts): Answer {
-  const { lineage, first, stated, replays, examinations, isCut } = known;
+  const { lineage, first, isCut } = known;
+  const runs = lineage.parts.flatMap((part) => (part.kind === "run" && part.stated) || []);
+  const isBySponsor = (check: Claim) =>
+    [
+      first,
+      ...runs.filter((run) => check.subjects.some((subject) => hasDigest(subject, HEAD, artifactOf(run).digest))),
+    ].some((claim) => listSponsors(claim).includes(check.author));
+  const stated = known.stated.filter((claim) => !isBySponsor(claim));
+  const replays = known.replays.filter((claim) => !isBySponsor(claim));
+  const examinations = known.examinations.filter(({ claim }) => !isBySponsor(claim));
   const owners = new Set([
     ...filterKinds(stated, "model:v1", "release:v1").map((claim) => claim.author),
     ...lineage.parts.filter((part) => part.kind === "run").map(authorOf),
-    ...(first.entry.relayed ? [first.author, ...listSponsors(first)] : []),
   ]);
   const parts = new Set(lineage.parts.map(artifactKey));
   const checks = filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1");
@@ -249,16 +267,27 @@ function answerChecked(known: ModelFacts): Answer {
     ...[...replays, ...checks]
       .filter((check) => !owners.has(check.author))
       .map((check) => ({ sentence: describeCheck(check, known), indices: [check.index] })),
-    ...describeTests(ofOwners.filter(({ claim }) => ![first.author, ...listSponsors(first)].includes(claim.author))),
+    ...describeTests(ofOwners.filter(({ claim }) => claim.author !== first.author)),
   ];
   const answer = buildAnswer(say("model.checked"), sentences, isCut);
   if (answer.isAnswered) return answer;
+  const dependent = [
+    ...describeTests(
+      known.examinations.filter(({ claim, suspect }) => isBySponsor(claim) && parts.has(artifactKey(suspect))),
+    ),
+    ...[...known.replays, ...filterKinds(known.stated, "evaluation:v1", "finding:v1", "audit-report:v1")]
+      .filter(isBySponsor)
+      .map((check) => ({ sentence: describeCheck(check, known), indices: [check.index] })),
+  ];
   const own = [
     ...replays.slice(0, 1).map((replay) => ({
       sentence: say("model.checked.own", { sentence: describeCheck(replay, known) }),
       indices: [replay.index],
     })),
     ...describeTests(ofOwners).slice(0, 1),
+    ...dependent
+      .slice(0, 1)
+      .map(({ sentence, indices }) => ({ sentence: say("model.checked.sponsor", { sentence }), indices })),
   ];
   return {
     ...answer,

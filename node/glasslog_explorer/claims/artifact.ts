@@ -8,6 +8,7 @@ import {
   flatMapAsync,
   hasDigest,
   inLogOrder,
+  isRestated,
   readClaim,
   STATEMENT,
   subjectOf,
@@ -77,7 +78,7 @@ export function artifactOf(claim: ArtifactClaim | Claim<"training-run:v1">): Art
 /** Return the model or dataset that an entry attests. The record of an imported model signature attests a model. */
 export function readArtifactClaim(entry: Entry): ArtifactClaim | null {
   const claim = readClaim(entry);
-  if (claim?.kind === "model:v1" || claim?.kind === "dataset:v1") return claim;
+  if (claim?.kind === "model:v1" || claim?.kind === "dataset:v1") return isRestated(claim) ? null : claim;
   if (claim?.kind !== "import-record:v1" || claim.predicate.format !== "oms") return null;
   const name = claim.predicate.evidence[0]?.name ?? displayName("", claim.id);
   const files = claim.subjects.map((subject) => ({ ...subject, bytes: 0 }));

@@ -14,6 +14,7 @@ import {
   hasDigest,
   idsOf,
   inLogOrder,
+  isRestated,
   prioritize,
   RECORDS,
   readClaim,
@@ -199,7 +200,7 @@ export class Claims {
 
 /** A disowned withdrawal does not count (I7). */
 function readAll(found: SearchResult): Claim[] {
-  const claims = found.entries.flatMap((entry) => readClaim(entry) ?? []);
+  const claims = found.entries.flatMap((entry) => readClaim(entry) ?? []).filter((claim) => !isRestated(claim));
   return claims.filter(({ kind, entry }) => kind !== "withdrawal:v1" || (entry.relayed?.disownedAt ?? null) === null);
 }
 

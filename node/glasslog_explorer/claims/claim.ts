@@ -61,6 +61,11 @@ export function onlyPublisher(author: string | null): string | null {
   return sponsorOf(author) ? author : null;
 }
 
+/** Return whether an attestation only repeats a lineage for verifiers that know no publishers, and is ignored (I10). */
+export function isRestated({ kind, predicate }: Claim): boolean {
+  return kind === "model:v1" && predicate.format === "restated";
+}
+
 export function filterKinds<K extends Kind>(claims: readonly Claim[], ...kinds: K[]): Claim<K>[] {
   return claims.filter((claim) => kinds.includes(claim.kind as K)) as Claim<K>[];
 }

@@ -13,6 +13,7 @@ import {
   flatMapAsync,
   hasDigest,
   inLogOrder,
+  isRestated,
   readClaim,
   STATEMENT,
   subjectOf,
@@ -88,7 +89,7 @@ async function describeClaim(
 /** Return the claims on the artifact that an entry attests or releases; null if no other author attested it. */
 export async function describeCompeting(finder: Finder, entry: Entry): Promise<CompetingClaims | null> {
   const claim = readClaim(entry);
-  const [entered] = filterKinds(claim ? [claim] : [], "model:v1", "release:v1", "dataset:v1");
+  const [entered] = filterKinds(claim && !isRestated(claim) ? [claim] : [], "model:v1", "release:v1", "dataset:v1");
   const kind = entered?.kind === "dataset:v1" ? "dataset" : "model";
   const digest = entered && subjectOf(entered, ALGORITHMS[kind]);
   if (!digest) return null;

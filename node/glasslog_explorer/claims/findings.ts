@@ -100,7 +100,7 @@ export async function examine(claims: Claims, claim: FindingClaim, test?: number
     claims.byId(digestOf(predicate.reference, STATEMENT), author),
     claims.withdrawing(claim),
   ]);
-  const supported = regrade(predicate, !!claim.entry.relayed || !!named?.entry.relayed);
+  const supported = regrade(predicate, !!claim.entry.relayed);
   const measured = { author, test: say(`finding.test.${predicate.test}`), suspect: suspect.name };
   const isOwn = (entry: Claim | null) => entry?.author === author;
   const sentence = joinSentences(
@@ -109,6 +109,7 @@ export async function examine(claims: Claims, claim: FindingClaim, test?: number
       : say("finding.measured", { ...measured, index: String(test) }),
     [named, ...reference.entered].some(isOwn) && say("finding.interest.reference", { author }),
     suspect.entered.some(isOwn) && say("finding.interest.suspect", { author }),
+    claim.entry.relayed && say("finding.by-publisher", { author }),
   );
   return {
     claim,

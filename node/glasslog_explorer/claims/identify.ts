@@ -34,7 +34,7 @@ interface Match {
 /** The first round of look-ups finds the attestations, and the second their withdrawals. */
 export async function identify(finder: Finder, digests: Uint8Array[]): Promise<Identification> {
   const claims = new Claims(finder);
-  const search = async (from: string) => {
+  const search = async (from?: string) => {
     const results = await Promise.all(distinct(digests, toHex).map((digest) => findEntries(claims, digest, from)));
     const entries = inLogOrder(results.flatMap((hits) => hits.entries));
     return {
@@ -43,13 +43,17 @@ export async function identify(finder: Finder, digests: Uint8Array[]): Promise<I
       found: entries.flatMap((entry) => matchEntry(readArtifactClaim(entry), digests)),
     };
   };
-  // A publisher stands for a digest only if no member attested it (I11).
-  const ofMembers = await search("members");
-  const ofPublishers = ofMembers.found.length ? null : await search("publishers");
+  // The first publisher stands for a digest, and only if no member attested it (I11).
+  const logged = await search();
+  const isMixed = logged.entries.some(({ relayed, rejection }) => relayed || rejection);
+  const ofMembers = isMixed ? await search("members") : logged;
+  const ofPublishers = !ofMembers.found.length && (isMixed || logged.hasMore) ? await search("publishers") : null;
   const { found } = ofPublishers ?? ofMembers;
   const entries = [...ofMembers.entries, ...(ofPublishers?.entries ?? [])];
   const effective = found.length > 1 ? await claims.effective(found.map(({ work }) => work)) : [];
-  const ranked = prioritize(found, ({ work }) => effective.includes(work));
+  const ranked = prioritize(found, ({ work }) => effective.includes(work)).filter(
+    ({ work }, _, [first]) => !ofPublishers || work.author === first?.work.author,
+  );
   const matches = claims.bound(
     distinct(ranked, ({ work, part }) => `${artifactKey(part)} ${work.author}`),
     THINGS_MAX,
@@ -78,7 +82,7 @@ export async function identify(finder: Finder, digests: Uint8Array[]): Promise<I
 }
 
 /** Include the first model and dataset attestations, however many other entries have the digest. */
-async function findEntries(claims: Claims, digest: Uint8Array, from: string): Promise<SearchResult> {
+async function findEntries(claims: Claims, digest: Uint8Array, from?: string): Promise<SearchResult> {
   const query: Query = { by: "digest", digest, as: ["subject", "mention", "id"], from };
   const any = await claims.find(query, { most: HITS_MAX });
   if (!any.hasMore) return any;

@@ -235,9 +235,9 @@ class LineageWalk {
       kind === "run" ? [] : await this.#claims.apart().ofPublishers(`${kind}:v1`, ALGORITHMS[kind], digest);
     const values = { author: edge?.by.author ?? authorOf(part) ?? "", digest: toHex(digest).slice(0, 16) };
     const isUncited =
-      (await this.#claims.effective(entered)).length > 0 ||
-      relayed.some(({ author, entry }) => author !== citing || entry.relayed?.disownedAt);
-    const reason = isUncited ? "uncited" : entered.length ? "withdrawn" : kind;
+      (await this.#claims.effective(entered)).length > 0 || relayed.some(({ author }) => author !== citing);
+    const isDisowned = entered.some(({ entry }) => entry.relayed?.disownedAt);
+    const reason = isDisowned ? "disowned" : isUncited ? "uncited" : entered.length ? "withdrawn" : kind;
     const sentence =
       edge?.basis === "ambiguous"
         ? say("lineage.missing.ambiguous", { ...values, authors: { list: edge.authors } })

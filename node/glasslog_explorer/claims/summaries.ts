@@ -2,7 +2,7 @@
 
 import { type Sentence, type SentenceValue, say } from "../sentences.ts";
 import { describeReplay } from "./answers.ts";
-import { type Claim, subjectOf, TENSORS } from "./claim.ts";
+import { type Claim, isRestated, subjectOf, TENSORS } from "./claim.ts";
 import type { Period, Resource, Rule } from "./declarations.ts";
 import { describeFinding, describeGradeBasis } from "./finding-text.ts";
 import { displayName, formatDate, joinSentences, resourceName, truncate, withdrawalValues } from "./formatting.ts";
@@ -143,6 +143,7 @@ const SAYINGS: { [K in Kind]: (claim: Claim<K>) => Sentence } = {
 };
 
 export function summarizeClaim(claim: Claim): Sentence {
+  if (isRestated(claim)) return say("site.claims.said.restated");
   return (SAYINGS[claim.kind] as (claim: Claim) => Sentence)(claim);
 }
 

@@ -46,7 +46,6 @@ export async function describeIdentity(opened: Visit, sought: SearchTarget): Pro
   const [says, how] = describeMatch(first, sought);
   const claims = await showClaims(log, competing);
   const unweighed = await listUnweighed(finder, [first.by], first.author);
-  const isUnlisted = ({ index }: { index: number }) => things.every((thing) => thing.index !== index);
   const isSame = (other: KnownArtifact) => equal(other.by, first.by) && other.author !== first.author;
   const hasRivals = further.some(isSame);
   // The claims name the weights' authors. For a file, only the authors who list it can be named.
@@ -67,7 +66,7 @@ export async function describeIdentity(opened: Visit, sought: SearchTarget): Pro
       : place && paragraph(element("a", { class: "go", href: place }, say(`site.known.go.${first.kind}`))),
     list(rest.map(also), "entries"),
     isCut && paragraph(say("site.cut")),
-    await showUnweighed(opened, { ...unweighed, entries: unweighed.entries.filter(isUnlisted) }),
+    await showUnweighed(opened, unweighed),
   ];
 }
 

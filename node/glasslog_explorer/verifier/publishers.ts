@@ -175,8 +175,8 @@ function parse<K extends Kind>(kind: K, { predicate }: Statement): Predicates[K]
 }
 
 function readSubject({ subjects: [subject, ...more] }: Statement): { name: string; publisher: Uint8Array } {
-  if (!subject || more.length || !isPublisherName(subject.name)) {
-    reject("ENVELOPE-01", "the statement must have one subject, named label@sponsor");
+  if (!subject || more.length || Object.keys(subject.digest).length > 1 || !isPublisherName(subject.name)) {
+    reject("ENVELOPE-01", "the statement must have one subject, named label@sponsor, with one digest");
   }
   return { name: subject.name, publisher: readId(subject.digest) };
 }
