@@ -125,7 +125,8 @@ def test_the_bundle_of_a_credited_envelope_is_a_publisher_bundle(story, lookup):
 def test_a_flood_comes_after_the_members_and_its_limit_is_stated(story, lookup, monkeypatch):
     monkeypatch.setattr(lookup_module, "BUNDLES_MAX", 1)
     query = Query(frozenset([ROOT]), types=frozenset([Model.type_uri()]))
-    assert indices(lookup.search(replace(query, members_only=True))) == [story.restated, story.tuned]
+    for types in (query.types, frozenset()):
+        assert indices(lookup.search(replace(query, types=types, members_only=True))) == [story.restated, story.tuned]
     assert lookup.omitted == []
     assert indices(lookup.search(query)) == [story.restated, story.tuned, story.needle, *story.copies[:29]]
     assert "limit on publishers' entries" in lookup.omitted[0]
