@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple, cast
+from typing import NamedTuple
 
 from glasslog.entry import SealedEntry, StatementEntry, decode_leaf
 from glasslog.errors import ProofError
@@ -27,14 +27,20 @@ class SealedLeaf(NamedTuple):
 
 
 def read_sealed_leaf(leaf: bytes) -> SealedLeaf:
-    """Read a member's sealed entry, or the envelope of a publisher's commitment. It must be known to be one of them."""
+    """Read a member's sealed entry, or the envelope of a publisher's commitment, from a verified bundle.
+
+    Raises:
+        ProtocolError: BUNDLE-08 or PRED-nn if the leaf is neither.
+    """
     entry = decode_leaf(leaf)
     if isinstance(entry, SealedEntry):
         return SealedLeaf(entry.commitment, entry.author, entry.seq)
-    statement = decode_statement(cast("StatementEntry", entry).statement)
-    envelope, commitment = Envelope.read(statement), read_commitment(unwrap(statement))
-    assert commitment is not None, "the caller has checked an opening against this envelope"
-    return SealedLeaf(commitment, envelope.name, envelope.seq, cast("bytes", envelope.publisher.digest[PUBLISHER]))
+    if isinstance(entry, StatementEntry):
+        envelope = Envelope.read(statement := decode_statement(entry.statement))
+        commitment, publisher = read_commitment(unwrap(statement)), envelope.publisher.digest.get(PUBLISHER)
+        if commitment is not None and isinstance(publisher, bytes):
+            return SealedLeaf(commitment, envelope.name, envelope.seq, publisher)
+    raise ProofError("BUNDLE-08", "the entry is not sealed")
 
 
 def attest_item(item: bytes, genesis_hash: bytes, publisher: bytes) -> Statement:
