@@ -1,4 +1,4 @@
-"""``glasslog bench load`` and ``audit``: measure a local network's throughput, and the speed of an audit."""
+"""``glasslog bench load``, ``audit`` and ``publishers``: measure a local network's throughput, and audits."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_trials.bench.audit import AuditResult, measure_audits
 from glasslog_trials.bench.load_generator import Load, LoadResult, measure
+from glasslog_trials.bench.publishers import measure_publishers
 from glasslog_trials.bench.synthetic_log import make_replica
 from glasslog_trials.testnet import new_testnet
 from glasslog_trials.testnet_runner import open_fleet
@@ -100,6 +101,25 @@ def audit(
         print_json(asdict(measured))
     else:
         _print_audits(measured)
+
+
+def publishers(
+    count: Annotated[int, typer.Option("--publishers", min=1, help="The number of publishers.")] = 100_000,
+    rounds: Annotated[int, typer.Option(min=1, help="The number of measurements.")] = 1,
+    keep: Annotated[Path | None, typer.Option(help="Keep the logs in this folder, or reuse the logs there.")] = None,
+    as_json: JsonFlag = False,
+) -> None:
+    """Measure audits and verify on a log of many publishers, and on one with as many entries by one member."""
+    with tempfile.TemporaryDirectory(prefix="glasslog-bench-") as scratch:
+        measured = measure_publishers(keep or Path(scratch), count, rounds, _print_progress)
+    if as_json:
+        print_json({kind: asdict(costs) for kind, costs in measured.items()})
+        return
+    for kind, costs in measured.items():
+        print_line(f"{costs.entries:,} entries of {f'{count:,} publishers' if kind == 'publishers' else 'one member'}")
+        for command, seconds in costs.seconds.items():
+            memory = f", {peak / 2**20:.0f} MiB anonymous memory" if (peak := costs.peak_bytes[command]) else ""
+            print_line(f"  {command}: {seconds:.2f} s{memory}")
 
 
 def _print_audits(measured: AuditResult) -> None:

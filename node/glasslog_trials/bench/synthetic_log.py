@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from glasslog.block import Block, build_block
@@ -31,7 +31,7 @@ from glasslog_store import Store, create_guard, default_guard_path
 NETWORK = "bench.example"
 AUTHOR = "lab-1.example"
 HEIGHT_INTERVAL_MS = 100
-_HEIGHT_ENTRIES = 1 << 13  # a loaded network finalizes a few thousand entries per height
+HEIGHT_ENTRIES = 1 << 13  # a loaded network finalizes a few thousand entries per height
 ENTRY_BYTES = 230  # the largest size at which a block still fits its maximum number of entries
 _JURISDICTIONS = ("DE", "FR", "JP", "BR")
 _PREFIX_BYTES_MAX = 32  # an entry's header before its statement, including the length
@@ -109,9 +109,11 @@ class LogKeys:
     sign_votes: Sequence[Callable[[bytes], bytes]]
     cosigners: Sequence[CosignerKeys]
     sign_block: Callable[[bytes], bytes]  # with the key of AUTHOR
+    sign_as: Mapping[str, Callable[[bytes], bytes]] = field(default_factory=dict[str, Callable[[bytes], bytes]])
 
 
-def _fixed_keys() -> LogKeys:
+def make_keys(*, validators_attest: bool = False) -> LogKeys:
+    """Return a genesis with fixed keys. If the validators attest, ``sign_as`` signs their blocks."""
     validators = sorted(map(_Validator, _JURISDICTIONS), key=lambda validator: validator.name)
     author = Ed25519Key(_seed("author"))
     lab = Member(
@@ -119,23 +121,35 @@ def _fixed_keys() -> LogKeys:
         author.public, None, HEIGHT_ENTRIES_MAX, HEIGHT_BYTES_MAX,
     )  # fmt: skip
     members = [validator.member for validator in validators]
+    keys = {each.name: Ed25519Key(_seed(each.jurisdiction, "author")) for each in validators if validators_attest}
+    if keys:
+        members = [
+            replace(
+                member,
+                author_key=keys[member.name].public,
+                quota_entries=BLOCK_ENTRIES_MAX,
+                quota_bytes=BLOCK_BYTES_MAX,
+            )
+            for member in members
+        ]
     genesis = found_network(NETWORK, f"{NETWORK}/ai-provenance", _START, [*members, lab])
     votes = [validator.vote.sign for validator in validators]
-    return LogKeys(genesis, votes, [validator.cosigner for validator in validators], author.sign)
+    cosigners = [validator.cosigner for validator in validators]
+    return LogKeys(genesis, votes, cosigners, author.sign, {name: key.sign for name, key in keys.items()})
 
 
 class ReplicaMaker:
     """A builder of a signed log, one height at a time. By default it signs with fixed keys."""
 
     def __init__(self, keys: LogKeys | None = None) -> None:
-        self._keys = keys or _fixed_keys()
+        self._keys = keys or make_keys()
         self.genesis = self._keys.genesis
         self.state: LedgerState = genesis_state(self.genesis.leaves, self.genesis.genesis.time)[0]
         self._parent = (0, self.genesis.hash)
 
-    def add_height(self, statements: Sequence[bytes]) -> tuple[Record, ...]:
+    def add_height(self, statements: Sequence[bytes], author: str = AUTHOR) -> tuple[Record, ...]:
         """Return the records that a node would persist for the next height. ``statements`` are canonical CBOR."""
-        blocks = list(self._make_blocks(statements))
+        blocks = list(self._make_blocks(statements, author))
         view, time = self._parent[0] + 1, self.state.time + HEIGHT_INTERVAL_MS
         chain = [BlockSummary.of(block) for block in blocks]
         place = HeightPosition(self.state.height + 1, view, 1, time)
@@ -165,17 +179,17 @@ class ReplicaMaker:
         cosigners = Cosigners(checkpoint.origin, self.genesis.genesis.network, self.genesis.membership.validators)
         return PublishedNote(checkpoint.size, cosigners.make_note(checkpoint.size, checkpoint.root, lines))
 
-    def _make_blocks(self, statements: Sequence[bytes]) -> Iterator[Block]:
-        tip = self.state.tip(AUTHOR, self.genesis.hash)
+    def _make_blocks(self, statements: Sequence[bytes], author: str) -> Iterator[Block]:
+        tip = self.state.tip(author, self.genesis.hash)
         seq, prev, first = tip.seq, tip.hash, tip.next_entry
         longest = max(map(len, statements)) + _PREFIX_BYTES_MAX
         count = min(BLOCK_ENTRIES_MAX, (BLOCK_BYTES_MAX - HEADER_LEAF_BYTES_MAX) // longest)
         for at in range(0, len(statements), count):
             numbered = enumerate(statements[at : at + count], first)
             block = build_block(
-                [number_entry(AUTHOR, number, statement) for number, statement in numbered],
-                genesis_hash=self.genesis.hash, author=AUTHOR, seq=seq + 1, prev=prev, first=first,
-                time=self.state.time, sign=self._keys.sign_block,
+                [number_entry(author, number, statement) for number, statement in numbered],
+                genesis_hash=self.genesis.hash, author=author, seq=seq + 1, prev=prev, first=first,
+                time=self.state.time, sign=self._keys.sign_as.get(author, self._keys.sign_block),
             )  # fmt: skip
             seq, prev, first = block.header.seq, block.hash, block.next_entry
             yield block
@@ -188,19 +202,23 @@ class ReplicaMaker:
         )
 
 
+def create_replica(folder: Path, maker: ReplicaMaker) -> Store:
+    """Write a new log's trust policy into ``folder``, and return its open store ``folder / "replica"``."""
+    folder.mkdir(parents=True, exist_ok=True)
+    policy = make_policy(maker.genesis.genesis.origin, NETWORK, maker.genesis.membership)
+    (folder / "policy").write_bytes(policy.format())
+    create_guard(default_guard_path(folder / "replica"), maker.genesis.hash)
+    return Store.open(folder / "replica", create=True, genesis=maker.genesis.leaves)
+
+
 def make_replica(folder: Path, attestations: int) -> None:
     """Write a published log of this many attestations to ``folder / "replica"``, with its trust policy next to it.
 
     Raises:
         StoreError: if it cannot be written.
     """
-    maker, replica = ReplicaMaker(), folder / "replica"
-    statements = StatementMaker(ENTRY_BYTES, AUTHOR)
-    folder.mkdir(parents=True, exist_ok=True)
-    policy = make_policy(maker.genesis.genesis.origin, NETWORK, maker.genesis.membership)
-    (folder / "policy").write_bytes(policy.format())
-    create_guard(default_guard_path(replica), maker.genesis.hash)
-    with Store.open(replica, create=True, genesis=maker.genesis.leaves) as store:
-        for done in range(0, attestations, _HEIGHT_ENTRIES):
-            store.commit(maker.add_height(statements.list(min(_HEIGHT_ENTRIES, attestations - done))))
+    maker, statements = ReplicaMaker(), StatementMaker(ENTRY_BYTES, AUTHOR)
+    with create_replica(folder, maker) as store:
+        for done in range(0, attestations, HEIGHT_ENTRIES):
+            store.commit(maker.add_height(statements.list(min(HEIGHT_ENTRIES, attestations - done))))
         store.commit([maker.publish()])
