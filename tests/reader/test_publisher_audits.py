@@ -16,7 +16,7 @@ from glasslog_api.assess_model import assess as assess_log
 from glasslog_cli.investigate.assess_model import describe
 from glasslog_host.errors import OperatingError
 from glasslog_reader._auditing.auditor import AuditOptions, open_auditor
-from glasslog_reader._auditing.parallel import PackingReader
+from glasslog_reader._auditing.parallel import PackingReader, pack, unpack
 from glasslog_reader._auditing.sqlite_attestation_store import SqliteClaimStore
 from support.audit_ledger import LAB, OTHER_LAB
 from support.audit_workers import Scouts
@@ -26,6 +26,13 @@ from support.publisher_log import PublisherLog
 STORES = [MemoryClaimStore, lambda: SqliteClaimStore(sqlite3.connect(""))]
 
 
+class PicklingScouts(Scouts):
+    """Sends tasks and results as they travel between processes."""
+
+    def audit_ranges(self, task):
+        return ((last, unpack(pack(result))) for last, result in super().audit_ranges(unpack(pack(task))))
+
+
 def model(name, **members):
     return Model(name=name, format="safetensors", **members).statement(subject(TENSORS, name))
 
@@ -33,7 +40,7 @@ def model(name, **members):
 def read(log, store=MemoryClaimStore, cuts=None):
     log.world.publish()
     source, claims = log.world.source(), Claims(store(), None, PackingReader)
-    ahead = None if cuts is None else Scouts(source, cuts)
+    ahead = None if cuts is None else PicklingScouts(source, cuts)
     report = audit(source, log.world.policy, listener=claims, ahead=ahead)
     assert ahead is None or ahead.taken > 1
     return check_claims(claims, report)

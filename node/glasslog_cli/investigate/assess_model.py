@@ -92,7 +92,7 @@ def describe(details: AssessDetails, search: str) -> list[str]:
         *describe_answers(assessment.answers),
     ]
     lineage = describe_lineage(assessment.lineage, assessment.terms, assessment.examinations, report.date)
-    lines += ["lineage", *(f"  {line}" for line in lineage)]
+    lines += ["lineage", *(f"  {line}" for line in lineage if line not in assessment.answers[0].more)]
     lines += _describe_tests(assessment.examinations)
     lines += _describe_documented(assessment)
     return [*lines, *describe_judgement(assessment.judgement, details.dates), *ledger]

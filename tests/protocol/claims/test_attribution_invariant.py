@@ -11,7 +11,7 @@ from functools import cache
 from typing import Literal, TypeAlias
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
 from glasslog.claims import Claims, ClaimsReader, Judgement, Outcome, assess, check_claims
@@ -37,6 +37,7 @@ from support.publishers import FakePublisher
 from system.tamperings.histories import DISHONEST, Edit
 
 THIRD_PARTIES = ("third.example", "fourth.example")
+SPONSOR = "sponsor.example"
 CHECKS = (GradedFinding, Replay)
 CONTENT = [(TENSORS, "tuned"), (TENSORS, "base"), (RECORDS, "corpus"), (RECORDS, "holdout"), (HEAD, "tune-run")]
 Intrusion: TypeAlias = tuple[int, str, Statement]  # before which step, by whom, what
@@ -124,12 +125,17 @@ def intrusions(draw: st.DrawFn, story: Story) -> list[Intrusion]:
 class Reader(ClaimsReader):
     """Takes entries without blocks: signing and auditing each example would take a second."""
 
+    def __init__(self, genesis_hash: bytes) -> None:
+        super().__init__(None, genesis_hash)
+        self.numbers: dict[str, int] = {}
+
     def take(self, author: str, statement: Statement | bytes, time: int, height_root: bytes = b"") -> None:
         index = len(self.batch.heights)
         if isinstance(statement, bytes):
             self.batch.sealed.append(SealedCommitment(index, author, statement[-32:]))
         else:
-            self._take(index, author, index, number_entry(author, index, encode_statement(statement)))
+            number = self.numbers[author] = self.numbers.get(author, -1) + 1
+            self._take(index, author, number, number_entry(author, number, encode_statement(statement)))
         self.batch.heights.append(Height(index + 1, time, height_root))
 
 
@@ -142,7 +148,7 @@ class Verdict:
 
 def collect(number: int, inserted: Sequence[Intrusion]) -> Claims:
     story, judgement = tell(number)
-    reader = Reader(None, story.world.membership.genesis_hash)
+    reader = Reader(story.world.membership.genesis_hash)
     for place, name in enumerate([*story.steps, None]):
         time = judgement.claims.now if name is None else judgement.claims.time_of(story.indices[name])
         for _, author, statement in (intrusion for intrusion in inserted if intrusion[0] == place):
@@ -212,21 +218,21 @@ def is_relayable(statement: Statement) -> bool:
 
 
 def relay(number: int, inserted: Sequence[Intrusion]) -> list[Intrusion]:
-    """Make each third party a publisher of lab 2, and put its statements into envelopes."""
+    """Make each third party a publisher, and put its statements into envelopes."""
     genesis_hash, found = tell(number)[0].world.membership.genesis_hash, list[Intrusion]()
     publishers: dict[str, FakePublisher] = {}
     for place, author, statement in sorted(inserted, key=lambda intrusion: intrusion[0]):
         if author not in publishers:
-            new = publishers[author] = FakePublisher(f"{author}@{OTHER_LAB}", genesis_hash)
-            found += [(place, OTHER_LAB, new.key_set()), (place, OTHER_LAB, new.admission())]
-        found += [(place, OTHER_LAB, publishers[author].envelope(statement))] if is_relayable(statement) else []
+            new = publishers[author] = FakePublisher(f"{author}@{SPONSOR}", genesis_hash)
+            found += [(place, SPONSOR, new.key_set()), (place, SPONSOR, new.admission())]
+        found += [(place, SPONSOR, publishers[author].envelope(statement))] if is_relayable(statement) else []
     return found
 
 
 def summarize(number: int, claims: Claims) -> list[object]:
-    """Return every verdict and count: of the whole log, and of both models without choosing their author."""
-    report = tell(number)[1].report
-    assessed = [assess(claims, report, root(name)) for name in ("tuned", "base")]
+    """Return every verdict and count: of the whole log, and of the members' models without choosing their author."""
+    story, report = tell(number)[0], tell(number)[1].report
+    assessed = [assess(claims, report, root(name)) for name in ("tuned", "base") if name in story.steps]
     found: list[object] = [
         (each.status, each.lineage.publisher, len(each.lineage.missing), [one.is_answered for one in each.answers])
         for each in assessed
@@ -247,12 +253,18 @@ def test_acceptance_7_a_thousand_hostile_publishers_change_no_members_verdict() 
     claims = collect(1, relay(1, inserted))
     assert claims.store.count_publishers() == (1_000, 1_000)
     assert summarize(1, claims) == summarize(1, collect(1, []))
-    accusers = claims.trusting([f"p0@{OTHER_LAB}"])
+    accusers = claims.trusting([f"p0@{SPONSOR}"])
     assert assess(accusers, tell(1)[1].report, root("tuned")).status == 1
 
 
 @pytest.mark.extended
-@settings(max_examples=few(25), derandomize=True, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(
+    max_examples=few(25),
+    derandomize=True,
+    deadline=None,
+    phases=[Phase.generate],
+    suppress_health_check=list(HealthCheck),
+)
 @given(st.data())
 def test_publishers_change_no_verdict_and_no_count(data: st.DataObject) -> None:
     number = data.draw(st.integers(0, len(HONEST) + len(FAULTY) - 1))
