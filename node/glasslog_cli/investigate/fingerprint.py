@@ -158,11 +158,9 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     from glasslog.sentences import say
     from glasslog_lab._detection.fingerprint.findings import (
         Suspect,
-        describe_doubts,
-        describe_exclusions,
         describe_limits,
+        describe_match,
         describe_no_match,
-        describe_outcome,
         make_findings,
     )
     from glasslog_lab._detection.fingerprint.model_matching import limit_publishers, match_weights
@@ -180,11 +178,7 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     )  # fmt: skip
     traced, dropped = limit_publishers(traced)
     subject = Suspect(measured.name, require_tensors(examined, measured), examiner)
-    matches = [
-        (match, [describe_outcome(match), *describe_exclusions(match, searched, subject), *describe_doubts(match)])
-        for match in traced
-        if match.matching
-    ]
+    matches = [(match, list(describe_match(match, searched, subject))) for match in traced if match.matching]
     used = describe_policy(policy)
     unread = measured.packing and f"Not compared: {measured.packing}. Dequantize the model and try again."
     if not to.as_json:

@@ -86,8 +86,10 @@ def describe_exclusions(traced: ModelMatch, log: SearchedLog, suspect: Suspect) 
             yield say(f"fingerprint.{kind}", name=model.name, index=model.index, author=model.author)
 
 
-def describe_doubts(traced: ModelMatch) -> Iterator[str]:
-    """Yield the older matching models of untrusted publishers. They are shown, but change no finding (I13)."""
+def describe_match(traced: ModelMatch, log: SearchedLog, suspect: Suspect) -> Iterator[str]:
+    """Yield a finding's sentences, then untrusted publishers' older matching models, which change no finding (I13)."""
+    yield describe_outcome(traced)
+    yield from describe_exclusions(traced, log, suspect)
     for model in traced.doubts:
         publisher = (model.untrusted or b"").hex()
         yield say("fingerprint.publisher.older", name=model.name, index=model.index, author=model.author, id=publisher)
