@@ -30,6 +30,7 @@ NOT_LOCATIONS = {
         "format",
         "weights: attest model",
         "base_model_relation",
+        "base_publisher",
         "model: watermark measure",
     },
     "a date or a list of names": {"suspect_since", "reference_since", "suspects"},
