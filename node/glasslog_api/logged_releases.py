@@ -38,7 +38,7 @@ def list_subject_digests(entry: Entry, algorithm: str) -> list[bytes]:
 def select(entries: Iterable[Entry], kind: type[_P], author: str | None = None) -> Iterator[tuple[Entry, _P]]:
     """Yield the well-formed attestations of one type, by one author or by any, without restated models (I10)."""
     for entry in entries:
-        if kind is Model and getattr(entry.predicate, "format", None) == RESTATED_FORMAT:
+        if entry.type == Model.type_uri() and getattr(entry.predicate, "format", None) == RESTATED_FORMAT:
             continue
         if entry.type == kind.type_uri() and author in (None, entry.author) and isinstance(entry.predicate, kind):
             yield entry, entry.predicate

@@ -79,7 +79,8 @@ def make_claims(entries: Iterable[LoggedLeaf], times: Mapping[int, int]) -> Clai
     """
     reader, store = ClaimsReader(), MemoryClaimStore()
     for index, entry in sorted({entry.index: entry for entry in entries}.items()):
-        reader.take_entry(index, entry.leaf, *((entry.credit, entry.disowned_at) if isinstance(entry, Entry) else ()))
+        credit, disowned_at = (entry.credit, entry.disowned_at) if isinstance(entry, Entry) else (None, None)
+        reader.take_entry(index, entry.leaf, credit, disowned_at)
     reader.batch.heights += [Height(index + 1, times[index], b"") for index in sorted(times)]
     store.add(reader.batch)
     return Claims(store)
@@ -139,10 +140,11 @@ def _make_entries(statements: Sequence[Statement | bytes], author: str, lookup: 
     sponsor, entries = sponsor_of(author), list[Entry]()
     record = None if sponsor is None or lookup is None else lookup.publisher(author)
     for index, given in enumerate(statements, 0 if lookup is None else lookup.size):
-        statement = decode_statement(given) if isinstance(given, bytes) else given
+        statement: Statement = decode_statement(given) if isinstance(given, bytes) else given
         if sponsor is not None:
             check_relayable(statement)
-            statement = {**statement, "predicateType": ENVELOPE_TYPE, "predicate": {**statement, "subject": []}}
+            carried: Statement = {**statement, "subject": []}
+            statement = {**statement, "predicateType": ENVELOPE_TYPE, "predicate": carried}
         entry = Entry.parse(index, number_entry(sponsor or author, index, encode_statement(statement, NEWEST)))
         assert entry is not None, "the statement was checked"
         credit = Credit(author, author, b"" if record is None else record.id, b"", index, 0, 0)
