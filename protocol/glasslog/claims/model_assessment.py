@@ -191,6 +191,6 @@ def _list_concerned(claims: Claims, lineage: Lineage, cases: list[Case]) -> froz
     found.update(withdrawal.index for node, _ in lineage.cited for withdrawal in node.withdrawals)
     found.update(withdrawal.index for claimant in lineage.claimants for withdrawal in claimant.withdrawals)
     found.update(attested.withdrawal.index for attested in lineage.withdrawn if attested.withdrawal is not None)
-    disowned = [*(attested.claim for attested in lineage.withdrawn), *lineage.nodes.values()]
-    found.update(filter(None, (each.disowned_at for each in disowned)))
+    found.update(filter(None, (attested.claim.disowned_at for attested in lineage.withdrawn)))
+    found.update(filter(None, (node.disowned_at for node in lineage.nodes.values())))
     return frozenset(found)

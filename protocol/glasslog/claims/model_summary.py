@@ -145,12 +145,10 @@ def _answer_same(
             values = {"since": claim.predicate.since, "reason": claim.predicate.reason}
             sentence = say("model.same.cited-withdrawn", name=truncate(node.name), author=node.author, **values)
             notices.append((sentence, claim.index))
-    for claim in works:
-        if claim.disowned_at is not None and claim is not first:
-            told = f"{claim.predicate.NAME} “{truncate(claim.subjects[0].called)}”."
-            notices.append(
-                (say("model.disowned", author=claim.author, index=claim.disowned_at, told=told), claim.index)
-            )
+    for work in works:
+        if work.disowned_at is not None and work is not first:
+            told = f"{work.predicate.NAME} “{truncate(work.subjects[0].called)}”."
+            notices.append((say("model.disowned", author=work.author, index=work.disowned_at, told=told), work.index))
     for node, _ in lineage.cited:
         if node.disowned_at is not None and node.leaf is not None:
             notices.append((say("model.same.cited-disowned", name=truncate(node.name), author=node.author), node.leaf))
@@ -345,7 +343,8 @@ def _answer_checked(
     checks = [claim for claim in stated if not isinstance(claim.predicate, Replay)]
     tests = [test for test in examinations if test.suspect.digest in lineage.nodes and not test.is_tested_later]
     author = lineage.publisher or ""
-    related = {each.index for each in (*checks, *tests) if _is_sponsored(claims, each.author, author)}
+    related = {claim.index for claim in checks if _is_sponsored(claims, claim.author, author)}
+    related |= {test.index for test in tests if _is_sponsored(claims, test.author, author)}
     for head, run in lineage.runs.items():
         related |= {
             replay.index

@@ -132,7 +132,7 @@ def test_a_publishers_attestation_is_not_found_by_digest_or_inner_id() -> None:
     found = judge(story)
     assert found.status == 3
     dangling = next(r for r in found.judgement.results if r.rule.name == "dangling-reference")
-    assert ["lacks the id of that envelope" in instance.fact for instance in dangling.kept] == [True] * 3
+    assert ["lacks the id of that envelope" in instance.fact for instance in dangling.kept] == [True] * 4
 
 
 def test_a_cited_model_that_is_disowned_later_is_marked() -> None:
