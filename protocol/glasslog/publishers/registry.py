@@ -6,6 +6,7 @@ keeps in memory or on disk, and can always rebuild from the log.
 
 from __future__ import annotations
 
+from struct import Struct
 from typing import NamedTuple, Protocol
 
 import cbor2
@@ -21,6 +22,7 @@ from glasslog.publishers.statements import (
 )
 
 _NAME, _KEY_SET, _FIRST_NAME, _SEQUENCE, _DISOWNED, _SPONSORS = b"n", b"k", b"f", b"s", b"d", b"a"
+_RANGE = Struct(">QQ")  # disowned log indices: packed, so that adding a range need not decode the earlier ones
 
 
 class Table(Protocol):
@@ -119,11 +121,8 @@ class Registry:
 
     def disowned_at(self, publisher: bytes, key: bytes, index: int) -> int | None:
         """Return the log index of the key set that disowns a key's envelope at ``index``; None if none does."""
-        return next((until for start, until in self._disowned(publisher, key) if start <= index < until), None)
-
-    def _disowned(self, publisher: bytes, key: bytes) -> list[list[int]]:
-        data = self._table.get(_DISOWNED + publisher + key)
-        return [] if data is None else list(cbor2.loads(data))
+        ranges = _RANGE.iter_unpack(self._table.get(_DISOWNED + publisher + key) or b"")
+        return next((until for start, until in ranges if start <= index < until), None)
 
     def _admit(self, index: int, author: str, admission: ParsedAdmission) -> None:
         name, earlier, quota = admission.name, self.name(admission.name), admission.predicate.quota
@@ -145,8 +144,9 @@ class Registry:
             raise AdmissionError("ENVELOPE-08", fact)
         record = KeySetRecord(index, key_set.serial, list(key_set.names), list(key_set.keys))
         self._table[_KEY_SET + publisher] = cbor2.dumps(record)
-        for key, start in key_set.disowned:
-            self._table[_DISOWNED + publisher + key] = cbor2.dumps([*self._disowned(publisher, key), [start, index]])
+        for key, start in dict(sorted(key_set.disowned, reverse=True)).items():  # each key's earliest index
+            row = _DISOWNED + publisher + key
+            self._table[row] = (self._table.get(row) or b"") + _RANGE.pack(start, index)
 
     def _accept(self, author: str, envelope: VerifiedEnvelope) -> Credit:
         name, publisher, key = envelope.name, envelope.publisher, envelope.key

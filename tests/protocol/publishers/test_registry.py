@@ -162,3 +162,11 @@ def test_a_request_survives_line_wrapping_but_not_truncation():
     for text in (request[:-1], request[:-4], request[5:], request + "é", encode_request(acme.admission())):
         with pytest.raises(ProtocolError, match="ENVELOPE-01"):
             decode_request(text)
+
+
+def test_a_key_set_that_disowns_one_key_many_times_stores_only_the_earliest_index():
+    (once, acme), (often, twin) = admit(), admit()
+    once.add(acme.key_set([1], disowned=[(0, 1)]))
+    often.add(twin.key_set([1], disowned=[(0, 2), (0, 1)] * 128))
+    assert often.table == once.table
+    assert [often.registry.disowned_at(acme.id, acme.key().public, index) for index in range(3)] == [None, 2, None]
