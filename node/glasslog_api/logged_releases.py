@@ -47,7 +47,9 @@ def select(entries: Iterable[Entry], kind: type[_P], author: str | None = None) 
 def find_withdrawals(entry: Entry, entries: Iterable[Entry]) -> list[tuple[Entry, Withdrawal]]:
     """Return the withdrawals among ``entries`` that apply to an attestation. A disowned one does not (I7)."""
     found = select(entries, Withdrawal, entry.author)
-    return [pair for pair in found if pair[0].disowned_at is None and withdrawal_applies(pair[0], entry)]
+    return [
+        pair for pair in found if pair[0].disowned_at is None and withdrawal_applies(pair[0], entry, entry.envelope)
+    ]
 
 
 def is_retracted(entry: Entry, entries: Iterable[Entry]) -> bool:

@@ -33,7 +33,7 @@ def make_from_log(log: str, entry: str, *, dated: bool = True) -> bytes:
         OperatingError: The log cannot be read.
     """
     author, _, number = entry.rpartition("/")
-    with open_source(log) as source, PublisherBundles(log, reader := SourceReader(source)) as publishers:
+    with open_source(log) as source, PublisherBundles(log, source, reader := SourceReader(source)) as publishers:
         if entry.isdecimal():
             index: int | None = int(entry)
         elif author and number.isdecimal():
@@ -43,6 +43,9 @@ def make_from_log(log: str, entry: str, *, dated: bool = True) -> bytes:
             if index is None:
                 found = publishers.lookup.find([wanted := bytes.fromhex(entry)], subjects_only=True)
                 index = next((relayed.index for relayed in found if relayed.id == wanted), None)
+                if index is None and publishers.lookup.omitted:
+                    fact = f"{entry} was not found, but {publishers.lookup.omitted[0]}"
+                    raise RequestError("PROVE-01", fact, "give the log index or the envelope's id", status=0)
         else:
             step = "give a log index, an attestation's id (64 hexadecimal digits), or AUTHOR/NUMBER"
             raise RequestError("PROVE-01", f"{entry} is not a reference to a log entry", step, status=0)
@@ -100,7 +103,7 @@ def write_proofs(log: str, policy: Path | None, indices: Iterable[int], folder: 
         folder.mkdir(parents=True, exist_ok=True)
     except OSError as error:
         raise cannot_write(folder, error) from error
-    with open_source(log) as source, PublisherBundles(log, reader := SourceReader(source)) as publishers:
+    with open_source(log) as source, PublisherBundles(log, source, reader := SourceReader(source)) as publishers:
         paths = {index: folder / _name_proof(reader, publishers, index) for index in indices}
         existing = {index for index, path in paths.items() if os.path.lexists(path)}
         for index in [

@@ -13,21 +13,22 @@ from glasslog.bundle.verifier import ENVELOPE_TYPE
 if TYPE_CHECKING:
     from glasslog.publishers.registry import Credit
     from glasslog_reader._lookup import Lookup
+    from glasslog_reader._sources import Upstream
 
 
 class PublisherBundles(ExitStack):
     """Finds envelopes' key sets and admissions. It trusts the log's search index, so verify the resulting bundles."""
 
-    def __init__(self, log: str | Path, reader: LedgerReader) -> None:
+    def __init__(self, log: str | Path, source: Upstream, reader: LedgerReader) -> None:
         super().__init__()
-        self._log, self._reader = log, reader
+        self._log, self._source, self._reader = log, source, reader
 
     @cached_property
     def lookup(self) -> Lookup:
         """The log's search, which is opened on first use: members' entries need none."""
         from glasslog_reader._lookup import open_lookup
 
-        return self.enter_context(open_lookup(self._log, None))
+        return self.enter_context(open_lookup(self._log, None, source=self._source))
 
     def credit(self, index: int) -> Credit | None:
         """Return the credit of the envelope at a log index; None for a rejected one, or for any other entry."""

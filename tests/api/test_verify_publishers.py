@@ -9,19 +9,22 @@ import pytest
 import glasslog
 from glasslog.bundle.builder import make_dated_bundle, make_publisher_bundle
 from glasslog.bundle.model_proof import ModelProof, merge_bundles
+from glasslog.bundle.verifier import verify_bundle
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.examiner_results import Replay, ReplayedSegment
 from glasslog.predicates.field_types import HEAD, STATEMENT, Commitment, Resource
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import from_json, to_json
-from glasslog_api.proof_bundles import write_proofs
+from glasslog_api.proof_bundles import make_from_log, write_proofs
+from glasslog_reader._trust_files import load_policy
 from glasslog_reader.light import LightClient
 from support.audit_ledger import LAB, OTHER_LAB, make_keys
 from support.command_line import run_cli
 from support.published_models import refusal, save_model, train
 from support.publisher_log import PublisherLog
 from support.publishers import FakePublisher
+from support.stored_ledger import write_store
 
 ACME = f"acme@{LAB}"
 
@@ -247,3 +250,39 @@ def test_proofs_exports_and_the_light_client_credit_the_publisher(scene):
     client = LightClient.open("state", policy=scene.policy)
     assert [client.fetch(scene.site, index).author for index in (released[0], rejected)] == [ACME, LAB]
     assert client.verify("bundle", scene.site).credit.publisher == scene.acme.id
+
+
+def test_a_name_that_was_suspended_or_never_used_lends_nothing_to_releases_under_another(scene):
+    other, log = f"other@{OTHER_LAB}", scene.log
+    log.add(LAB, scene.acme.admission(status="suspended"))
+    log.add(OTHER_LAB, scene.acme.key_set(names=[ACME, other]), scene.acme.admission(other))
+    scene.write(scene.release(name=other))
+    assert scene.refusal(online=True) == ["not-credited"]
+    assert scene.verify(other, online=True).release.publisher == other
+    assert scene.verify(scene.acme.id.hex(), online=True).release.publisher == other
+    scene.write(log.add(LAB, scene.acme.admission()))
+    assert scene.verify(online=True).release.publisher == other, "a resumed name covers the publisher's history"
+    key = {"sha256": sha256(make_keys(LAB).author.public).digest()}
+    notice = CompromiseNotice(key=Commitment(digest=key), use="blocks", since="2020-01-01T00:00:00Z", cause="theft")
+    scene.write(log.add(LAB, notice.statement(Subject(LAB, key))))
+    assert scene.refusal(online=True) == ["key-compromised"]
+    assert scene.verify(other, online=True).release.publisher == other
+
+
+@pytest.mark.parametrize("online", [False, True])
+def test_a_withdrawal_can_name_the_envelope_of_a_release(scene, online):
+    envelopes = [scene.acme.envelope(statement) for statement in scene.statements]
+    target = {STATEMENT: statement_id(envelopes[-1])}
+    withdrawal = Withdrawal(target=Commitment(digest=target), reason="error", since="2026-01-01")
+    released = scene.log.add(LAB, *envelopes)
+    scene.write([*scene.proved, *released, *scene.log.relay(scene.acme, withdrawal.statement(Subject("it", target)))])
+    assert scene.refusal(online=online) == ["withdrawn"]
+
+
+def test_a_publisher_bundle_is_made_from_a_replicas_folder(scene):
+    index = scene.release()[-1]
+    scene.write([index])
+    folder = str(write_store(Path("replica"), scene.log.world))
+    for reference in (str(index), statement_id(scene.statements[-1]).hex()):
+        assert verify_bundle(make_from_log(folder, reference), load_policy(scene.policy)).author == ACME
+    assert write_proofs(folder, scene.policy, [index], Path("proofs"))[index].path is not None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from hashlib import sha256
@@ -38,6 +38,7 @@ from glasslog_api.verify.publishers import (
     check_disowned,
     credit_entries,
     explain_rejections,
+    find_admission,
     is_by,
     is_publisher_id,
     name_author,
@@ -49,7 +50,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import read_small
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location, resolve
-from glasslog_reader._searching.query import Entry
+from glasslog_reader._searching.query import Entry, is_publisher
 from glasslog_reader._trust_files import load_policy
 
 if TYPE_CHECKING:
@@ -69,7 +70,7 @@ class _Evidence:
     time_ms: int
     proof: ModelProof | None
     notes: Sequence[str] = ()
-    compromised: frozenset[int] = field(default=frozenset())  # log indices that a leaked key may have signed
+    distrusted: Mapping[int, Reason | None] = field(default_factory=dict[int, Reason | None])  # by log index
 
     @cached_property
     def entries(self) -> list[Entry]:
@@ -295,12 +296,12 @@ def _search_log(files: ModelFiles, given: StrPath | None, log: str, policy: Path
         if "replay" in demands.required and (credit := candidates[0].entry.credit) is not None:
             record = lookup.publisher(credit.publisher)  # its key sets name all of its sponsors
             entries += () if record is None else record.key_sets
-        compromised = frozenset(_list_compromised(lookup, candidates, publisher))
+        distrusted = {each.entry.index: _check_signer(lookup, each.entry, publisher) for each in candidates}
         if lookup.trusted is not None and lookup.trusted.head is not None and lookup.trusted.head.caution:
             notes.append(lookup.trusted.head.caution)
         notes += [f"{sentence[0].upper()}{sentence[1:]}." for sentence in lookup.omitted]
         return _Evidence(
-            _merge(entries), candidates, lookup.origin, lookup.size, lookup.time_ms, proof, notes, compromised
+            _merge(entries), candidates, lookup.origin, lookup.size, lookup.time_ms, proof, notes, distrusted
         )
 
 
@@ -339,7 +340,7 @@ def _reject_unreleased(
             step = f"do not load it; ask {publisher} to publish the model with `glasslog publish`"
             _reject("not-released", f"{fact} of its own to compare the files with", step)
     digests = [*filter(None, [root]), *([] if proof is None else [proof.release])]
-    envelopes = lookup.find(digests, types=[ENVELOPE_TYPE], subjects_only=True) if _is_sponsored(publisher) else []
+    envelopes = lookup.find(digests, types=[ENVELOPE_TYPE], subjects_only=True) if is_publisher(publisher) else []
     if rejected := list(explain_rejections(envelopes, publisher, _RELEASE_TYPES)):
         raise VerificationError(REFUSED, rejected)
     found = lookup.find(digests, types=[Release], subjects_only=True)
@@ -353,26 +354,33 @@ def _reject_unreleased(
     _reject("not-released", fact, "do not load it; check the publisher's name, and download the model again")
 
 
-def _is_sponsored(publisher: str) -> bool:
-    return "@" in publisher or is_publisher_id(publisher)
+def _check_signer(lookup: Lookup, entry: Entry, publisher: str) -> Reason | None:
+    """Return a reason if a release rests on a suspended name, or on a key that a member reported as compromised (V8).
 
-
-def _list_compromised(lookup: Lookup, candidates: Sequence[LoggedRelease], publisher: str) -> Iterator[int]:
-    """Yield the log indices of releases that rest on a key that a member reported as compromised (V8).
-
-    A sponsored publisher's release rests on its sponsor's key only through its name, so not if the ID is required.
+    A sponsored publisher's release rests on its sponsor only through the required name, so not if the ID is required.
     """
-    for entry in () if is_publisher_id(publisher) else (released.entry for released in candidates):
-        index = entry.index if entry.credit is None else entry.credit.admission_index
-        bundle = entry_bundle(lookup.bundle(index))
-        member, leaf = decode_leaf(bundle.member), decode_leaf(bundle.entry)
-        assert isinstance(member, MembershipLeaf), "the lookup proved it"
-        assert isinstance(leaf, StatementEntry), "the lookup proved it"
-        key = sha256(member.member.author_key or b"").digest()
-        for _, notice in select(lookup.find([key], types=[CompromiseNotice], author=leaf.author), CompromiseNotice):
-            is_about_key = notice.use == "blocks" and read_digest(notice.key, "sha256") == key
-            if is_about_key and notice.covers(leaf.seq, format_timestamp(lookup.time_of(index))):
-                yield entry.index
+    if is_publisher_id(publisher):
+        return None
+    if (index := find_admission(lookup, entry, publisher)) is None:
+        fact = f"the name {publisher} is suspended, and the release is by {name_author(entry)}"
+        return Reason(
+            "not-credited", fact, "do not load it, unless you trust that name or ID; then give it as --publisher"
+        )
+    bundle = entry_bundle(lookup.bundle(index))
+    member, leaf = decode_leaf(bundle.member), decode_leaf(bundle.entry)
+    assert isinstance(member, MembershipLeaf), "the lookup proved it"
+    assert isinstance(leaf, StatementEntry), "the lookup proved it"
+    key = sha256(member.member.author_key or b"").digest()
+    for _, notice in select(lookup.find([key], types=[CompromiseNotice], author=leaf.author), CompromiseNotice):
+        is_about_key = notice.use == "blocks" and read_digest(notice.key, "sha256") == key
+        if not is_about_key or not notice.covers(leaf.seq, format_timestamp(lookup.time_of(index))):
+            continue
+        if entry.credit is None:
+            fact = f"{publisher} reports that the key which signed this release may have been compromised at the time"
+            return Reason("key-compromised", fact, "do not load it; ask the publisher to release it again")
+        fact = f"the sponsor reports that the key which admitted {publisher} may have been compromised at the time"
+        return Reason("key-compromised", fact, "get the publisher's ID from the publisher, and give it as --publisher")
+    return None
 
 
 def _choose(
@@ -421,9 +429,5 @@ def _list_objections(
         )
         fact += "" if withdrawal.description is None else f", {quote(withdrawal.description)}"
         yield Reason("withdrawn", fact, "do not load it; ask the publisher for a replacement")
-    if released.entry.index in evidence.compromised and (credit := released.entry.credit) is not None:
-        fact = f"the sponsor reports that the key which admitted {credit.name} may have been compromised at the time"
-        yield Reason("key-compromised", fact, "get the publisher's ID from the publisher, and give it as --publisher")
-    elif released.entry.index in evidence.compromised:
-        fact = f"{publisher} reports that the key which signed this release may have been compromised at the time"
-        yield Reason("key-compromised", fact, "do not load it; ask the publisher to release it again")
+    if (reason := evidence.distrusted.get(released.entry.index)) is not None:
+        yield reason

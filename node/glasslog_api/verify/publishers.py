@@ -2,29 +2,28 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from glasslog.errors import ProofError, ProtocolError
-from glasslog.predicates.publishers import KeySet
+from glasslog.predicates.base import read_subjects
+from glasslog.predicates.publishers import Admission, KeySet
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.statements import ENVELOPE_TYPE, sponsor_of, unwrap, verify_publisher_entry
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import refuse
-from glasslog_reader._searching.query import Entry
+from glasslog_reader._searching.query import Entry, is_publisher
 
 if TYPE_CHECKING:
     from glasslog.bundle.verifier import Verified
-
-_ID = re.compile("[0-9a-f]{64}")  # longer than any member's name
+    from glasslog_reader._lookup import Lookup
 
 
 def is_publisher_id(text: str) -> bool:
-    """Return whether a text is a publisher ID in lower-case hexadecimal."""
-    return _ID.fullmatch(text) is not None
+    """Return whether a text is a publisher ID in hexadecimal."""
+    return is_publisher(text) and sponsor_of(text) is None
 
 
 def is_by(entry: Entry, wanted: str) -> bool:
@@ -59,6 +58,23 @@ def credit_entries(bundles: Sequence[Verified]) -> list[Entry]:
         else replace(entry, disowned_at=registry.disowned_at(credit.publisher, credit.key, entry.index))
         for entry in entries
     ]
+
+
+def find_admission(lookup: Lookup, entry: Entry, name: str) -> int | None:
+    """Return the log index of the entry whose signer vouches that an attestation is by the author ``name``.
+
+    That is a member's attestation itself, or an admission. Another name than the envelope's must have been active
+    at the attestation's index, or be active now; otherwise the result is None.
+    """
+    if entry.credit is None or entry.credit.name == name:
+        return entry.index if entry.credit is None else entry.credit.admission_index
+    record = lookup.publisher(entry.credit.publisher)
+    counted = [each for each in (record.admissions if record else ()) if each.rejection is None]
+    named = [each for each in counted if read_subjects(each.statement)[0].name == name]
+    for admission in [each for each in named if each.index < entry.index][-1:] + named[-1:]:
+        if isinstance(admission.predicate, Admission) and admission.predicate.status == "active":
+            return admission.index
+    return None
 
 
 def list_sponsors(release: Entry, entries: Iterable[Entry]) -> set[str]:

@@ -49,7 +49,7 @@ class Requirements:
         short, version = (None, None) if name is None else split_name(name)
         if "" in (short, version):
             refuse("VERIFY-06", f"{quote(name)} is not NAME or NAME@VERSION", "correct --name")
-        publisher = publisher.lower() if is_publisher_id(publisher.lower()) else publisher
+        publisher = publisher.lower() if is_publisher_id(publisher) else publisher
         return cls(publisher, short, version, tuple(map(_check_license, licenses)), required)
 
     @property

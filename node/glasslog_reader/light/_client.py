@@ -186,7 +186,7 @@ class LightClient:
                 reader = SourceReader(source)
                 after = follow_log(trusted, source)
                 try:
-                    with PublisherBundles(log, reader) as publishers:
+                    with PublisherBundles(log, source, reader) as publishers:
                         bundle = publishers.extend(index, make_dated_bundle(reader, index))
                 except ProtocolError as error:
                     fact = f"cannot build a proof for log index {index}: {error.fact} ({error.code})"

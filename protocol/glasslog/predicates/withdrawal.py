@@ -57,8 +57,10 @@ class LogEntry(Protocol):
         ...
 
 
-def withdrawal_applies(withdrawal: LogEntry, attestation: LogEntry) -> bool:
+def withdrawal_applies(withdrawal: LogEntry, attestation: LogEntry, envelope: bytes | None = None) -> bool:
     """Return whether the first entry withdraws the second, by id or by content. False if it is no withdrawal.
+
+    A publisher's attestation can also be named by the id of its ``envelope``.
 
     Raises:
         DecodeError: PRED-nn or STMT-nn, an entry of the same author is not as its type declares.
@@ -69,7 +71,8 @@ def withdrawal_applies(withdrawal: LogEntry, attestation: LogEntry) -> bool:
     if not isinstance(predicate, Withdrawal) or not reaches(predicate, withdrawal.index, attestation.index):
         return False
     keys = list_keys(read_statement(statement), statement_id(statement), read_subjects(statement))
-    return not list_targets(predicate, read_subjects(withdrawal.statement)).isdisjoint(keys)
+    targets = list_targets(predicate, read_subjects(withdrawal.statement))
+    return not targets.isdisjoint(keys) or (STATEMENT, envelope) in targets
 
 
 def reaches(withdrawal: Withdrawal, withdrawn_at: int, attested_at: int) -> bool:
