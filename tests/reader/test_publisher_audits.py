@@ -1,4 +1,4 @@
-"""Audits credit publishers identically in one process, in ranges, and when resumed (I6, I11)."""
+"""Audits credit publishers identically in one process, in ranges, and when resumed (PB6, PB11)."""
 
 import json
 import sqlite3
@@ -71,7 +71,7 @@ def test_acceptance_4_duplicated_reordered_and_skipped_envelopes_are_rejected_al
         (at[3], "ENVELOPE-03"),
         (at[6], "ENVELOPE-09"),
     ]
-    assert serial.result.value == "consistent"
+    assert (serial.result.value, serial.to_value()["publisher_statements"]) == ("consistent", 3)
     for cuts in (at, at[2:3]):
         parallel = read(log, store, cuts)
         assert parallel.to_value() == serial.to_value()

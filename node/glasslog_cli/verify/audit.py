@@ -269,6 +269,9 @@ def describe_judgement(judgement: Judgement, dates: Mapping[int, Date]) -> list[
         f"  claims       {judgement.result.value}: {judgement.rules_sentence}",
         f"  world        not assessed: {say('world.not-assessed')}",
     ]
+    if count := judgement.unjudged:
+        credited = f"{count:,} {'attestation' if count == 1 else 'attestations'} credited"
+        lines.append(f"  publishers   {credited}, outside the claims verdict; model assess checks a publisher's model")
     lines += [f"  contested    weights {root.hex()}" for root in judgement.contested[:_SHOWN]]
     if more := len(judgement.contested[_SHOWN:]):
         lines.append(f"               and {more} more in --json")

@@ -72,7 +72,8 @@ class Judgement:
     """The results of all custody rules over a whole log, or over one author's claim on a model.
 
     ``contested`` are the contested content roots that count for the verdict. ``has_gaps`` is set if information is
-    missing that no rule asks for, such as a model's origin.
+    missing that no rule asks for, such as a model's origin. ``unjudged`` counts the publishers' attestations that a
+    verdict on the whole log leaves out (I11).
     """
 
     report: Report
@@ -80,6 +81,7 @@ class Judgement:
     results: tuple[Result, ...]
     contested: tuple[bytes, ...] = ()
     has_gaps: bool = False
+    unjudged: int = 0
 
     @property
     def ledger(self) -> Verdict:
@@ -157,6 +159,7 @@ class Judgement:
             "contested": bool(self.contested),
             "contested_weights": [root.hex() for root in self.contested],
             "statements": len(self.claims),
+            **({"publisher_statements": self.unjudged} if self.unjudged else {}),
             "sealed_entries": self.claims.sealed_entries,
             "rules": [result.to_value() for result in self.results],
             "dates": self.list_dates(sorted(concerned)),
@@ -175,7 +178,8 @@ def check_claims(claims: Claims, report: Report) -> Judgement:
     """Run all rules on a whole log. Each attestation is checked from its own author's view (Q6)."""
     whole = Case(claims.effective(), report)
     results = [_collect(whole.claims, rule, rule.check(whole)) for rule in _list_rules()]
-    return Judgement(report, claims.logged, _drop_unused(results), tuple(list_contested(whole.claims)))
+    contested, unjudged = tuple(list_contested(whole.claims)), claims.store.count_publishers()[1]
+    return Judgement(report, claims.logged, _drop_unused(results), contested, unjudged=unjudged)
 
 
 def check_cases(claims: Claims, report: Report, cases: Sequence[Case]) -> Judgement:

@@ -143,17 +143,15 @@ def _is_of(key: bytes | None, fingerprint: bytes | None) -> bool:
     RELAY_REJECTED,
     Severity.MINOR,
     holds="admissions, key sets and envelopes must satisfy the acceptance rule and carry well-formed attestations",
-    cites="specs/protocol/publishers.md I6 and I11",
+    cites="specs/protocol/publishers.md PB6 and PB11",
     shows="A member logged an admission, key set or envelope that does not count.",
     does_not_show="Any fault of the publisher that the entry names: any member can log such an entry.",
 )
 def relay_rejected(case: Case) -> Iterator[RuleInstance]:
-    """List the rejected entries, and note how many attestations the verdicts on the whole log leave out."""
+    """List the admissions, key sets and envelopes that do not count."""
     if case.scope is not None:
         return
     store = case.claims.store
     yield from (failed(why, index) for index, why in store.rejected())
     if store.has_publishers:
-        publishers, attestations = store.count_publishers()
-        counts = f"publishers: {publishers:,}, their attestations: {attestations:,}"
-        yield passed(note=f"{counts}; these affect no verdict on the whole log, and model assess checks them")
+        yield passed()
