@@ -15,10 +15,10 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 SPECS = ROOT / "specs"
 
-STATED = re.compile(r"^\*\*([A-Z]\d+)\.\*\*", re.MULTILINE)
-_FIRST_LINE = re.compile(r"^\*\*([A-Z]\d+)\.\*\* +(.+)", re.MULTILINE)  # the first line is the rule's first sentence
+STATED = re.compile(r"^\*\*([A-Z]+\d+)\.\*\*", re.MULTILINE)
+_FIRST_LINE = re.compile(r"^\*\*([A-Z]+\d+)\.\*\* +(.+)", re.MULTILINE)  # the first line is the rule's first sentence
 _LINK = re.compile(r"\[([^]]+)\]\([^)]+\)")
-CITED = re.compile(r"\b((?!F(?:16|32|64)\b)[A-HJ-Z][1-9]\d?)\b")  # F32 is a dtype
+CITED = re.compile(r"\b((?!F(?:16|32|64)\b)(?:[A-HJ-Z]|PB)[1-9]\d?)\b")  # F32 is a dtype
 _COMMENT_OR_STRING = re.compile(r"""#[^\n]*|("{3}|'{3}|"|')(?:[^"'\\]++|\\.|["'])*?\1""", re.DOTALL)
 
 
@@ -95,7 +95,7 @@ def write_rules() -> str:
         for page in SPECS.rglob("*.md")
         for rule, sentence in _FIRST_LINE.findall(page.read_text().replace("|", "\\|"))
     }
-    for rule, (page, *_) in sorted(read_stated().items(), key=lambda item: (item[1], int(item[0][1:]))):
+    for rule, (page, *_) in sorted(read_stated().items(), key=lambda item: (item[1], len(item[0]), item[0])):
         files = list(dict.fromkeys(file for file, _ in cited.get(rule, [])))
         code, tests = (
             ", ".join(f"[{Path(file).stem}](../../{file})" for file in files if file.startswith("tests/") is is_test)

@@ -36,7 +36,7 @@ def list_subject_digests(entry: Entry, algorithm: str) -> list[bytes]:
 
 
 def select(entries: Iterable[Entry], kind: type[_P], author: str | None = None) -> Iterator[tuple[Entry, _P]]:
-    """Yield the well-formed attestations of one type, by one author or by any, without restated models (I10)."""
+    """Yield the well-formed attestations of one type, by one author or by any, without restated models (PB10)."""
     for entry in entries:
         if entry.type == Model.type_uri() and getattr(entry.predicate, "format", None) == RESTATED_FORMAT:
             continue
@@ -45,7 +45,7 @@ def select(entries: Iterable[Entry], kind: type[_P], author: str | None = None) 
 
 
 def find_withdrawals(entry: Entry, entries: Iterable[Entry]) -> list[tuple[Entry, Withdrawal]]:
-    """Return the withdrawals among ``entries`` that apply to an attestation. A disowned one does not (I7)."""
+    """Return the withdrawals among ``entries`` that apply to an attestation. A disowned one does not (PB7)."""
     found = select(entries, Withdrawal, entry.author)
     return [
         pair for pair in found if pair[0].disowned_at is None and withdrawal_applies(pair[0], entry, entry.envelope)

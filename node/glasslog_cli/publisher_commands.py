@@ -1,4 +1,4 @@
-"""``glasslog publisher``: the commands of a lab that publishes through a sponsor, without a node (I16)."""
+"""``glasslog publisher``: the commands of a lab that publishes through a sponsor, without a node (PB16)."""
 
 from __future__ import annotations
 

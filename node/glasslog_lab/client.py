@@ -13,7 +13,7 @@ spool, an unreachable node is an error.
 The pre-submission check runs before anything is spooled or sent (V11). ``waive=[ID]`` accepts the
 finding with the ID shown in the error; ``as_is=True`` skips the check.
 
-A publisher's client takes the same attestations. It signs them and sends them to its sponsor's relay (I16).
+A publisher's client takes the same attestations. It signs them and sends them to its sponsor's relay (PB16).
 """
 
 from __future__ import annotations

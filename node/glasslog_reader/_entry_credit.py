@@ -1,4 +1,4 @@
-"""Credit and describe the admissions, key sets and envelopes that ``log list`` and ``log search`` show (I15)."""
+"""Credit and describe the admissions, key sets and envelopes that ``log list`` and ``log search`` show (PB15)."""
 
 from __future__ import annotations
 

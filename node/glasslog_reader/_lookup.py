@@ -68,7 +68,7 @@ class Lookup:
     """Searches one checkpoint of a log. Made by ``open_lookup``; not thread-safe.
 
     Every result is complete for that checkpoint and proved against it; otherwise an ``OperatingError`` is raised.
-    The exception is a search across all publishers, which is limited and then adds a sentence to ``omitted`` (I15).
+    The exception is a search across all publishers, which is limited and then adds a sentence to ``omitted`` (PB15).
 
     Attributes:
         size: The checkpoint's number of entries.
@@ -229,7 +229,7 @@ class Lookup:
     def bundle(self, index: int, *, as_logged: bool = False) -> bytes:
         """Return the dated proof bundle of an entry, under this lookup's checkpoint.
 
-        For a credited envelope this is a publisher bundle (I12), or with ``as_logged`` the sponsor's ordinary one.
+        For a credited envelope this is a publisher bundle (PB12), or with ``as_logged`` the sponsor's ordinary one.
 
         Raises:
             OperatingError: BUNDLE-09, there is no author's entry at this index; or as ``find``.

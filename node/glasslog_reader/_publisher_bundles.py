@@ -1,4 +1,4 @@
-"""Extend the bundles of envelopes to publisher bundles, from a copy of the log (specs/protocol/publishers.md, I12)."""
+"""Extend the bundles of envelopes to publisher bundles, from a copy of the log (specs/protocol/publishers.md, PB12)."""
 
 from __future__ import annotations
 

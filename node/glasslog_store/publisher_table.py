@@ -1,4 +1,4 @@
-"""Keep a sponsor's registry of publishers on disk (specs/protocol/publishers.md, I14).
+"""Keep a sponsor's registry of publishers on disk (specs/protocol/publishers.md, PB14).
 
 Like the search index, the table is a separate LMDB environment that is derived only from the log and can be rebuilt.
 """

@@ -1,4 +1,4 @@
-"""Publishers publish and attest on a running network, and members build on their work (I10)."""
+"""Publishers publish and attest on a running network, and members build on their work (PB10)."""
 
 import io
 import json

@@ -1,4 +1,4 @@
-"""`verify`, proofs and exports for sponsored publishers, on in-memory logs (specs/protocol/publishers.md, I12)."""
+"""`verify`, proofs and exports for sponsored publishers, on in-memory logs (specs/protocol/publishers.md, PB12)."""
 
 import json
 from hashlib import sha256

@@ -1,4 +1,4 @@
-"""What a publisher's commands make of a dishonest sponsor's log and relay (I16)."""
+"""What a publisher's commands make of a dishonest sponsor's log and relay (PB16)."""
 
 import json
 from http.server import SimpleHTTPRequestHandler

@@ -1,4 +1,4 @@
-"""A publisher's commands and client against real nodes and relays (I16)."""
+"""A publisher's commands and client against real nodes and relays (PB16)."""
 
 import shutil
 from concurrent.futures import ThreadPoolExecutor

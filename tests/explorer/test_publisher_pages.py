@@ -1,4 +1,4 @@
-"""The explorer's pages credit publishers, and cheap identities change nothing about another author (I8, I11)."""
+"""The explorer's pages credit publishers, and cheap identities change nothing about another author (PB8, PB11)."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""Lookups credit publishers exactly as a full audit does, and floods cannot disturb them (I15)."""
+"""Lookups credit publishers exactly as a full audit does, and floods cannot disturb them (PB15)."""
 
 import random
 from dataclasses import replace

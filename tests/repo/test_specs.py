@@ -34,6 +34,7 @@ NORMATIVE = {
     "protocol/findings.md": "Z",
     "protocol/epochs.md": "Y",
     "protocol/search.md": "J",
+    "protocol/publishers.md": "PB",
 }
 
 FILE_NAMED = re.compile(r"\bspecs/([a-z/-]+\.(?:md|cddl|qnt))")
@@ -53,7 +54,7 @@ def test_rules_are_numbered_without_gap_in_their_own_file(name: str, letter: str
 
 def test_index_lists_every_protocol_page_with_its_letter() -> None:
     """The site's build checks that the index lists every other page."""
-    row = re.compile(r"^\| \[[^\]]+\]\((protocol/[a-z-]+\.md)\) \| ([A-Z]?) ?\|", re.MULTILINE)
+    row = re.compile(r"^\| \[[^\]]+\]\((protocol/[a-z-]+\.md)\) \| ([A-Z]*) ?\|", re.MULTILINE)
     pages = [f"protocol/{path.name}" for path in SPECS.glob("protocol/*.md")]
     assert sorted(row.findall((SPECS / "README.md").read_text())) == sorted(
         (name, NORMATIVE.get(name, "")) for name in pages

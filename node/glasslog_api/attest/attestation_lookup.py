@@ -96,7 +96,7 @@ def find_statements(word: str, places: LookupSources) -> Sequence[Statement] | N
 
 
 def _find_envelope(word: str, node: str, places: LookupSources) -> Sequence[Statement] | None:
-    """Return the envelope for an id in a node's log, because another author cannot cite the id inside it (I10)."""
+    """Return the envelope for an id in a node's log, because another author cannot cite the id inside it (PB10)."""
     from glasslog_lab.client import Client
 
     try:

@@ -1,4 +1,4 @@
-"""Cite a publisher's attestation by its envelope, so that verifiers that know no publishers can follow it (I10)."""
+"""Cite a publisher's attestation by its envelope, so that verifiers that know no publishers can follow it (PB10)."""
 
 from __future__ import annotations
 

@@ -77,7 +77,7 @@ _FILE_SUFFIXES = frozenset(
 
 
 class _Cited(NamedTuple):
-    """An attestation, with the id of its envelope if it is another author's and a publisher's (I10)."""
+    """An attestation, with the id of its envelope if it is another author's and a publisher's (PB10)."""
 
     statement: Statement
     envelope: bytes | None = None

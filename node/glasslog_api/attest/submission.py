@@ -90,7 +90,7 @@ def _check_against_log(
 
 
 def check_citations(statements: Sequence[Statement], node: str | None, on_note: OnNote) -> list[Statement]:
-    """Check references to publishers' attestations, and return what to submit to ``node`` beside these (I10).
+    """Check references to publishers' attestations, and return what to submit to ``node`` beside these (PB10).
 
     Raises:
         OperatingError: ATTEST-05.

@@ -1,4 +1,4 @@
-"""Cite the attestation of a base model that the user names. No author is ever chosen by digest (Q6, I10)."""
+"""Cite the attestation of a base model that the user names. No author is ever chosen by digest (Q6, PB10)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Change a publisher's keys and sponsor, with key sets that its root key signs (I7)."""
+"""Change a publisher's keys and sponsor, with key sets that its root key signs (PB7)."""
 
 from __future__ import annotations
 

@@ -151,7 +151,7 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
 
 
 def _list_claims(released: LoggedRelease, evidence: _Evidence) -> tuple[tuple[WeightsClaim, ...], bool]:
-    """Return the claims on the weights, without those of other publishers, who cannot contest a release (I11)."""
+    """Return the claims on the weights, without those of other publishers, who cannot contest a release (PB11)."""
     author = released.entry.author
     return released.list_claims([entry for entry in evidence.entries if entry.credit is None or entry.author == author])
 

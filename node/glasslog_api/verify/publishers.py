@@ -1,4 +1,4 @@
-"""The parts of ``glasslog.verify`` that concern publishers who are not members (specs/protocol/publishers.md, I12)."""
+"""The parts of ``glasslog.verify`` that concern publishers who are not members (specs/protocol/publishers.md, PB12)."""
 
 from __future__ import annotations
 
@@ -126,7 +126,7 @@ def check_in_log(verified: Verified, log: str, policy: Path) -> None:
 
 
 def check_disowned(*entries: Entry) -> Iterator[Reason]:
-    """Yield a reason if the publisher denies having made one of a release's attestations (I7)."""
+    """Yield a reason if the publisher denies having made one of a release's attestations (PB7)."""
     if entry := next((entry for entry in entries if entry.disowned_at is not None), None):
         fact = f"{entry.author} denies that it signed the entry at log index {entry.index}"
         step = "do not load it; ask the publisher whether it will release it again"

@@ -120,7 +120,7 @@ def _check_run(released: LoggedRelease, entries: Sequence[Entry]) -> str | None:
 def _check_replay(released: LoggedRelease, entries: Sequence[Entry]) -> str | None:
     """Return why the replay requirement is unmet; None if another member successfully replayed each training run.
 
-    Anybody can become a publisher, so other publishers' replays count neither way. A sponsor is not independent (I11).
+    Anybody can become a publisher, so other publishers' replays count neither way. A sponsor is not independent (PB11).
     """
     runs, author = released.list_runs(entries), released.entry.author
     sponsors = list_sponsors(released.entry, entries)

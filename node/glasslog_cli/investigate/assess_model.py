@@ -114,7 +114,7 @@ def describe_lineage(
 
 
 def _describe_unweighed(lineage: Lineage) -> list[str]:
-    """Format other publishers' attestations about a lineage (I11)."""
+    """Format other publishers' attestations about a lineage (PB11)."""
     lines = [f"  {line}" for line in lineage.unweighed.describe()]
     return ["without weight, unless model assess is given --trust ID or --publisher ID:", *lines] if lines else []
 

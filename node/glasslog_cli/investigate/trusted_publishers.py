@@ -1,4 +1,4 @@
-"""The ``--trust`` option of the detection tests (specs/protocol/publishers.md, I13)."""
+"""The ``--trust`` option of the detection tests (specs/protocol/publishers.md, PB13)."""
 
 from __future__ import annotations
 

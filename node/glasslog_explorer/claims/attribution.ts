@@ -109,7 +109,7 @@ export async function findArtifact(
   };
 }
 
-/** Return the publisher that stands for a digest that no member attested: the first whose attestation counts (I11). */
+/** Return the publisher that stands for a digest that no member attested: the first whose attestation counts (PB11). */
 async function findFirstPublisher(claims: Claims, kind: ArtifactKind, digest: Uint8Array): Promise<string | undefined> {
   const types =
     kind === "model" ? (["model:v1", "release:v1", "training-segment:v1"] as const) : (["dataset:v1"] as const);

@@ -37,7 +37,7 @@ const CONTENT: Partial<Record<Kind, string>> = {
   "training-segment:v1": HEAD,
 };
 
-/** The cached look-ups for one page. They omit publishers' claims, unless that publisher or envelope is asked for (I11). */
+/** The cached look-ups for one page. They omit publishers' claims, unless that publisher or envelope is asked for (PB11). */
 export class Claims {
   readonly #finder: Finder;
   readonly #shared: { asked: Map<string, Promise<SearchResult>>; isUncovered: boolean };
@@ -127,7 +127,7 @@ export class Claims {
 
   /**
    * Return all entries of an attestation, by its ID: any author can submit the same attestation again.
-   * A publisher's is found by its envelope's ID, and by its own ID only if that publisher is `citing` it (I10).
+   * A publisher's is found by its envelope's ID, and by its own ID only if that publisher is `citing` it (PB10).
    */
   async entriesOf(id: Uint8Array | null, citing: string, most = FEW): Promise<Claim[]> {
     if (id === null) return [];
@@ -162,7 +162,7 @@ export class Claims {
     );
   }
 
-  /** Return the attestations that count in the log before an index: those not withdrawn as errors or disowned (Q14, I7). */
+  /** Return the attestations that count in the log before an index: those not withdrawn as errors or disowned (Q14, PB7). */
   effective<T extends Claim>(claims: readonly T[], before = Infinity): Promise<T[]> {
     return flatMapAsync(claims, async (claim) => {
       if (claim.index >= before) return [];
@@ -198,7 +198,7 @@ export class Claims {
   }
 }
 
-/** A disowned withdrawal does not count (I7). */
+/** A disowned withdrawal does not count (PB7). */
 function readAll(found: SearchResult): Claim[] {
   const claims = found.entries.flatMap((entry) => readClaim(entry) ?? []).filter((claim) => !isRestated(claim));
   return claims.filter(({ kind, entry }) => kind !== "withdrawal:v1" || (entry.relayed?.disownedAt ?? null) === null);

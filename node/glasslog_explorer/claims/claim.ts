@@ -46,7 +46,7 @@ export function readClaim(entry: Entry): Claim | null {
   return READ.get(entry) ?? null;
 }
 
-/** Return the IDs by which a claim can be cited: its own, and for a publisher's also its envelope's (I10). */
+/** Return the IDs by which a claim can be cited: its own, and for a publisher's also its envelope's (PB10). */
 export function idsOf({ id, entry: { relayed } }: Claim): Uint8Array[] {
   return relayed ? [id, relayed.envelope.id] : [id];
 }
@@ -61,7 +61,7 @@ export function onlyPublisher(author: string | null): string | null {
   return sponsorOf(author) ? author : null;
 }
 
-/** Return whether an attestation only repeats a lineage for verifiers that know no publishers, and is ignored (I10). */
+/** Return whether an attestation only repeats a lineage for verifiers that know no publishers, and is ignored (PB10). */
 export function isRestated({ kind, predicate }: Claim): boolean {
   return kind === "model:v1" && predicate.format === "restated";
 }

@@ -28,7 +28,7 @@ const TESTS: Record<GradedFinding["test"], { atBest: Grade; rules: string[] }> =
   draws: { atBest: "lead", rules: [] },
 };
 
-/** `isOfPublisher`: the examiner is a publisher, so the result is at most a lead (I13). */
+/** `isOfPublisher`: the examiner is a publisher, so the result is at most a lead (PB13). */
 export function regrade(predicate: GradedFinding, isOfPublisher = false): SupportedGrade {
   const faults: Sentence[] = [];
   let log10Bound = predicate.log10Bound === undefined ? null : Number(predicate.log10Bound);

@@ -43,7 +43,7 @@ export async function identify(finder: Finder, digests: Uint8Array[]): Promise<I
       found: entries.flatMap((entry) => matchEntry(readArtifactClaim(entry), digests)),
     };
   };
-  // The first publisher stands for a digest, and only if no member attested it (I11).
+  // The first publisher stands for a digest, and only if no member attested it (PB11).
   const logged = await search();
   const isMixed = logged.entries.some(({ relayed, rejection }) => relayed || rejection);
   const ofMembers = isMixed ? await search("members") : logged;

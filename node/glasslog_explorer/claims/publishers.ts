@@ -1,4 +1,4 @@
-/** Describe publishers, and what they attest about other authors' work (specs/protocol/publishers.md, I8 and I11). */
+/** Describe publishers, and what they attest about other authors' work (specs/protocol/publishers.md, PB8 and PB11). */
 
 import type { CreditedEntry, Finder, SearchResult } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";

@@ -60,7 +60,7 @@ export async function checkAnswer(
   }
   const query = { by: "digest", digest: read.root, as: ["subject"], type: DATASET } as const;
   const ofMembers = await finder.find(query, { most: STATEMENTS_MAX });
-  // A publisher stands for a dataset only if no member attested it (I11).
+  // A publisher stands for a dataset only if no member attested it (PB11).
   const { entries, hasMore } = ofMembers.entries.length
     ? ofMembers
     : await finder.find({ ...query, from: "publishers" }, { most: STATEMENTS_MAX });

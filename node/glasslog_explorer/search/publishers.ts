@@ -1,4 +1,4 @@
-/** Find publishers' envelopes through the search index, and credit them (specs/protocol/publishers.md, I6 to I8). */
+/** Find publishers' envelopes through the search index, and credit them (specs/protocol/publishers.md, PB6 to PB8). */
 
 import { equal, toHex } from "../verifier/bytes.ts";
 import { Cache } from "../verifier/cache.ts";
@@ -163,7 +163,7 @@ export class Publishers {
     });
   }
 
-  /** Return the admissions of a name by its sponsor, whatever their IDs: the first one binds it (I2). */
+  /** Return the admissions of a name by its sponsor, whatever their IDs: the first one binds it (PB2). */
   #admissionsOf(name: string): Promise<History> {
     const words = questionOf({ by: "name", text: name })?.wanted ?? [];
     return this.#admissions.get(name, () =>

@@ -15,7 +15,7 @@ export type Query = Authors &
     | { by: "type"; type: string }
   );
 
-/** Identities are cheap, so publishers' entries are searched apart from members', and cannot crowd them out (I11). */
+/** Identities are cheap, so publishers' entries are searched apart from members', and cannot crowd them out (PB11). */
 interface Authors {
   /**
    * "members" omits envelopes and key sets. "publishers", or one publisher's name, finds only envelopes, and `type` is
@@ -28,7 +28,7 @@ interface Authors {
 
 export interface Publisher {
   id: Uint8Array;
-  /** The name in its first credited envelope, which stays the same after a change of sponsor (I8). */
+  /** The name in its first credited envelope, which stays the same after a change of sponsor (PB8). */
   author: string;
   /** The names that a sponsor admitted and a key set listed, oldest first. */
   names: NameRecord[];

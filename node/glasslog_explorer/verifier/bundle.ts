@@ -70,7 +70,7 @@ export function readBundle(data: Uint8Array): Bundle {
   });
 }
 
-/** Return the bundles of the envelope, key set and admission in a publisher bundle (I12); null for any other file. */
+/** Return the bundles of the envelope, key set and admission in a publisher bundle (PB12); null for any other file. */
 export function readPublisherBundle(data: Uint8Array): [Bundle, Bundle, Bundle] | null {
   if (!equal(data.subarray(0, PUBLISHER_HEAD.length), PUBLISHER_HEAD)) return null;
   return Fields.of(data, "a publisher bundle", BUNDLE_BYTES_MAX, PUBLISHER_DOMAIN).all((fields) => {

@@ -205,7 +205,7 @@ export class Log {
 
   /**
    * Return an entry's bundle of version 2 (L11, L13). `glasslog verify` checks it offline, by `policy`.
-   * With an envelope's `credit`, return a publisher bundle (I12).
+   * With an envelope's `credit`, return a publisher bundle (PB12).
    */
   async proof(index: number, credit?: Pick<Credit, "keySetIndex" | "admissionIndex">): Promise<Uint8Array> {
     const { bundle, head } = await this.#prove(index);

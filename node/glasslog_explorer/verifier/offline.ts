@@ -48,7 +48,7 @@ export interface Verified extends Entry {
   opened: Opened | null;
   /**
    * Only from a publisher bundle, with the ID of its envelope. `author`, `kind` and `statement` are then the
-   * publisher's, and the rest the sponsor's. Revocation, suspension and sequence numbers are not checked (I12).
+   * publisher's, and the rest the sponsor's. Revocation, suspension and sequence numbers are not checked (PB12).
    */
   credit?: Credit;
   envelope?: Uint8Array;

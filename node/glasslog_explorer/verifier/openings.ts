@@ -58,7 +58,7 @@ export function open(openings: readonly Opening[], entry: LeafOf<"sealed">, gene
   return opened;
 }
 
-/** Return the commitment in a publisher's `sealed` attestation (I9); null for any other statement. */
+/** Return the commitment in a publisher's `sealed` attestation (PB9); null for any other statement. */
 export function readCommitment({ type, subjects }: Statement): Uint8Array | null {
   const digest =
     type === "urn:glasslog:predicate:sealed:v1" && subjects.length === 1 && subjects[0]?.digest.glasslogSealedV1;

@@ -1,4 +1,4 @@
-/** Verify admissions, key sets and envelopes, and credit publishers (specs/protocol/publishers.md, I2 to I8). */
+/** Verify admissions, key sets and envelopes, and credit publishers (specs/protocol/publishers.md, PB2 to PB8). */
 
 import type { Digests, Predicates } from "../claims/declarations.ts";
 import { type Kind, kindOf, readPredicate, TYPE_PREFIX } from "../claims/predicate-parser.ts";
@@ -62,7 +62,7 @@ export function verifyPublisherEntry(statement: Statement, genesis: Uint8Array):
   return { kind: "admission", ...readSubject(statement), isActive };
 }
 
-/** Refuse a statement of a type that only members may attest (I5). */
+/** Refuse a statement of a type that only members may attest (PB5). */
 export function checkPublisherType({ type }: Statement): void {
   const [, reserved] = NOT_RELAYED.exec(type) ?? [];
   if (reserved) reject("ENVELOPE-02", `only a member can attest the type ${reserved}`);
@@ -74,7 +74,7 @@ export interface NameRecord extends ParsedAdmission {
   latestIndex: number;
 }
 
-/** Conditions 1 to 3 of the acceptance rule (I6). Sequence numbers are not checked: that needs every envelope. */
+/** Conditions 1 to 3 of the acceptance rule (PB6). Sequence numbers are not checked: that needs every envelope. */
 export class Registry {
   readonly names = new Map<string, NameRecord>();
   /** The key sets that count, in log order, by publisher ID in hexadecimal. */
@@ -111,7 +111,7 @@ export class Registry {
     return { name, publisher, key, seq, admissionIndex: admitted.latestIndex, keySetIndex: keySet.index };
   }
 
-  /** Return the log index of the key set that disowns a key's envelope at `index`; null if none does (I7). */
+  /** Return the log index of the key set that disowns a key's envelope at `index`; null if none does (PB7). */
   disownedAt({ publisher, key }: Credit, index: number): number | null {
     const later = this.keySets.get(toHex(publisher))?.filter((keySet) => index < keySet.index);
     return (

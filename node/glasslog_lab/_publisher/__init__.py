@@ -1,1 +1,1 @@
-"""A publisher's keys, its journal of signed attestations, and its connection to a sponsor's relay (I16)."""
+"""A publisher's keys, its journal of signed attestations, and its connection to a sponsor's relay (PB16)."""

@@ -1,4 +1,4 @@
-"""Record durably which attestations a publisher signed under which numbers, before they are sent (I16).
+"""Record durably which attestations a publisher signed under which numbers, before they are sent (PB16).
 
 Ed25519 signatures are deterministic, so a batch's statements and first number give the same envelopes every time.
 """

@@ -1,4 +1,4 @@
-"""Sign attestations as a publisher, and send their envelopes to its sponsor in order and without gaps (I16)."""
+"""Sign attestations as a publisher, and send their envelopes to its sponsor in order and without gaps (PB16)."""
 
 from __future__ import annotations
 
@@ -118,7 +118,7 @@ class RelayConnection(NodeConnection):
             self._send(journal, batch, key, seq, is_callers=True)
 
     def _list_attestations(self, item: Waiting) -> list[bytes]:
-        """Return a submission's attestations. A sealed item becomes a commitment, so its salt stays here (I9)."""
+        """Return a submission's attestations. A sealed item becomes a commitment, so its salt stays here (PB9)."""
         who = self.publisher
         if item.media_type == MEDIA_TYPES[".cose"]:
             fact = "a publisher cannot submit a third party's signed statement"

@@ -1,4 +1,4 @@
-"""HTTP routes for publishers, in the public process and in the node, and for admitting them (I14)."""
+"""HTTP routes for publishers, in the public process and in the node, and for admitting them (PB14)."""
 
 from __future__ import annotations
 

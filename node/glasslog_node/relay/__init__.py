@@ -1,1 +1,1 @@
-"""The sponsor's side of publishing: admissions, quotas and the relay (specs/protocol/publishers.md, I14)."""
+"""The sponsor's side of publishing: admissions, quotas and the relay (specs/protocol/publishers.md, PB14)."""

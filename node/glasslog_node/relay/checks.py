@@ -1,4 +1,4 @@
-"""Decide whether a sponsor relays a request: signatures, the acceptance rule, quotas and the gate (I14).
+"""Decide whether a sponsor relays a request: signatures, the acceptance rule, quotas and the gate (PB14).
 
 The public process runs these checks first, so that only acceptable requests reach the node, which runs them again.
 """

@@ -1,4 +1,4 @@
-"""Log publishers' envelopes, key sets and admissions as this member's submissions (I2, I14)."""
+"""Log publishers' envelopes, key sets and admissions as this member's submissions (PB2, PB14)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Track the publishers of a log, and of the submissions that are not final yet, for their sponsor (I14).
+"""Track the publishers of a log, and of the submissions that are not final yet, for their sponsor (PB14).
 
 The table on disk holds what follows from the finalized log. The spool is applied on top of it, in memory, for each
 request. Nothing else is stored, so a crash cannot make the two disagree.

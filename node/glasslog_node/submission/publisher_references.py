@@ -1,4 +1,4 @@
-"""Refuse a member's reference to a publisher's attestation that does not use the envelope's ID (I10, I14).
+"""Refuse a member's reference to a publisher's attestation that does not use the envelope's ID (PB10, PB14).
 
 Verifiers that do not know publishers see only the envelope, so they would report the reference as dangling. The check
 uses the search index, and misses envelopes that are not indexed yet.

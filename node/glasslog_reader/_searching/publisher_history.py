@@ -1,4 +1,4 @@
-"""Credit envelopes to their publishers by replaying only the entries that decide each one (I15)."""
+"""Credit envelopes to their publishers by replaying only the entries that decide each one (PB15)."""
 
 from __future__ import annotations
 

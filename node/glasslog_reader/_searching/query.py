@@ -34,7 +34,7 @@ def is_publisher(author: str) -> bool:
 class Entry:
     """An attestation in the log. ``id`` is the SHA-256 of its statement, and ``leaf`` is what the tree hashes.
 
-    For a credited envelope, ``author``, ``id`` and ``statement`` are the publisher's (I8), ``envelope`` is the
+    For a credited envelope, ``author``, ``id`` and ``statement`` are the publisher's (PB8), ``envelope`` is the
     envelope's own ID, and ``disowned_at`` is the log index of the key set that disowns it, if any. A rejected envelope
     stays its sponsor's entry, and ``rejection`` has the error code and the reason.
     """

@@ -1,7 +1,7 @@
 """Collect the attestations that a lineage, or a set of pending attestations, depends on (J16).
 
 The search goes upward only: from a model to its runs, datasets and bases, never to their other users.
-It reaches another publisher only through a reference to the ID of one of its envelopes (I15).
+It reaches another publisher only through a reference to the ID of one of its envelopes (PB15).
 """
 
 from __future__ import annotations

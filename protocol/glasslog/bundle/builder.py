@@ -109,7 +109,7 @@ def make_dated_bundle(reader: DatedReader, index: int, opening: Opening | None =
 
 
 def make_publisher_bundle(reader: LedgerReader, envelope: bytes, key_set_index: int, admission_index: int) -> bytes:
-    """Extend an envelope's bundle, dated or not, with its key set and admission under the same checkpoint (I12).
+    """Extend an envelope's bundle, dated or not, with its key set and admission under the same checkpoint (PB12).
 
     The two indexes are those of the envelope's ``Credit``.
 

@@ -102,7 +102,7 @@ class Bundle:
 
 @dataclass(frozen=True, slots=True)
 class PublisherBundle:
-    """The proof of a publisher's attestation: three bundles under one checkpoint (specs/protocol/publishers.md, I12).
+    """The proof of a publisher's attestation: three bundles under one checkpoint (specs/protocol/publishers.md, PB12).
 
     The envelope's bundle may have a date, and the opening of the publisher's commitment.
     """

@@ -33,7 +33,7 @@ class ModelProof:
     Attributes:
         release: The id of the release attestation.
         bundles: One for each attestation of the lineage, and for each key set and admission that its envelopes
-            need (I12), all against the same checkpoint.
+            need (PB12), all against the same checkpoint.
         tensors: The model's tensor list (K11); empty if it has none.
         attachments: The file manifest and the recipes, which attestations cite by SHA-256.
     """

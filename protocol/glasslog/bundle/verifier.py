@@ -77,7 +77,7 @@ class Verified:
 
     For a publisher's attestation, ``author``, ``kind`` and ``statement`` are the publisher's, ``credit`` has its name,
     ID and key, and ``envelope`` is the envelope's ID. ``leaf``, ``number``, ``block`` and ``author_time`` remain the
-    sponsor's, and ``author_jurisdiction`` is empty. A proof cannot show that the key was not revoked (I12).
+    sponsor's, and ``author_jurisdiction`` is empty. A proof cannot show that the key was not revoked (PB12).
     """
 
     origin: str

@@ -43,7 +43,7 @@ class Claims(Listener):
     ``reader`` is the listener class for parallel workers. ``effective`` and ``by`` return read-only views, which hide
     attestations withdrawn as errors, by other authors than ``author``, or logged at or after index ``before``.
 
-    Queries omit publishers' attestations, because anybody can have any number of publishers (I11). They include a
+    Queries omit publishers' attestations, because anybody can have any number of publishers (PB11). They include a
     publisher's in the views ``by`` and ``trusting`` it, in ``with_publishers``, and when given its envelope's ID.
     A reader that has only some of a publisher's envelopes passes ``checks_sequence=False``.
     """

@@ -1,4 +1,4 @@
-"""Turn audited entries into the rows of a claim store, and credit envelopes to their publishers (Q4, I11).
+"""Turn audited entries into the rows of a claim store, and credit envelopes to their publishers (Q4, PB11).
 
 A reader needs no earlier entry, so parallel workers run it and verify the signatures. ``credit_relayed`` then applies
 the acceptance rule in log order.
@@ -131,7 +131,7 @@ def _read_rows(batch: Batch, index: int, author: str, leaf: bytes, statement: St
     except ProtocolError as error:
         batch.unreadable.append((index, str(error)))
         return batch
-    if isinstance(record, Model) and record.format == RESTATED_FORMAT:  # written only for earlier readers (I10)
+    if isinstance(record, Model) and record.format == RESTATED_FORMAT:  # written only for earlier readers (PB10)
         batch.foreign.append(identifier)
         return batch
     for evidence in record.evidence:
@@ -148,7 +148,7 @@ def _read_rows(batch: Batch, index: int, author: str, leaf: bytes, statement: St
 
 
 def credit_relayed(batch: Batch, registry: Registry) -> Batch:
-    """Apply the acceptance rule (I6) to the next batch, and return the rows to store."""
+    """Apply the acceptance rule (PB6) to the next batch, and return the rows to store."""
     if not batch.relayed:
         return batch
     added = Batch()

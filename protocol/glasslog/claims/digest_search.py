@@ -40,7 +40,7 @@ from glasslog.publishers.statements import ENVELOPE_TYPE
 from glasslog.statement import Statement, decode_statement
 
 HITS_MAX = 10_000
-ENVELOPE_HITS_MAX = 1_000  # a limit of their own, because anybody can add envelopes about any digest (I15)
+ENVELOPE_HITS_MAX = 1_000  # a limit of their own, because anybody can add envelopes about any digest (PB15)
 SIGNED_STATEMENT, SEALED_ENTRY = "signed statement", "sealed entry"  # kinds of entries that have no predicate type
 _ENVELOPE = codec.encode("predicateType") + codec.encode(ENVELOPE_TYPE)
 _ORIGINS = {Model.type_uri(): "baseModel", Release.type_uri(): "runs", TrainingSegment.type_uri(): "run"}

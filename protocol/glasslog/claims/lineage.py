@@ -192,7 +192,7 @@ class Lineage:
     ``missing`` describes each unattested input, with the log index that names it. ``releases`` are the publisher's.
     ``withdrawn`` are the attestations that no longer count (Q14). ``views`` has, for each node, the attestations of
     each author through whom it was traced, and ``cited`` those reached by binding references (Q6). ``publishers``
-    describes the authors that are not members, and ``unweighed`` what other publishers attest (I11).
+    describes the authors that are not members, and ``unweighed`` what other publishers attest (PB11).
     """
 
     root: bytes

@@ -117,7 +117,7 @@ def assess(
     """Trace one author's claim on a model, run all custody rules on it, and check a compliance profile.
 
     Without ``publisher`` the earliest claim is used, and contested weights make the result *contested*. Other
-    publishers than the assessed and the cited ones count only if the view ``claims`` is ``trusting`` them (I11).
+    publishers than the assessed and the cited ones count only if the view ``claims`` is ``trusting`` them (PB11).
 
     Raises:
         ProtocolError: as ``trace``.

@@ -371,7 +371,7 @@ def _answer_checked(
 
 
 def _is_sponsored(claims: Claims, one: str, other: str) -> bool:
-    """Return whether one of two authors has ever sponsored the other, so that they are not independent (I11)."""
+    """Return whether one of two authors has ever sponsored the other, so that they are not independent (PB11)."""
     return one in claims.sponsors(other) or other in claims.sponsors(one)
 
 

@@ -1,4 +1,4 @@
-"""Describe the publishers in a lineage, and list the attestations of other publishers, which have no weight (I11)."""
+"""Describe the publishers in a lineage, and list the attestations of other publishers, which have no weight (PB11)."""
 
 from __future__ import annotations
 

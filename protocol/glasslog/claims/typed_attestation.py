@@ -48,8 +48,8 @@ class Claim(Generic[P_co]):
     """A logged attestation of one of glasslog's predicate types.
 
     ``number`` is the author's entry number. ``time`` is the time of its height, in milliseconds since 1970 (O4).
-    A publisher's attestation has a ``credit`` (I8), its sequence number as ``number``, and its envelope's statement ID
-    as ``envelope``. ``disowned_at`` is the log index of the key set in which the publisher denies it (I7).
+    A publisher's attestation has a ``credit`` (PB8), its sequence number as ``number``, and its envelope's statement ID
+    as ``envelope``. ``disowned_at`` is the log index of the key set in which the publisher denies it (PB7).
     """
 
     index: int

@@ -1,6 +1,6 @@
 """Collect a watermark test's inputs from a complete log, and count the owner's attempts for multiple testing.
 
-Publishers' attestations count only where the code asks for them (specs/protocol/publishers.md, I13).
+Publishers' attestations count only where the code asks for them (specs/protocol/publishers.md, PB13).
 """
 
 from __future__ import annotations

@@ -296,7 +296,7 @@ def choose_publisher(claims: Claims, root: bytes, claimants: Sequence[Claimant],
     """Return the author whose claim to trace: ``publisher``, else the earliest; None if the weights are unattested.
 
     Authors that have only a segment, or only attestations withdrawn as errors, rank after the claimants. Publishers
-    that ``claims`` omits rank last, so that none can displace a member (I11). ``publisher`` may be a publisher's ID.
+    that ``claims`` omits rank last, so that none can displace a member (PB11). ``publisher`` may be a publisher's ID.
 
     Raises:
         ProtocolError: ASSESS-03, other authors attest the weights and ``publisher`` does not.

@@ -1,4 +1,4 @@
-"""The checks that watermark and overlap tests add for publishers (specs/protocol/publishers.md, I13)."""
+"""The checks that watermark and overlap tests add for publishers (specs/protocol/publishers.md, PB13)."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from glasslog.publishers.statements import sponsor_of
 from glasslog.sentences import say
 from glasslog.statement import decode_statement
 
-PUBLISHER_RULE = "I13"
+PUBLISHER_RULE = "PB13"
 
 
 def is_members_word(author: str, predicate: Predicate) -> bool:

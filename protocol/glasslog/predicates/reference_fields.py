@@ -94,7 +94,7 @@ def refer_to(statement: Statement, accepted: ReferenceTarget, envelope: bytes | 
     """Return a reference to a statement: by its content digest if it has one, else by its id.
 
     For another author's attestation in an envelope, that ``envelope``'s id replaces its id and its head, and joins any
-    other digest (I10). Only a field that must name the run itself keeps the head.
+    other digest (PB10). Only a field that must name the run itself keeps the head.
 
     Raises:
         DecodeError: STMT-nn or PRED-nn, the statement is malformed.

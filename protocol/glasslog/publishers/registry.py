@@ -1,4 +1,4 @@
-"""Decide in log order which envelopes are credited to their publishers: the acceptance rule (I6 to I8).
+"""Decide in log order which envelopes are credited to their publishers: the acceptance rule (PB6 to PB8).
 
 Audits, nodes and offline verifiers all use this one implementation. Its state is a table of bytes, which the caller
 keeps in memory or on disk, and can always rebuild from the log.

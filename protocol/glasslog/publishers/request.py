@@ -1,4 +1,4 @@
-"""Encode an admission request: a signed key set on one line of text, which a publisher sends to a sponsor (I2)."""
+"""Encode an admission request: a signed key set on one line of text, which a publisher sends to a sponsor (PB2)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Create admissions, key sets and envelopes, and run the checks on them that need no other log entry (I2 to I5)."""
+"""Create admissions, key sets and envelopes, and run the checks on them that need no other log entry (PB2 to PB5)."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ KEY_SET_DOMAIN = "glasslog/publisher-keys/v1"
 SEAL_DOMAIN = "glasslog/publisher-seal/v1"
 ID_BYTES = 32
 INNER_BYTES_MAX = 59_000
-RESTATED_FORMAT = "restated"  # marks a model attestation that is only for verifiers that know no publishers (I10)
+RESTATED_FORMAT = "restated"  # marks a model attestation that is only for verifiers that know no publishers (PB10)
 ADMISSION_TYPE, KEY_SET_TYPE, ENVELOPE_TYPE = Admission.type_uri(), KeySet.type_uri(), Envelope.type_uri()
 OUTER_TYPES = frozenset((ADMISSION_TYPE, KEY_SET_TYPE, ENVELOPE_TYPE))
 
@@ -150,13 +150,13 @@ def check_relayable(inner: Statement) -> bytes:
 
 
 def check_publisher_type(statement: Statement) -> None:
-    """Raise AdmissionError ENVELOPE-02 if only members may attest a statement's type (I5)."""
+    """Raise AdmissionError ENVELOPE-02 if only members may attest a statement's type (PB5)."""
     if match := _NOT_RELAYED.fullmatch(str(statement["predicateType"])):
         raise AdmissionError("ENVELOPE-02", f"only a member can attest the type {match[1]}")
 
 
 def commit_as_publisher(genesis_hash: bytes, publisher: bytes, salt: bytes, content_root: bytes) -> bytes:
-    """Return a publisher's commitment to hidden content (I9)."""
+    """Return a publisher's commitment to hidden content (PB9)."""
     return sha256(codec.encode([SEAL_DOMAIN, genesis_hash, publisher, salt, content_root])).digest()
 
 

@@ -364,7 +364,7 @@ def _not_checked(judgement: Judgement) -> tuple[NotChecked, ...]:
 
 
 def _list_unweighed(claims: Claims, assessment: Assessment | None) -> list[NotChecked]:
-    """Return the publishers' attestations that the verdicts leave out (I11)."""
+    """Return the publishers' attestations that the verdicts leave out (PB11)."""
     if assessment is not None:
         why = "it has no weight, because anybody can have many publisher identities"
         return [NotChecked(line, why) for line in assessment.lineage.unweighed.describe()]

@@ -1,4 +1,4 @@
-"""A publisher's commitments: ``sealed`` attestations, bound to its ID (specs/protocol/publishers.md, I9)."""
+"""A publisher's commitments: ``sealed`` attestations, bound to its ID (specs/protocol/publishers.md, PB9)."""
 
 from __future__ import annotations
 

@@ -3,7 +3,7 @@
 The threshold is committed in a sealed entry. A public attestation, ``predicate.sealed = {commitment, openBy}``,
 announces it, so that anybody can count the thresholds that were never revealed. The reveal is the threshold in the
 clear, with one more evidence descriptor, ``{digest: {glasslogSealedV1}, annotations: {number, salt}}``.
-A publisher's commitment binds its ID and no entry number, so its reveal has no ``number`` (publishers.md, I9).
+A publisher's commitment binds its ID and no entry number, so its reveal has no ``number`` (publishers.md, PB9).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Overlap tests and fingerprint matching in a log with publishers (specs/protocol/publishers.md, I13)."""
+"""Overlap tests and fingerprint matching in a log with publishers (specs/protocol/publishers.md, PB13)."""
 
 import json
 from dataclasses import replace
@@ -75,7 +75,7 @@ def challenge(folder, owner, other, *, copier=None):
 def test_an_overlap_with_a_publishers_dataset_is_a_lead_unless_it_is_trusted(tmp_path):
     case, grade = challenge(tmp_path, ACME, OTHER_LAB)
     trust = "--trust", case.publisher("acme").id.hex()
-    assert grade() == grade("--trust", case.publisher("other").id.hex()) == ("lead", {"I13": "unknown"})
+    assert grade() == grade("--trust", case.publisher("other").id.hex()) == ("lead", {"PB13": "unknown"})
     assert grade(*trust) == ("evidence", {})
     for examiner in (LAB, f"auditor@{OTHER_LAB}"):
         assert grade(*trust, "--examiner", examiner) == ("lead", {"H8": "broken"})

@@ -1,4 +1,4 @@
-"""`log list`, `log search` and `log prove` credit publishers (I15)."""
+"""`log list`, `log search` and `log prove` credit publishers (PB15)."""
 
 import csv
 from types import SimpleNamespace

@@ -1,4 +1,4 @@
-"""References to a publisher's attestations use the envelope's ID, and never choose a publisher by digest (I10)."""
+"""References to a publisher's attestations use the envelope's ID, and never choose a publisher by digest (PB10)."""
 
 import json
 from dataclasses import replace

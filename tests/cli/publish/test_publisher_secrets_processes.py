@@ -1,4 +1,4 @@
-"""A publisher seals attestations and uses a watermark on a real network (specs/protocol/publishers.md, I9, I13)."""
+"""A publisher seals attestations and uses a watermark on a real network (specs/protocol/publishers.md, PB9, PB13)."""
 
 import re
 import shlex
@@ -150,7 +150,7 @@ def test_a_publishers_watermark_is_created_revealed_and_tested(network, run, tmp
     run("watermark reveal key --opening opening -o case")
     test = "watermark test table --case case --reference-since 2020-01-01 --json"
     lead = run(test, status=3).json
-    assert (lead["publisher"], lead["rules"][-1]["rule"]) == (publisher.id.hex(), "I13")
+    assert (lead["publisher"], lead["rules"][-1]["rule"]) == (publisher.id.hex(), "PB13")
     assert [factor["count"] for factor in lead["factors"][:2]] == [1, 1]
     run(f"{test} --trust {publisher.id.hex()} --node {examiner.config_path} --wait")
     run("audit")

@@ -1,4 +1,4 @@
-"""Who may admit and relay, which names a sponsor refuses, and members' references to publishers (I14)."""
+"""Who may admit and relay, which names a sponsor refuses, and members' references to publishers (PB14)."""
 
 import json
 from hashlib import sha256

@@ -1,4 +1,4 @@
-"""The relay: the acceptance rule over log and spool, quotas, and what reaches the node (I14)."""
+"""The relay: the acceptance rule over log and spool, quotas, and what reaches the node (PB14)."""
 
 import shutil
 from base64 import b64decode

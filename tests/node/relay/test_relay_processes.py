@@ -1,4 +1,4 @@
-"""A sponsor's node and public process in a real network (I14)."""
+"""A sponsor's node and public process in a real network (PB14)."""
 
 import json
 import signal

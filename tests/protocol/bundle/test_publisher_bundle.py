@@ -1,4 +1,4 @@
-"""Publisher bundles: whom they credit, and what they refuse (specs/protocol/publishers.md, I12)."""
+"""Publisher bundles: whom they credit, and what they refuse (specs/protocol/publishers.md, PB12)."""
 
 import re
 

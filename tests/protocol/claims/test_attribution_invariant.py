@@ -1,6 +1,6 @@
 """Q6: no attestation of a third party, unless it is a graded finding or a replay, harms another author's claim.
 
-I11: no attestation of a publisher changes a member's verdict at all.
+PB11: no attestation of a publisher changes a member's verdict at all.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""I11: a publisher's attestations weigh only in its own assessment, or where the assessed author cites them."""
+"""PB11: a publisher's attestations weigh only in its own assessment, or where the assessed author cites them."""
 
 import json
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Watermark tests in a log with publishers (specs/protocol/publishers.md, I9 and I13)."""
+"""Watermark tests in a log with publishers (specs/protocol/publishers.md, PB9 and PB13)."""
 
 import base64
 from dataclasses import replace
@@ -132,7 +132,7 @@ def test_attack_a_disowned_secret_still_counts_for_n():
     assert (result.grade, count_secrets(result)) == ("evidence", 5)
     trial.say(SPONSOR, trial.publishers[ACME].key_set([1], disowned=[(0, 0)]))
     result = trial.judge(table, coins, **trust(trial))
-    assert (result.grade, broken(result), count_secrets(result)) == ("lead", ["I13"], 5)
+    assert (result.grade, broken(result), count_secrets(result)) == ("lead", ["PB13"], 5)
 
 
 def test_a_publishers_secret_gives_a_lead_unless_it_is_trusted_and_counted():
@@ -145,7 +145,7 @@ def test_a_publishers_secret_gives_a_lead_unless_it_is_trusted_and_counted():
     assert trial.judge(table, cited, **trust(trial)).grade == "evidence"
     for options in ({}, trust(trial, STRANGER)):
         result = trial.judge(table, cited, **options)
-        assert (result.grade, states(result)["I13"]) == ("lead", "unknown")
+        assert (result.grade, states(result)["PB13"]) == ("lead", "unknown")
         assert f"--trust {trial.publishers[ACME].id.hex()}" in result.says
     offline = trial.judge(table, cited, counting=False, **trust(trial))
     assert (offline.grade, states(offline)["COINS-08"]) == ("lead", "unknown")

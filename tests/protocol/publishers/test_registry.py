@@ -1,4 +1,4 @@
-"""The acceptance rule credits exactly the envelopes that a publisher signed, in its order (I1 to I8)."""
+"""The acceptance rule credits exactly the envelopes that a publisher signed, in its order (PB1 to PB8)."""
 
 from copy import deepcopy
 

@@ -84,7 +84,7 @@ class LoggedFingerprint:
     """A logged fingerprint: its log index, author, and the model's name and content root.
 
     ``left_out`` has the shapes of the matrices that it omits. For a fingerprint of initial weights, ``first`` is their
-    content root. ``untrusted`` is the author's ID if it is a publisher that the examiner does not trust (I13).
+    content root. ``untrusted`` is the author's ID if it is a publisher that the examiner does not trust (PB13).
     """
 
     index: int

@@ -87,7 +87,7 @@ def describe_exclusions(traced: ModelMatch, log: SearchedLog, suspect: Suspect) 
 
 
 def describe_match(traced: ModelMatch, log: SearchedLog, suspect: Suspect) -> Iterator[str]:
-    """Yield a finding's sentences, then untrusted publishers' older matching models, which change no finding (I13)."""
+    """Yield a finding's sentences, then untrusted publishers' older matching models, which change no finding (PB13)."""
     yield describe_outcome(traced)
     yield from describe_exclusions(traced, log, suspect)
     for model in traced.doubts:

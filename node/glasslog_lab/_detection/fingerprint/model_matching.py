@@ -83,7 +83,7 @@ class ModelMatch:
         z: The z-score of the weakest match that a link needs, which decides the outcome.
         start: Whether and how a shared initialisation was ruled out.
         named: Matching logged models that cause no exclusion: newer ones by others, and older ones by the same author.
-        doubts: Older matching models by untrusted publishers, which cause no exclusion either (I13).
+        doubts: Older matching models by untrusted publishers, which cause no exclusion either (PB13).
     """
 
     fingerprint: LoggedFingerprint
@@ -292,7 +292,7 @@ def match_weights(
 
 
 def limit_publishers(traced: Sequence[ModelMatch]) -> tuple[list[ModelMatch], int]:
-    """Put untrusted publishers' matches last, links first, and limit them. Also return how many were dropped (I13)."""
+    """Put untrusted publishers' matches last, links first, and limit them. Also return how many were dropped (PB13)."""
     kept, matching = list[ModelMatch](), list[ModelMatch]()
     for match in traced:
         (matching if match.matching and match.fingerprint.untrusted else kept).append(match)

@@ -81,7 +81,7 @@ def make_finding(
 
     ``found`` has the result of each question. ``pairs`` is the self-reported number of version pairs of these datasets
     that were tested, and ``measurement`` the SHA-256 of the response file. ``trusted`` has the IDs of the
-    publishers that the examiner trusts (I13).
+    publishers that the examiner trusts (PB13).
 
     Raises:
         ProtocolError: as ``find_parties``.

@@ -214,7 +214,7 @@ def draw_from(index: AttestedIndex, random: bytes) -> bytes:
 
 
 def _make_side(root: bytes, attestations: Sequence[tuple[CaseAttestation, Dataset]]) -> Side:
-    """Return a dataset as its first author attested it. A publisher's earlier copy cannot displace a member (I13)."""
+    """Return a dataset as its first author attested it. A publisher's earlier copy cannot displace a member (PB13)."""
     members = (pair for pair in attestations if pair[0].author is not None and pair[0].publisher is None)
     first, dataset = next(members, attestations[0])
     own = [

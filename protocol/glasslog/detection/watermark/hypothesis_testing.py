@@ -47,7 +47,7 @@ class WatermarkInputs:
 
     ``since`` dates the suspect and ``reference_since`` a third-party reference model (RFC 3339 date or time). ``named``
     is the length of the plan's suspect list if the suspect is on that list, otherwise 0. ``trusted`` has the IDs of
-    the publishers that the examiner trusts (I13).
+    the publishers that the examiner trusts (PB13).
     """
 
     table: Table
@@ -188,7 +188,7 @@ def _list_owners(case: VerifiedCase, counted: LogCounts | None) -> set[str]:
 
 
 def _check_owner(given: WatermarkInputs, case: VerifiedCase, counted: LogCounts | None) -> tuple[TestedRule, ...]:
-    """Check that a publisher who owns the secret is trusted, and stands by its announcement (I13)."""
+    """Check that a publisher who owns the secret is trusted, and stands by its announcement (PB13)."""
     if counted is not None and counted.is_disowned:
         return (_rule(PUBLISHER_RULE, "broken", say("detection.publisher.disowned", name=case.owner)),)
     return check_trust({} if case.publisher is None else {case.publisher: case.owner}, given.trusted)
@@ -206,7 +206,7 @@ def _check_logged(
 
     A later table could be forged with the key. Each commitment covers one table for one secret, or an examiner could
     commit to many and pick the best once the key is known. A publisher's commitment counts only for the very table
-    under test, and only if no member committed to it, so that publishers cannot block a member's test (I13).
+    under test, and only if no member committed to it, so that publishers cannot block a member's test (PB13).
     """
     pending = [
         (entry, None if entry.predicate.measurement is None else entry.predicate.measurement.digest.get("sha256"))

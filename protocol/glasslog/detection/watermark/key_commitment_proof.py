@@ -51,7 +51,7 @@ class Announcement:
 
     @property
     def cited(self) -> bytes:
-        """The ID by which other authors refer to the announcement: for a publisher's, that of its envelope (I10)."""
+        """The ID by which other authors refer to the announcement: for a publisher's, that of its envelope (PB10)."""
         return self.verified.envelope or self.id
 
 

@@ -24,7 +24,7 @@ class LogCounts:
 
     Attributes:
         owners: The authors in the owner's organisation; for a publisher also its sponsors and their organisations.
-        statements: The number of secrets announced before the reveal: by ``owners``, or by all publishers (I13).
+        statements: The number of secrets announced before the reveal: by ``owners``, or by all publishers (PB13).
         opened: The first log index of the height that shows the secret as revealed.
         drawn: The log index of the institute's first beacon value after the announcement.
         suspect: The findings about the suspect, its first other entry, and its first entry by another member.
@@ -34,7 +34,7 @@ class LogCounts:
         publishers_tables: As ``tables``, by members and publishers together.
         publishers_sealed: As ``sealed``, by all publishers together.
         sponsors: The sponsors of an owner that is a publisher.
-        is_disowned: Whether the owner has disowned the announcement (I7).
+        is_disowned: Whether the owner has disowned the announcement (PB7).
     """
 
     size: int
@@ -96,7 +96,7 @@ def _count_measurements(
 
     If the commitment was hidden, every hidden entry by its author since the key has existed counts. For a ``named``
     suspect, every table logged for the secret counts, because each outputs file gives a model another digest.
-    Publishers' measurements count only against a table that a publisher logged, and then all of them do (I13).
+    Publishers' measurements count only against a table that a publisher logged, and then all of them do (PB13).
     """
     end = None if counted is None else counted.opened
     by_publisher = logged is not None and not logged.is_by_member
