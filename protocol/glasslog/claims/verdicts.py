@@ -73,7 +73,7 @@ class Judgement:
 
     ``contested`` are the contested content roots that count for the verdict. ``has_gaps`` is set if information is
     missing that no rule asks for, such as a model's origin. ``unjudged`` counts the publishers' attestations that a
-    verdict on the whole log leaves out (I11).
+    verdict on the whole log leaves out (PB11).
     """
 
     report: Report
