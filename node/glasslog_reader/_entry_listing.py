@@ -39,10 +39,10 @@ from glasslog.errors import DecodeError, MissingError, ProofError
 from glasslog.membership import list_validators, quorum_size
 from glasslog.predicates.base import Subject, read_subjects
 from glasslog.predicates.examiner_results import Finding, GradedFinding
-from glasslog.publishers.statements import ENVELOPE_TYPE, OUTER_TYPES
+from glasslog.publishers.statements import OUTER_TYPES
 from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.scitt.transparent_statement import CWT_CLAIMS, SUB
-from glasslog.statement import Statement, decode_statement
+from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement
 from glasslog.tiles import TILE_WIDTH, entries_path, split_entries, tile_width
 from glasslog.timestamps import ClockDeclaration, ClockRuleTracker, Date, Voting, read_clock_declaration
 from glasslog_reader._entry_credit import CheckedEntry, EntryChecker

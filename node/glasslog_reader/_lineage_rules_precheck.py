@@ -13,9 +13,9 @@ from glasslog.claims.rule_engine import Case, CustodyRule, RuleInstance
 from glasslog.entry import number_entry
 from glasslog.predicates.training import TrainingSegment
 from glasslog.publishers.registry import Credit
-from glasslog.publishers.statements import ENVELOPE_TYPE, check_relayable, sponsor_of
+from glasslog.publishers.statements import check_relayable, sponsor_of
 from glasslog.rule_versions import NEWEST
-from glasslog.statement import Statement, decode_statement, encode_statement
+from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement, encode_statement
 from glasslog_reader._searching.query import Entry
 from glasslog_reader._searching.related_attestations import RelatedEntries, find_related
 

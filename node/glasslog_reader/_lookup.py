@@ -26,9 +26,9 @@ from glasslog.errors import DecodeError
 from glasslog.light.epoch_transitions import read_ending
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import PUBLISHER
-from glasslog.publishers.statements import ENVELOPE_TYPE
 from glasslog.search_index.attested_index_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexHead
 from glasslog.search_index.search_keys import Role, list_words
+from glasslog.statement import ENVELOPE_TYPE
 from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog.timestamps import format_timestamp
 from glasslog_host.errors import OperatingError, as_operating, refuse

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from glasslog.bundle.builder import LedgerReader, make_publisher_bundle
-from glasslog.bundle.verifier import ENVELOPE_TYPE
+from glasslog.statement import ENVELOPE_TYPE
 
 if TYPE_CHECKING:
     from glasslog.publishers.registry import Credit

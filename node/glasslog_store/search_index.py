@@ -17,6 +17,7 @@ import lmdb
 
 from glasslog.block import Ref
 from glasslog.entry import SIGNED_START, STATEMENT_START
+from glasslog.statement import ENVELOPE_TYPE
 from glasslog.tiles import split_entries
 from glasslog_store import schema
 from glasslog_store.finalized_log_reader import Ledger, Span
@@ -32,7 +33,6 @@ _AIM = b"aim"
 _SUBJECTS, _PREDICATES, _AUTHORS = 0, 1, 2
 _NAMES = (b"subjects", b"predicates", b"authors")
 _RELAYED = b"\xfe"  # no subject's key begins with it
-_ENVELOPE_TYPE = "urn:glasslog:predicate:relayed:v1"
 
 Row = tuple[int, bytes]
 
@@ -207,7 +207,7 @@ def _rows_of(span: Span) -> Iterator[Row]:
             yield _PREDICATES, _predicate_key(statement["predicateType"]) + at
             for digest in _digests(statement):
                 yield _SUBJECTS, _subject_key(digest) + at
-            if statement["predicateType"] == _ENVELOPE_TYPE:
+            if statement["predicateType"] == ENVELOPE_TYPE:
                 match statement.get("predicate"):
                     case {"statement": {"digest": {"glasslogStatementV1": bytes(carried)}}} if len(carried) == 32:
                         yield _SUBJECTS, _RELAYED + carried + at

@@ -25,6 +25,7 @@ from glasslog.rule_versions import FIRST, NEWEST, Rules
 Statement: TypeAlias = Map
 
 STATEMENT_TYPE = "https://in-toto.io/Statement/v1"
+ENVELOPE_TYPE = "urn:glasslog:predicate:relayed:v1"  # here, so that recognising one needs no publishers' modules
 # A statement is one array deep inside its entry, and the whole leaf keeps CBOR_DEPTH_MAX.
 STATEMENT_DEPTH_MAX = CBOR_DEPTH_MAX - 1
 # Hexadecimal doubles a digest and "\u0001" takes six bytes: no statement within its limit needs more JSON than this.

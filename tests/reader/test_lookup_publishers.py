@@ -13,7 +13,8 @@ from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.registry import Registry
-from glasslog.publishers.statements import ENVELOPE_TYPE, OUTER_TYPES, verify_publisher_entry
+from glasslog.publishers.statements import OUTER_TYPES, verify_publisher_entry
+from glasslog.statement import ENVELOPE_TYPE
 from glasslog_host.errors import OperatingError
 from glasslog_reader import _lookup as lookup_module
 from glasslog_reader._lookup import open_lookup

@@ -14,7 +14,7 @@ from urllib.parse import quote
 
 from glasslog.codec import read_item
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.statement import Statement, decode_statement, from_json
+from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement, from_json
 from glasslog_api.arguments import OnNote, OnProgress, StrPath, ignore_note, optional_path
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small
@@ -24,7 +24,6 @@ from glasslog_host.text_files import in_utf8
 _ID = re.compile("[0-9a-fA-F]{64}")
 _ENTRY = re.compile(r"(?P<index>[0-9]{1,19})|(?!10\.[0-9])(?P<group>[^/:\s]+)/(?P<position>[0-9]{1,9})")
 _SIGNATURES = (b"in-toto.io/Statement/", b"glasslog/bundle/v")  # a publisher bundle contains ordinary ones
-_ENVELOPE_TYPE = "urn:glasslog:predicate:relayed:v1"
 _HEAD_BYTES = 1 << 16
 FILE_BYTES_MAX = 64 << 20
 _CBOR_HEADS = (b"\xa3", b"\xa4")  # a statement is a map of three or four fields
@@ -113,7 +112,7 @@ def _find_envelope(word: str, node: str, places: LookupSources) -> Sequence[Stat
 
 def is_envelope(statement: Statement) -> bool:
     """Return whether a statement is a sponsor's envelope around a publisher's attestation."""
-    return statement["predicateType"] == _ENVELOPE_TYPE
+    return statement["predicateType"] == ENVELOPE_TYPE
 
 
 def _check_envelope(statement: Statement, word: str, log: str, places: LookupSources) -> Statement:

@@ -21,8 +21,8 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.publishers.statements import ADMISSION_TYPE, ENVELOPE_TYPE, KEY_SET_TYPE
-from glasslog.statement import to_json
+from glasslog.publishers.statements import ADMISSION_TYPE, KEY_SET_TYPE
+from glasslog.statement import ENVELOPE_TYPE, to_json
 from glasslog.timestamps import format_timestamp
 from glasslog_api.arguments import OneOrMany, OnProgress, StrPath, ignore_progress, list_values, translate_errors
 from glasslog_api.logged_releases import (

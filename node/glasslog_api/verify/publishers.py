@@ -11,7 +11,8 @@ from glasslog.errors import ProofError, ProtocolError
 from glasslog.predicates.base import read_subjects
 from glasslog.predicates.publishers import Admission, KeySet
 from glasslog.publishers.registry import Registry
-from glasslog.publishers.statements import ENVELOPE_TYPE, sponsor_of, unwrap, verify_publisher_entry
+from glasslog.publishers.statements import sponsor_of, unwrap, verify_publisher_entry
+from glasslog.statement import ENVELOPE_TYPE
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import refuse
 from glasslog_reader._searching.query import Entry, is_publisher

@@ -13,10 +13,10 @@ import typer
 from glasslog.bundle.builder import export_tlog_proof
 from glasslog.bundle.disclosure import open_bundle
 from glasslog.bundle.encoding import PUBLISHER_HEAD, Bundle, PublisherBundle, entry_bundle, is_dated
-from glasslog.bundle.verifier import ENVELOPE_TYPE
 from glasslog.errors import ProtocolError
 from glasslog.sealing.commitments import FieldOpening, Opening, open_field
 from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
+from glasslog.statement import ENVELOPE_TYPE
 from glasslog_api.proof_bundles import make_from_log
 from glasslog_cli.node.client import connect, find_policy, locate
 from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption

@@ -5,8 +5,7 @@ from __future__ import annotations
 from json import dumps, loads
 from typing import TYPE_CHECKING
 
-from glasslog.bundle.verifier import ENVELOPE_TYPE
-from glasslog.statement import to_json
+from glasslog.statement import ENVELOPE_TYPE, to_json
 from glasslog.timestamps import format_timestamp
 from glasslog_cli.output import wrap
 

@@ -24,7 +24,6 @@ from glasslog.gate.submission_check import Gate
 from glasslog.limits import HEADER_LEAF_BYTES_MAX
 from glasslog.predicates.field_types import PUBLISHER, STATEMENT
 from glasslog.publishers.statements import (
-    ENVELOPE_TYPE,
     ParsedAdmission,
     PublisherEntry,
     VerifiedEnvelope,
@@ -32,7 +31,7 @@ from glasslog.publishers.statements import (
     verify_publisher_entry,
 )
 from glasslog.rule_versions import Rules
-from glasslog.statement import Statement, decode_statement
+from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement
 from glasslog_host.errors import RequestError
 from glasslog_node.config import NodeConfig
 from glasslog_node.relay.state import DAY_SECONDS, PENDING, Item, RelayState, View, today

@@ -25,8 +25,8 @@ from glasslog.predicates.publishers import Envelope
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import load_record
 from glasslog.predicates.training import TrainingSegment
-from glasslog.publishers.statements import ENVELOPE_TYPE, unwrap
-from glasslog.statement import Statement, decode_statement
+from glasslog.publishers.statements import unwrap
+from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement
 from glasslog_host.errors import StoreError
 from glasslog_node.submission.request_body_parser import Batch, PresubmissionError
 from glasslog_store.finalized_log_reader import Ledger

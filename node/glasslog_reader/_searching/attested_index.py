@@ -13,7 +13,6 @@ from glasslog.errors import ProtocolError
 from glasslog.merkle import hash_leaf
 from glasslog.policy import Bft
 from glasslog.predicates.network_members import SearchIndex
-from glasslog.publishers.statements import ENVELOPE_TYPE
 from glasslog.search_index.attested_index_lists import (
     HEAD_PATH,
     IndexAttestation,
@@ -33,6 +32,7 @@ from glasslog.search_index.shard_and_list_parser import (
     verify_shard,
 )
 from glasslog.search_index.shards import LARGE, SMALL, Range
+from glasslog.statement import ENVELOPE_TYPE
 from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import refuse
 from glasslog_reader._searching.query import Query

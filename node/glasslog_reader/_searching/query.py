@@ -17,9 +17,9 @@ from glasslog.predicates.base import Predicate, statement_id
 from glasslog.predicates.field_types import PUBLISHER, STATEMENT
 from glasslog.predicates.registry import read_statement
 from glasslog.publishers.registry import Credit
-from glasslog.publishers.statements import ENVELOPE_TYPE, ID_BYTES, unwrap
+from glasslog.publishers.statements import ID_BYTES, unwrap
 from glasslog.search_index.search_keys import Role, list_searchable, list_words, read_entry
-from glasslog.statement import Statement
+from glasslog.statement import ENVELOPE_TYPE, Statement
 
 DIGEST_ROLES = frozenset((Role.SUBJECT, Role.MENTION, Role.ID))
 SUBJECT_ROLES = frozenset((Role.SUBJECT, Role.ID))

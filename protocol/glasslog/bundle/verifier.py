@@ -36,19 +36,16 @@ from glasslog.identity import verify_ed25519
 from glasslog.membership import Membership, read_members
 from glasslog.merkle import HASH_BYTES, hash_leaf, split_path
 from glasslog.policy import Bft, Policy
-from glasslog.predicates.base import TYPE_PREFIX, read_subjects, statement_id
+from glasslog.predicates.base import read_subjects, statement_id
 from glasslog.rule_versions import FIRST_TERM, NEWEST, EpochRules
 from glasslog.sealing.commitments import Opening, StatementOpening, compute_commitment, open_field, statement_root
 from glasslog.sentences import say
 from glasslog.signed_note import Note
-from glasslog.statement import Statement, decode_statement
+from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement
 from glasslog.timestamps import Date, Voting, read_clock_declarer
 
 if TYPE_CHECKING:
     from glasslog.publishers.registry import Credit
-
-# Spelt here so that verifying members' bundles does not import the publishers' modules.
-ENVELOPE_TYPE = f"{TYPE_PREFIX}relayed:v1"
 
 
 @dataclass(frozen=True, slots=True)

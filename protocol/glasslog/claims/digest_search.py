@@ -36,8 +36,7 @@ from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment
-from glasslog.publishers.statements import ENVELOPE_TYPE
-from glasslog.statement import Statement, decode_statement
+from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement
 
 HITS_MAX = 10_000
 ENVELOPE_HITS_MAX = 1_000  # a limit of their own, because anybody can add envelopes about any digest (PB15)

@@ -18,7 +18,7 @@ from glasslog.predicates.field_types import PUBLISHER, SEALED, STATEMENT, Commit
 from glasslog.predicates.publishers import Admission, DisownedKey, Envelope, KeySet, Sealed, is_publisher_name
 from glasslog.predicates.schema import dump_record, load_record
 from glasslog.rule_versions import NEWEST
-from glasslog.statement import STATEMENT_TYPE, Statement, encode_statement
+from glasslog.statement import ENVELOPE_TYPE, STATEMENT_TYPE, Statement, encode_statement
 
 ENVELOPE_DOMAIN = "glasslog/relayed/v1"
 KEY_SET_DOMAIN = "glasslog/publisher-keys/v1"
@@ -26,7 +26,7 @@ SEAL_DOMAIN = "glasslog/publisher-seal/v1"
 ID_BYTES = 32
 INNER_BYTES_MAX = 59_000
 RESTATED_FORMAT = "restated"  # marks a model attestation that is only for verifiers that know no publishers (PB10)
-ADMISSION_TYPE, KEY_SET_TYPE, ENVELOPE_TYPE = Admission.type_uri(), KeySet.type_uri(), Envelope.type_uri()
+ADMISSION_TYPE, KEY_SET_TYPE = Admission.type_uri(), KeySet.type_uri()
 OUTER_TYPES = frozenset((ADMISSION_TYPE, KEY_SET_TYPE, ENVELOPE_TYPE))
 
 _NOT_RELAYED = re.compile(
@@ -98,7 +98,7 @@ def sign_key_set(
     genesis_hash: bytes, root: Ed25519Key, serial: int, names: Iterable[str], keys: Iterable[bytes],
     disowned: Iterable[tuple[bytes, int]] = (),
 ) -> Statement:  # fmt: skip
-    """Return a key set signed by the root key.
+    """Return a key set signed by the root key (PB3).
 
     Raises:
         DecodeError: PRED-nn, a name is invalid; ValueError: a list is over its limit.
@@ -116,7 +116,7 @@ def sign_key_set(
 def sign_envelope(
     genesis_hash: bytes, name: str, publisher: bytes, key: Ed25519Key, seq: int, inner: Statement
 ) -> Statement:
-    """Return the envelope of an attestation. Its bytes, and so its ID, do not depend on the sponsor's node.
+    """Return an attestation's envelope (PB4). Its bytes, and so its ID, do not depend on the sponsor's node.
 
     Raises:
         DecodeError: STMT-nn or ENVELOPE-01, an envelope cannot carry the attestation.

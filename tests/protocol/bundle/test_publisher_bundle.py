@@ -13,7 +13,7 @@ from glasslog.errors import ProtocolError
 from glasslog.light.errors import Claim, UnknowableError
 from glasslog.light.trusted_state import TrustedLog
 from glasslog.predicates.base import statement_id
-from glasslog.publishers.statements import ENVELOPE_TYPE
+from glasslog.statement import ENVELOPE_TYPE
 from glasslog.tlog_proof import TlogProof
 from support.audit_ledger import LAB, flip
 from support.paths import SPECS
