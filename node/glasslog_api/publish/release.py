@@ -162,11 +162,10 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
     description: str | None = None, evaluations: OneOrMany | None = None, harness: str | None = None,
     run: StrPath | bool | None = None, base: StrPath | None = None, adapter: OneOrMany | None = None,
     data: OneOrMany | None = None, data_source: str | None = None, data_license: str | None = None,
-    fingerprint: bool = True, main: str | None = None, proof: StrPath | None = None,
+    fingerprint: bool = True, main: str | None = None, proof: StrPath | None = None, base_publisher: str | None = None,
     node: StrPath | None = None, token_file: StrPath | None = None, policy: StrPath | None = None,
     log: StrPath | None = None, dry_run: bool = False, as_is: bool = False, timeout: float = TIMEOUT_SECONDS,
     waive: Waive = None, ask: Ask | None = None, on_progress: OnProgress | None = None, on_note: OnNote | None = None,
-    base_publisher: str | None = None,
 ) -> Publication:  # fmt: skip
     """Publish a model: attest its datasets, run, weights, fingerprint, evaluations and release, and write its proof.
 
@@ -180,8 +179,7 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
         evaluations: Results, each as ``METRIC=VALUE@DATASET``.
         harness: The program that measured them.
         run: Its journal or records folder; False to publish no run. Default: search for ``glasslog-records``.
-        base: Its base model: the weights, or the id or log index of an attestation of them, which is then cited.
-            Default: the one that the run or the adapter's configuration names.
+        base: Base weights, or the id or log index of their attestation, to cite it. Default: the run's or adapter's.
         adapter: The adapter or checkpoint that it was made from. Default: search the run's outputs.
         data: Training datasets of a run that was recorded without ``--data``.
         data_source: Where the datasets come from, such as ``synthetic``. Default: ``glasslog.toml``, then ``ask``.
