@@ -25,7 +25,7 @@ COMMANDS: Words = {
             "remove": ("Delete a context.", ".context_commands:remove"),
         },
     ),
-    "record": ("Record a training run.", ".publish.training_run:record"),
+    "record": ("Record a training run.", ".publish.record:record"),
     "publish": ("Publish a model with its lineage.", ".publish.model_release:command"),
     "attest": (
         "Create single attestations; import and export.",
@@ -134,7 +134,7 @@ COMMANDS: Words = {
     ),
     "verify": ("Verify a model, or any proof.", ".verify.any_proof:command"),
     "audit": ("Verify a whole copy of the log.", ".verify.audit:command"),
-    "replay": ("Re-run part of a training run.", ".publish.training_run:replay"),
+    "replay": ("Re-run part of a training run.", ".verify.replay:replay"),
     "model": (
         "Assess, match and compare models.",
         {

@@ -28,8 +28,11 @@ TIED = "tied-tensors"  # tied tensors: ``first=second``, with ``;`` between pair
 UNWATCHED = "not-watched"  # why no step commits to the weights
 SAME_RUN = "same-run-as"  # the rank that represents this one, with the same weights or another shard
 DATASETS = "datasets"  # space-separated records roots in hexadecimal, if there are several
+BUDGET = "weights-budget"  # the percentage of training time that recording may take, or ``none``
+BATCH_FORMAT = "batch-format"  # how batches are committed
+KIT = "kit"  # the salted digest of the replay kit, in hexadecimal
 
-KEYS = frozenset({WEIGHTS, TIED, UNWATCHED, SAME_RUN, DATASETS})
+KEYS = frozenset({WEIGHTS, TIED, UNWATCHED, SAME_RUN, DATASETS, BUDGET, BATCH_FORMAT, KIT})
 
 
 def describe_environment() -> dict[str, str]:

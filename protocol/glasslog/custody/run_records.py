@@ -21,6 +21,12 @@ RUN_DOMAIN = b"glasslog/run/v1\x00"
 VERSION = 1
 STATES = "parameters", "gradients", "optimizer"
 
+# Names in a record's ``values`` that the recorder itself sets.
+LOSS = "loss"
+FROZEN_READ = "frozen/read"  # 1 if frozen tensors were hashed again for this record; 0 if their digests were reused
+ROWS = "batch/rows"  # the number of dataset indices that the batch commitment covers
+SHUFFLED = "batch/shuffled"  # 1 if those indices did not follow the dataset's own order
+
 
 class Level(IntEnum):
     """The level of detail that each step commits to (C2). Only L2 can claim that every update is committed."""
@@ -126,6 +132,16 @@ class Event:
     flop: int = 0
     values: Mapping[str, float] = field(default_factory=dict[str, float])
     reason: str = ""
+
+    @property
+    def rank_heads(self) -> bytes | None:
+        """The root over all ranks' chain heads. A checkpoint or close stores it in the place of a step's batch."""
+        return self.batch if self.kind in (EventKind.CHECKPOINT, EventKind.CLOSE) else None
+
+    @property
+    def checkpoint_files(self) -> bytes | None:
+        """The commitment to a checkpoint's files, which it stores in the place of a step's RNG state."""
+        return self.rng if self.kind is EventKind.CHECKPOINT else None
 
     @property
     def params_step(self) -> int:

@@ -28,7 +28,7 @@ from glasslog_api.attest.references import References, parse_resource
 from glasslog_cli.command_dispatch import build_app
 from glasslog_cli.command_table import COMMANDS
 from glasslog_cli.publish.generated_attest import make_command
-from glasslog_cli.publish.training_run import _make_data_options
+from glasslog_cli.publish.record import _make_data_options
 from glasslog_host.errors import OperatingError
 from glasslog_lab._datasets.dataset_digests import measure_dataset
 from glasslog_lab.recorder import Memory, Recorder

@@ -252,7 +252,7 @@ def test_tied_tensors_are_named_in_the_start(tmp_path: Path) -> None:
 def launch(folder: Path, records: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     script = folder / "train.py"
     script.write_text(TRAIN)
-    program = "import typer; from glasslog_cli.publish.training_run import record; typer.run(record)"
+    program = "import typer; from glasslog_cli.publish.record import record; typer.run(record)"
     options = ["--folder", str(records), "--every", "4", "--dataset", "ab" * 32, "--hyperparameter", "rate=0.001"]
     command = [sys.executable, "-c", program, *options, "--", sys.executable]
     return subprocess.run(

@@ -1,0 +1,131 @@
+"""``glasslog record``: run a training command under the recorder (specs/protocol/custody.md, C13)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from glasslog.errors import ProtocolError
+from glasslog.predicates.field_types import RECORDS
+from glasslog_cli.options import location_option, with_headings
+from glasslog_cli.output import print_error
+from glasslog_cli.publish.training_run import parse_digest, resolve_references
+from glasslog_host.errors import OperatingError
+from glasslog_lab._progress import show_stages
+from glasslog_lab.recorder import Recorder
+from glasslog_lab.recorder._artifact_locations import RunInputs
+from glasslog_lab.recorder._environment import (
+    DATASETS,
+)
+from glasslog_lab.recorder._exit_report import DEFAULT_FOLDER
+from glasslog_lab.recorder._launch import check_command, launch, read_options
+
+_DatasetOption = Annotated[
+    list[str] | None,
+    typer.Option(envvar="GLASSLOG_RUN_DATASETS", help="A training dataset, by attestation or records root."),
+]
+
+
+@with_headings(
+    {
+        "Recording": "folder name level every seconds gradients optimizer_state gather",
+        "Inputs of the run": "base data dataset data_order seed hyperparameter",
+    }
+)
+def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
+    command: Annotated[list[str], typer.Argument(help="The training command, after --.")],
+    folder: Annotated[Path, typer.Option(help="The folder for the run's journal.")] = DEFAULT_FOLDER,
+    level: Annotated[
+        int, typer.Option(help="The recording level: 0 records metadata only; 2 hashes all parameters at every step.")
+    ] = 2,
+    every: Annotated[int, typer.Option(help="Steps per segment.", min=1)] = 100,
+    seconds: Annotated[
+        float, typer.Option(help="End a segment after this many seconds, even if it has fewer steps.", min=1)
+    ] = 60.0,
+    gradients: Annotated[bool, typer.Option("--gradients", help="Also commit to gradients.")] = False,
+    optimizer_state: Annotated[bool, typer.Option("--optimizer", help="Also commit to optimizer state.")] = False,
+    gather: Annotated[
+        bool,
+        typer.Option("--gather", help="Gather sharded weights (FSDP 2) at every step, to record the complete model."),
+    ] = False,
+    name: Annotated[str, typer.Option(envvar="GLASSLOG_RUN_NAME", help="The name of the run and its journal.")] = "run",
+    dataset: _DatasetOption = None,
+    data_order: Annotated[
+        str | None,
+        typer.Option(envvar="GLASSLOG_RUN_DATA_ORDER", help="A digest of the order in which the data is read."),
+    ] = None,
+    seed: Annotated[int | None, typer.Option(envvar="GLASSLOG_RUN_SEED", help="The run's random seed.")] = None,
+    hyperparameter: Annotated[
+        list[str] | None,
+        typer.Option(
+            envvar="GLASSLOG_RUN_HYPERPARAMETERS", help="An extra hyperparameter to commit to, as NAME=VALUE."
+        ),
+    ] = None,
+    base: Annotated[
+        str | None, location_option("The base model. Default: the one that a transformers model reports.")
+    ] = None,
+    data: Annotated[
+        list[str] | None, location_option("A training dataset, which is hashed before the run starts.", dataset=True)
+    ] = None,
+) -> None:
+    """Record every optimizer step of a PyTorch training run, without changing its code.
+
+    The hashes go into a local journal, from which `glasslog publish` and `glasslog attest run` publish. A program that
+    trains several models gets one run for each. If nothing was recorded, a warning says why.
+
+    The exit status is that of the training command.
+    """
+    if level not in (0, 2):
+        raise OperatingError("RECORD-07", f"unknown recording level {level}")
+    options: dict[str, Any] = {
+        "level": level, "every": every, "seconds": seconds, "seed": seed,
+        "hyperparameters": _parse_pairs(hyperparameter),
+    }  # fmt: skip
+    _check_start(folder, name, options | _make_data_options(dataset, data_order))
+    check_command(command)
+    inputs = RunInputs()
+    if base is not None or data:
+        from glasslog_api.attest.run_input_hashing import measure_inputs
+
+        with show_stages() as on_progress:
+            inputs = measure_inputs(
+                base, data or (), folder, on_progress, lambda line: print_error(f"glasslog: {line}")
+            )
+    options |= _make_data_options(dataset, data_order, [measured.root for measured in inputs.datasets])
+    _check_start(folder, name, options)
+    launch(command, {
+        **options, "folder": str(folder.absolute()), "shared_name": name, "gradients": gradients,
+        "optimizer_state": optimizer_state, "gather": gather, "inputs": inputs.to_value(folder.absolute()),
+    })  # fmt: skip
+
+
+def _parse_pairs(texts: list[str] | None) -> dict[str, str]:
+    pairs = [text.partition("=") for text in texts or []]
+    for key, sign, value in pairs:
+        if not key or not sign:
+            raise OperatingError("RECORD-11", f"{(key + value)[:80]!r} is not NAME=VALUE")
+    return {key: value for key, _, value in pairs}
+
+
+def _make_data_options(datasets: list[str] | None, order: str | None, measured: Sequence[bytes] = ()) -> dict[str, Any]:
+    """Return the recorder's options for the datasets and their order, as JSON values."""
+    digests = [(resource.digest or {})[RECORDS] for resource in resolve_references("datasets", datasets or ())]
+    roots = [digest.hex() for digest in digests if isinstance(digest, bytes)]
+    roots += [root.hex() for root in measured if root.hex() not in roots]
+    found: dict[str, Any] = {"environment": {DATASETS: " ".join(roots)}} if len(roots) > 1 else {}
+    if len(roots) == 1:
+        found["dataset"] = roots[0]
+    if order is not None:
+        found["data_order"] = parse_digest(order, "RECORD-10", "the data order").hex()
+    return found
+
+
+def _check_start(folder: Path, name: str, options: dict[str, Any]) -> None:
+    """Reject invalid options before training starts; afterwards the run would go unrecorded."""
+    try:
+        Recorder(folder, name, **read_options(options)).start.encode()
+    except ProtocolError as error:
+        raise OperatingError("RECORD-06", f"the recorder cannot start with these options: {error}") from error
