@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from hashlib import sha256
 from math import prod
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, TypeVar, cast
 
 from glasslog import codec, merkle
 from glasslog.tensors import TENSOR_DOMAIN, Tensor
@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
 _TREE_PREFIX_BYTES = 1 + len(TENSOR_DOMAIN)
+_T = TypeVar("_T")
+Later: TypeAlias = _T | Callable[[], _T]  # a value, or a function that the recorder calls on a background thread
 WIDE_FLOATS = frozenset({"F32", "F64"})  # the types that a bfloat16 release casts
 
 

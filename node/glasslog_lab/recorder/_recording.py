@@ -68,8 +68,9 @@ class Recorder:
         *,
         level: Level = Level.L2,
         commits: Collection[str] = (),
-        every: int = 100,
-        seconds: float = 60.0,
+        every: int | None = None,
+        seconds: float | None = None,
+        budget: float | None = None,
         strict: bool = False,
         seed: int | None = None,
         data_order: bytes | None = None,
@@ -81,6 +82,8 @@ class Recorder:
     ) -> None:
         if not _NAME.fullmatch(name):
             refuse("RECORD-06", f"a run's name may contain letters, digits, '.', '_' and '-', not {name!r:.60}")
+        every, seconds = 100 if every is None else every, 60.0 if seconds is None else seconds
+        self.budget = budget
         if every < 1 or not seconds > 0:
             refuse("RECORD-06", f"a segment of {every} records or {seconds} seconds cannot be recorded")
         if level not in list(Level):
@@ -180,10 +183,10 @@ class Recorder:
         """
         self._put(EventKind.SKIP, self._step + 1, batch=batch, values=values, reason=reason, epoch=epoch)
 
-    def checkpoint(self, params: Tensors = None, optimizer: Tensors = None) -> None:
+    def checkpoint(self, params: Tensors = None, optimizer: Tensors = None, *, files: bytes | None = None) -> None:
         """Record that a checkpoint of ``params`` (by default the last step's) and ``optimizer`` state was saved."""
         saved = self._last_root if params is None else params
-        self._put(EventKind.CHECKPOINT, self._step, params=saved, optimizer=optimizer)
+        self._put(EventKind.CHECKPOINT, self._step, params=saved, optimizer=optimizer, rng=files)
 
     def rollback(self, to_step: int, params: Tensors = None, reason: str = "") -> None:
         """Record a rollback to the state after ``to_step``, with the restored ``params`` and a ``reason``."""
@@ -217,12 +220,12 @@ class Recorder:
         current, step = self.state, self._step
         if current is not None and (step, current) != self._saved:
             self._saved = step, current
-            self._write_beside(lambda path: write_state(path, SavedState(step, current.root, *current.list_tensors())))
+            self.write_beside(lambda path: write_state(path, SavedState(step, current.root, *current.list_tensors())))
 
     def add_inputs(self, inputs: RunInputs) -> None:
         """Store the locations of the run's base model, datasets or outputs beside the journal (C12)."""
         if inputs != RunInputs():
-            self._write_beside(lambda path: add_inputs(path, inputs))
+            self.write_beside(lambda path: add_inputs(path, inputs))
 
     def flush(self) -> None:
         """Wait at most two seconds until everything recorded so far is written."""
@@ -341,7 +344,7 @@ class Recorder:
             self._last_root = root
         self.save_state()
 
-    def _write_beside(self, write: Callable[[Path], None]) -> None:
+    def write_beside(self, write: Callable[[Path], None]) -> None:
         """Write a file beside the journal in the background. A failure is a warning and leaves the chain complete."""
         path = self._path
 
@@ -474,9 +477,11 @@ class Recorder:
         **others: Any,  # noqa: ANN401 - as ``Event`` takes it
     ) -> Event:
         return Event(
-            kind=kind, step=step, batch=_root(batch, batch_digest), gradients=_root(gradients),
+            kind=kind, step=step, batch=_root(batch() if callable(batch) else batch, batch_digest),
+            gradients=_root(gradients),
             params=self._params_root(params), optimizer=_root(optimizer), reason=reason[:200],
-            values={name: float(value) for name, value in (values or {}).items()}, **others,
+            values={name: float(value() if callable(value) else value) for name, value in (values or {}).items()},
+            **others,
         )  # fmt: skip
 
     def _enqueue(self, writer: Writer, kind: EventKind, step: int, fields: dict[str, Any]) -> None:

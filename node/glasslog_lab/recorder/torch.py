@@ -88,6 +88,8 @@ class Attached:
         self.tokens = self.epoch = self.flop = 0
         self.enabled = True  # if False, steps are not recorded, and their changes are declared later
         self.at_fork: Callable[[], object] = lambda: None
+        self.before_begin = list[Callable[[], Mapping[str, str]]]()
+        self.after_begin = list[Callable[[Recorder], None]]()
         self._given = target if isinstance(target, Recorder) else None
         self._target, self._options, self._first_step, self._shared_name = target, options, first_step, shared_name
         self._gather = gather
@@ -379,6 +381,8 @@ class Attached:
         if self._shared_name is not None:
             options["name"] = f"{self._shared_name}-rank{rank}" if rank else self._shared_name
         environment = {**options.pop("environment", {}), **training.describe(rank)}
+        for describe in self.before_begin:
+            environment |= describe()
         if unwatched:
             environment[UNWATCHED] = unwatched
         if UNWATCHED in environment:
@@ -389,6 +393,8 @@ class Attached:
         recorder = self._new_recorder(training, unwatched)
         training.begin(recorder, self._first_step if self._only else None, self._names)
         recorder.add_inputs(replace(self.inputs, base=self.inputs.base or find_base(training.model)))
+        for notify in self.after_begin:
+            notify(recorder)
         if recorder.path is not None:
             self._names.add(recorder.path.stem)
         for known in [known for known in self._trainings if not known.alive]:
