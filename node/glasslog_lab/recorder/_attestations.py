@@ -6,6 +6,7 @@ can be revealed by sharing the journal's start record (specs/protocol/custody.md
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -13,13 +14,15 @@ from decimal import Decimal
 from fractions import Fraction
 from typing import Any, Literal, cast
 
+from glasslog import merkle
 from glasslog.custody import Event, EventKind, Record, RunStart, Segment
+from glasslog.custody.run_records import ROWS, SHUFFLED
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import Replay, ReplayedSegment
 from glasslog.predicates.field_types import HEAD, RECORDS, STEPS, TENSORS, Commitment, Resource
-from glasslog.predicates.training import BUILD_TYPE, BuildDefinition, Seam, TrainingRun, TrainingSegment
+from glasslog.predicates.training import BUILD_TYPE, BuildDefinition, Consumed, Seam, TrainingRun, TrainingSegment
 from glasslog.statement import Statement
-from glasslog_lab.recorder._environment import DATASETS
+from glasslog_lab.recorder._environment import BATCH_FORMAT, BUDGET, DATASETS, KIT
 from glasslog_lab.recorder._journal import Journal
 from glasslog_lab.recorder._replay import ReplayOutcome
 
@@ -56,6 +59,7 @@ def run_statement(start: RunStart, facts: RunDetails | None = None) -> Statement
     roots = [bytes.fromhex(root) for root in start.environment.get(DATASETS, "").split()]
     roots += [start.dataset] if start.dataset else []
     recorded = tuple(Resource(digest={RECORDS: root}) for root in roots)
+    kit = start.environment.get(KIT, "")
     predicate = TrainingRun(
         name=start.name,
         build_definition=BuildDefinition(
@@ -68,6 +72,7 @@ def run_statement(start: RunStart, facts: RunDetails | None = None) -> Statement
         datasets=facts.datasets or recorded,
         data_order=_commit("sha256", start.data_order),
         environment_facts=dict(start.environment) if "environment" in facts.publish else None,
+        kit=_commit("sha256", bytes.fromhex(kit) if re.fullmatch("[0-9a-f]{64}", kit) else None),
         world_size=start.world_size,
         started=format_time(start.started),
     )
@@ -77,14 +82,16 @@ def run_statement(start: RunStart, facts: RunDetails | None = None) -> Statement
 def segment_statement(start: RunStart, segment: Segment, records: Sequence[bytes]) -> Statement:
     """Return a segment's ``training-segment`` attestation, deterministically; raises STEP-01 or PRED-nn.
 
-    At a checkpoint the weights are a second subject, so that a search for them finds the run.
+    At a checkpoint the weights are a second subject, so that a search for them finds the run. Optional fields
+    depend on keys of the start, so that the journals of earlier releases keep their attestations.
     """
     events = [Record.decode(data).event for data in records]
     at_checkpoint = bool(events) and events[-1].kind is EventKind.CHECKPOINT
     optimizer = next(
         (event.optimizer for event in reversed(events) if event.kind in (EventKind.STEP, EventKind.CHECKPOINT)), None
     )
-    counts = segment.counts
+    heads = next(filter(None, (event.rank_heads for event in reversed(events))), None)
+    counts, has_coverage = segment.counts, BUDGET in start.environment
     predicate = TrainingSegment(
         run=Commitment(digest={HEAD: segment.run}),
         number=segment.index + 1,
@@ -101,6 +108,9 @@ def segment_statement(start: RunStart, segment: Segment, records: Sequence[bytes
         tokens=str(counts.tokens) if counts.tokens else None,
         flop=str(counts.flop) if counts.flop else None,
         seams=tuple(_seam(event) for event in events if event.kind in _SEAMS),
+        coverage=segment.coverage if has_coverage else None,
+        consumed=_consumed(events) if BATCH_FORMAT in start.environment else None,
+        rank_heads=_commit("sha256", heads if has_coverage else None),
         closed="finished" if segment.closed else "checkpoint" if at_checkpoint else "continues",
         ended=format_time(segment.ended),
     )
@@ -131,6 +141,8 @@ def replay_statement(
         run=Commitment(digest={HEAD: run}),
         beacon=Resource(name="root of a checkpoint", digest={"sha256": outcome.beacon}),
         segments=outcome.segments,
+        draw=getattr(outcome, "draw", None),
+        eligible=getattr(outcome, "eligible", None),
         sampled=tuple(
             ReplayedSegment(
                 segment=Commitment(digest={HEAD: heads[result.index]}),
@@ -159,6 +171,22 @@ def format_probability(value: Fraction) -> str:
 def format_time(seconds: int) -> str:
     """Return seconds since 1970 as RFC 3339 in UTC."""
     return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def _consumed(events: Sequence[Event]) -> Consumed | None:
+    steps = [event for event in events if event.kind is EventKind.STEP]
+    batches = [event.batch for event in steps if event.batch is not None]
+    if not batches:
+        return None
+    indexed = [step.values for step in steps if step.batch is not None and 0 < step.values.get(ROWS, 0) < 2**40]
+    orders, is_indexed = {values.get(SHUFFLED) for values in indexed}, len(indexed) == len(steps)
+    return Consumed(
+        root=Commitment(digest={"sha256": merkle.root(merkle.hash_leaves(batches))}),
+        batches=len(batches),
+        rows=sum(int(values[ROWS]) for values in indexed),
+        indexed=is_indexed,
+        shuffled=True if 1 in orders else False if is_indexed and orders == {0} else None,
+    )
 
 
 def _seam(event: Event) -> Seam:

@@ -15,7 +15,7 @@ from functools import lru_cache
 from importlib import import_module, metadata
 from typing import Any
 
-from glasslog.custody import RunEnd, RunStart
+from glasslog.custody import RunEnd, RunStart, run_records
 
 _LIBRARIES = ("torch", "numpy", "transformers", "accelerate", "lightning", "jax", "jaxlib", "optax", "scikit-learn")
 _VARIABLES = (
@@ -28,7 +28,7 @@ TIED = "tied-tensors"  # tied tensors: ``first=second``, with ``;`` between pair
 UNWATCHED = "not-watched"  # why no step commits to the weights
 SAME_RUN = "same-run-as"  # the rank that represents this one, with the same weights or another shard
 DATASETS = "datasets"  # space-separated records roots in hexadecimal, if there are several
-BUDGET = "weights-budget"  # the percentage of training time that recording may take, or ``none``
+BUDGET = run_records.BUDGET  # the percentage of training time that recording may take, or ``none``
 BATCH_FORMAT = "batch-format"  # how batches are committed
 KIT = "kit"  # the salted digest of the replay kit, in hexadecimal
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from hashlib import sha256
 
 from glasslog import codec, merkle
 from glasslog.custody.run_records import (
+    BUDGET,
+    FROZEN_READ,
     RECORD_BYTES_MAX,
     START_BYTES_MAX,
     STATES,
@@ -23,6 +25,7 @@ from glasslog.custody.run_records import (
 )
 from glasslog.errors import DecodeError, ProofError
 from glasslog.merkle import HASH_BYTES
+from glasslog.predicates.coverage import Coverage
 
 PROOF_LABEL = "glasslog/step-proof/v1"
 PROOF_BYTES_MAX = RECORD_BYTES_MAX + START_BYTES_MAX + 4_096
@@ -116,6 +119,14 @@ class Roots:
                 end = at + HASH_BYTES - 1
         return None
 
+    def find_last(self, step: int) -> int:
+        """Return the last step up to ``step`` whose root is known, or 0."""
+        for page in sorted((page for page in self._pages if page * _PAGE_STEPS <= step), reverse=True):
+            for known in range(min(step, (page + 1) * _PAGE_STEPS - 1), page * _PAGE_STEPS - 1, -1):
+                if self[known] is not None:
+                    return known
+        return 0
+
     def forget_after(self, step: int) -> None:
         """Drop the roots after ``step``, because those steps will be repeated."""
         page, at = divmod(step + 1, _PAGE_STEPS)
@@ -142,6 +153,9 @@ class Chain:
     _previous: bytes = b""
     _counts: Counts = field(default_factory=Counts)
     _run: bytes = b""
+    _covered: Coverage = field(default_factory=Coverage)  # by the ended segments
+    _coverage: Coverage = field(default_factory=Coverage)  # by the open segment
+    _unhashed: bool = False  # the weights are those after a recorded step that has no commitment yet
 
     def __post_init__(self) -> None:
         self._run = self.head = self._previous = self.start.run
@@ -153,6 +167,11 @@ class Chain:
     def pending(self) -> int:
         """The number of records in the open segment."""
         return len(self._pending)
+
+    @property
+    def coverage(self) -> Coverage:
+        """The weight commitments of the whole run so far."""
+        return self._covered.then(self._coverage)
 
     def extend(self, event: Event) -> bytes:
         """Append ``event`` to the chain and return its encoded record.
@@ -233,6 +252,7 @@ class Chain:
         """End the open segment, at ``ended`` (seconds since 1970), and return it; it has at least one record."""
         segment = self.open_segment(ended)
         self.segment += 1
+        self._covered, self._coverage = self.coverage, Coverage(trailing=self._coverage.trailing)
         self._pending, self._counts, self._first_step, self._previous = [], Counts(), None, self.head
         return segment
 
@@ -244,7 +264,7 @@ class Chain:
             run=self._run, index=self.segment, first_record=self.number - len(self._pending),
             last_record=self.number - 1, first_step=self._first_step or 0, last_step=self.step,
             previous=self._previous, head=self.head, steps_root=merkle.root(merkle.hash_leaves(self._pending)),
-            params=self.params, counts=self._counts, ended=ended, closed=self.closed,
+            params=self.params, counts=self._counts, ended=ended, closed=self.closed, coverage=self._coverage,
         )  # fmt: skip
 
     def accept(self, event: Event, data: bytes) -> None:
@@ -254,6 +274,7 @@ class Chain:
         self.head = sha256(STEP_DOMAIN + data).digest()
         self._pending.append(data)
         self._counts += count_event(event)
+        self._coverage = self._coverage.then(self._cover(event))
         if self._first_step is None:
             self._first_step = event.step
         self.closed = kind is EventKind.CLOSE
@@ -269,6 +290,26 @@ class Chain:
             self.params = event.params
         if self.params is not None:
             self.known[self.step] = self.params
+
+    def _cover(self, event: Event) -> Coverage:
+        """Return the coverage of the next record alone (C6)."""
+        kind, since = event.kind, self._coverage.trailing
+        if kind is EventKind.GAP:
+            self._unhashed = False
+            return Coverage(distance=since + event.count, trailing=since + event.count, gaps=1)
+        if kind in (EventKind.RESUME, EventKind.ROLLBACK):
+            self._unhashed, step = False, event.params_step
+            is_bound = event.params is not None and self.known[step] is not None
+            return Coverage(trailing=step - self.known.find_last(step), unbound=int(not is_bound))
+        steps = int(kind is EventKind.STEP)
+        since, due = since + steps, self._unhashed or bool(steps)
+        self._unhashed = due and event.params is None
+        if event.params is None:
+            return Coverage(steps=steps, distance=since, trailing=since)
+        read = event.values.get(FROZEN_READ)
+        return Coverage(
+            steps=steps, committed=int(due), distance=since, frozen_reads=int(read == 1), frozen_reused=int(read == 0)
+        )
 
 
 def verify_segment(chain: Chain, records: Iterable[bytes], ended: int) -> Segment:
@@ -313,7 +354,7 @@ def verify_segments(start: RunStart, segments: Iterable[Segment]) -> RunEnd:
         chain.segment, chain.head, chain.number = stated.index + 1, stated.head, stated.last_record + 1
         chain.step, chain.params, chain.closed = stated.last_step, stated.params, stated.closed
         total += stated.counts
-    return end_of(chain, total)
+    return replace(end_of(chain, total), coverage=None)
 
 
 def end_of(chain: Chain, total: Counts) -> RunEnd:
@@ -321,5 +362,6 @@ def end_of(chain: Chain, total: Counts) -> RunEnd:
     return RunEnd(
         run=chain.start.run, level=chain.start.level, head=chain.head, last_step=chain.step, params=chain.params,
         segments=chain.segment, counts=total, closed=chain.closed,
-        from_known=chain.start.initial_params is not None,
+        from_known=chain.start.initial_params is not None, coverage=chain.coverage,
+        by_coverage=BUDGET in chain.start.environment,
     )  # fmt: skip

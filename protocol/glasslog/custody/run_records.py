@@ -11,6 +11,7 @@ from typing import cast
 
 from glasslog import codec
 from glasslog.errors import DecodeError
+from glasslog.predicates.coverage import Coverage
 
 RECORD_BYTES_MAX = 16_384
 START_BYTES_MAX = 60_000
@@ -20,6 +21,7 @@ FLOP_BYTES_MAX = 16
 RUN_DOMAIN = b"glasslog/run/v1\x00"
 VERSION = 1
 STATES = "parameters", "gradients", "optimizer"
+BUDGET = "weights-budget"  # an environment key: the percentage of training time that recording may take, or ``none``
 
 # Names in a record's ``values`` that the recorder itself sets.
 LOSS = "loss"
@@ -29,7 +31,7 @@ SHUFFLED = "batch/shuffled"  # 1 if those indices did not follow the dataset's o
 
 
 class Level(IntEnum):
-    """The level of detail that each step commits to (C2). Only L2 can claim that every update is committed."""
+    """The level of detail that each step commits to (C2). At L0, any step may also commit to the parameters."""
 
     L0 = 0  # metadata: batch, seeds, loss, hyperparameters
     L2 = 2  # and all parameters
@@ -231,7 +233,7 @@ class Segment:
 
     ``first_step`` is the first step that the segment does and ``last_step`` where it ends; records count from 0.
     ``steps_root`` is the RFC 9162 root over the records; ``params`` the parameters at the end, where known; ``ended``
-    the recorder's clock, in seconds since 1970.
+    the recorder's clock, in seconds since 1970. ``coverage`` is computed from the records, and is not encoded.
     """
 
     run: bytes
@@ -247,6 +249,7 @@ class Segment:
     counts: Counts
     ended: int
     closed: bool = False
+    coverage: Coverage | None = field(default=None, compare=False)
 
     def encode(self) -> bytes:
         """Return the canonical bytes, as they are spooled.
@@ -258,7 +261,7 @@ class Segment:
         flop = counts.pop()
         wide: list[codec.Value] = [*counts, flop.to_bytes((flop.bit_length() + 7) // 8, "big")]
         items = [getattr(self, attribute.name) for attribute in fields(self)]
-        return _encode_bounded([VERSION, *items[:-3], wide, self.ended, self.closed], RECORD_BYTES_MAX)
+        return _encode_bounded([VERSION, *items[:-4], wide, self.ended, self.closed], RECORD_BYTES_MAX)
 
     @classmethod
     def decode(cls, data: bytes) -> Segment:
@@ -289,7 +292,10 @@ class Segment:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunEnd:
-    """The summary of a whole training run, according to its records."""
+    """The summary of a whole training run, according to its records. ``coverage`` is None if only segments were read.
+
+    ``by_coverage`` is set if the start has the key ``BUDGET``, so that the coverage counts at any level.
+    """
 
     run: bytes
     level: Level
@@ -300,13 +306,18 @@ class RunEnd:
     counts: Counts
     closed: bool
     from_known: bool
+    coverage: Coverage | None = field(default=None, compare=False)
+    by_coverage: bool = False
 
     @property
     def every_update_committed(self) -> bool:
         """Whether every weight update is committed (C2).
 
-        That needs level L2, known initial parameters, no gap, and no resume from uncommitted parameters.
+        That needs known initial parameters, a weight commitment at every step, no gap, and no resume from uncommitted
+        parameters.
         """
+        if self.by_coverage and self.coverage is not None:
+            return self.from_known and self.coverage.is_complete
         return self.level is Level.L2 and self.from_known and self.counts.gaps == self.counts.unbound == 0
 
 

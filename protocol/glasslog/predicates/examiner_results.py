@@ -185,9 +185,15 @@ class Replay(Predicate):
         "The log checkpoint that seeded the sample; it must be later than the run's last segment."
     )
     segments: Count = member("Number of segments in the run.")
+    draw: Name | None = member(
+        "The sampling procedure, such as glasslog/replay/v2; glasslog/replay/v1 if omitted.", default=None
+    )
+    eligible: Count | None = member(
+        "Number of segments that could be drawn, which are those with steps; all if omitted.", default=None
+    )
     sampled: tuple[ReplayedSegment, ...] = member("The outcome for each sampled segment.")
     detection_probability: Decimal = member(
-        "The chance of catching one falsified segment when s of S are sampled: 1 - C(S-1, s) / C(S, s)."
+        "The chance of catching one falsified segment when s of S eligible ones are sampled: 1 - C(S-1, s) / C(S, s)."
     )
     tolerance: Decimal | None = member(
         "The largest difference that counts as within-tolerance; `note` says how it was measured.", default=None

@@ -5,9 +5,11 @@ from __future__ import annotations
 from typing import Literal
 
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import (
     Commitment,
     Count,
+    Flag,
     Name,
     Natural,
     Object,
@@ -33,6 +35,17 @@ class Seam:
 
 
 @record
+class Consumed:
+    """The batches that a segment's steps consumed, in their order."""
+
+    root: Commitment = member("The RFC 9162 root over the steps' batch commitments.")
+    batches: Count = member("Number of steps with a batch commitment.")
+    rows: Count = member("Number of dataset indices that the batch commitments cover.")
+    indexed: Flag = member("Whether every step commits to its rows' indices, and not only to its tensors.")
+    shuffled: Flag | None = member("Whether the rows left the dataset's own order; omitted if unknown.", default=None)
+
+
+@record
 class TrainingSegment(Predicate):
     """Attest a range of training steps by a Merkle root, chained to the previous segment.
 
@@ -45,8 +58,9 @@ class TrainingSegment(Predicate):
         "training checkpoint was saved."
     )
     SHOWS = (
-        "A commitment to these steps (at level L2, every parameter update) in this order, after the previous segment "
-        "and no later than the log checkpoint. Any single step can be proved against the root."
+        "A commitment to these steps in this order, after the previous segment and no later than the log checkpoint. "
+        "It includes the weights after every step at level L2, and otherwise as often as `coverage` says. Any single "
+        "step can be proved against the root."
     )
     DOES_NOT_SHOW = (
         "That the steps were really computed from the committed data. A replay shows this for the segments it samples."
@@ -69,6 +83,11 @@ class TrainingSegment(Predicate):
     tokens: Natural | None = member("Number of tokens, or else samples, trained on in this segment.", default=None)
     flop: Natural | None = member("Floating-point operations in this segment, counted or estimated.", default=None)
     seams: tuple[Seam, ...] = member("Resumes, rollbacks and gaps in this segment.", default=())
+    coverage: Coverage | None = member("How often the weights were hashed in this segment.", default=None)
+    consumed: Consumed | None = member("The batches that the steps consumed.", default=None)
+    rank_heads: Commitment | None = member(
+        "The root over the hash-chain heads of all ranks, at the segment's checkpoint or close.", default=None
+    )
     closed: Literal["continues", "checkpoint", "finished", "aborted"] = member("The reason why the segment ends.")
     ended: Time = member("End time, by the recorder's clock.")
 
@@ -104,7 +123,8 @@ class TrainingRun(Predicate):
     build_definition: BuildDefinition = member("SLSA's buildDefinition.")
     operator: Organisation | None = member("The organisation that executes the run, if not the author.", default=None)
     level: Literal["L0", "L2"] = member(
-        "L0 commits to each step's metadata. L2 also commits to all parameters at each step, and so to every update."
+        "L0 commits to each step's metadata, and to the parameters as often as the segments' `coverage` says. L2 "
+        "commits to all parameters at each step, and so to every update."
     )
     commits: tuple[Literal["parameters", "gradients", "optimizer"], ...] = member(
         "The state that each step record commits to.", default=()
@@ -126,6 +146,9 @@ class TrainingRun(Predicate):
         "Digest of the environment: versions, devices, thread counts, determinism flags.", default=None
     )
     environment_facts: Object | None = member("The publishable parts of the environment, in plain text.", default=None)
+    kit: Commitment | None = member(
+        "Salted digest of the replay kit: the command, source files, package versions and inputs.", default=None
+    )
     world_size: Count = member("Number of training processes.")
     planned_steps: Count | None = member("Planned number of optimizer steps.", default=None)
     planned_flop: Natural | None = member("Planned number of floating-point operations.", default=None)
