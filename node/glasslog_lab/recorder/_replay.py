@@ -1,24 +1,28 @@
 """Replay sampled segments of a recorded run and compare every step (specs/protocol/custody.md, C10).
 
-The lab supplies a function ``replay(first_step, last_step)``. It restores the state after ``first_step - 1``, yields it
-as a ``Replayed``, then runs each step and yields the resulting state.
+A replay runs either the recorded command (``_replay_command``) or a function ``replay(first_step, last_step)``. The
+function restores the state after ``first_step - 1``, yields it as a ``Replayed``, then runs each step and yields the
+resulting state.
 """
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
 from fractions import Fraction
+from functools import partial
 from importlib import import_module
 from pathlib import Path
-from typing import Literal, NamedTuple, cast
+from typing import Literal, cast
 
-from glasslog.custody import EventKind, Record, Segment, choose_segments, detection_probability
+from glasslog.custody.replay_sampling import DRAW, detection_probability, draw_segments
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder._journal import Journal
+from glasslog_lab.recorder._replay_plan import History, Span, UnableError
 
 State = Literal["exact", "within-tolerance", "diverged", "unable"]
+_WORST_FIRST: tuple[State, ...] = ("diverged", "unable", "within-tolerance", "exact")
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,23 +41,38 @@ class Replayed:
 ReplayFunction = Callable[[int, int], Iterable[Replayed]]
 
 
-@dataclass(frozen=True, slots=True)
-class SegmentOutcome:
-    """The result of replaying one segment. ``first_diverged`` is a step; ``bound`` is the largest deviation."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Verdict:
+    """The result of replaying some steps. ``first_diverged`` is a step; ``bound`` is the largest deviation.
+
+    ``reason`` is published. ``detail`` is not, because it may quote paths and the output of the lab's code.
+    ``batches`` says whether every step's batch commitment was reproduced.
+    """
+
+    state: State
+    steps: int = 0
+    first_diverged: int | None = None
+    bound: float | None = None
+    reason: str = ""
+    detail: str = ""
+    batches: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SegmentOutcome(Verdict):
+    """The result of replaying one segment."""
 
     index: int
     first_step: int
     last_step: int
-    state: State
-    steps: int
-    first_diverged: int | None = None
-    bound: float | None = None
-    reason: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class ReplayOutcome:
-    """The result of a replay. ``detection`` is the probability that the sample includes one falsified segment."""
+    """The result of a replay that sampled among the ``eligible`` of a run's ``segments``: those with steps.
+
+    ``detection`` is the probability that the sample includes one falsified segment.
+    """
 
     beacon: bytes
     segments: int
@@ -63,95 +82,97 @@ class ReplayOutcome:
     tolerance: float
     detection: Fraction
     outcomes: tuple[SegmentOutcome, ...]
+    eligible: int
+    draw: str = DRAW
+
+    @property
+    def batches(self) -> bool:
+        """Whether the batch commitment of every replayed step was reproduced."""
+        return all(outcome.batches for outcome in self.outcomes)
 
 
 def replay_run(
     journal: Journal, function: ReplayFunction, *, beacon: bytes, count: int, tolerance: float = 0.0
 ) -> ReplayOutcome:
-    """Replay ``count`` segments sampled by ``beacon``: randomness published after the run's last head was logged.
+    """Replay ``count`` segments with ``function``, sampled by ``beacon``. Raises as ``draw_sample``."""
+    history, replay = History(journal), partial(_call_function, function, tolerance)
+    return replay_sample(journal, lambda index: map(replay, history.list_spans(index)), beacon, count, tolerance)
+
+
+def list_eligible(journal: Journal) -> list[int]:
+    """Return the indices of the segments that have steps."""
+    return [segment.index for segment, _ in journal.segments if segment.counts.steps]
+
+
+def draw_sample(journal: Journal, beacon: bytes, count: int) -> tuple[int, ...]:
+    """Return the indices of ``count`` segments with steps, or of all of them if there are fewer.
 
     Raises:
-        OperatingError: REPLAY-01 if ``count`` is not between 1 and the number of segments.
+        OperatingError: REPLAY-01 if ``count`` is not between 1 and the number of segments, or if none has steps.
     """
-    total = len(journal.segments)
-    if not 1 <= count <= total:
-        raise OperatingError("REPLAY-01", f"the run has {total} segments")
-    sampled = choose_segments(beacon, journal.chain.start.run, total, count)
-    before = [journal.chain.start.initial_params, *[segment.params for segment, _ in journal.segments]]
-    outcomes = tuple(_replay_segment(*journal.segments[index], function, tolerance, before[index]) for index in sampled)
-    order: tuple[State, ...] = ("diverged", "unable", "within-tolerance", "exact")
-    worst = order[min(order.index(outcome.state) for outcome in outcomes)]
-    diverged = [outcome.first_diverged for outcome in outcomes if outcome.first_diverged is not None]
-    return ReplayOutcome(
-        beacon, total, sampled, worst, min(diverged, default=None), tolerance,
-        detection_probability(total, 1, count), outcomes,
-    )  # fmt: skip
+    eligible = list_eligible(journal)
+    if not eligible:
+        raise OperatingError("REPLAY-01", "no segment of the run has a step", "replay a run that trained")
+    if not 1 <= count <= len(journal.segments):
+        raise OperatingError("REPLAY-01", f"the run has {len(journal.segments)} segments, {len(eligible)} with steps")
+    return draw_segments(beacon, journal.chain.start.run, eligible, min(count, len(eligible)))
 
 
-def _replay_segment(
-    segment: Segment, records: list[bytes], function: ReplayFunction, tolerance: float, before: bytes | None
-) -> SegmentOutcome:
-    """Replay one segment, restarting at each gap, resume or rollback.
-
-    If ``function`` fails, the state is ``unable``.
-
-    ``before`` is the recorded root at the segment's start. The restored state must match it, or a segment could be
-    replayed exactly from substituted parameters.
-    """
-    states, first, bounds, steps = set[State](), list[int](), list[float](), 0
-    outcome = SegmentOutcome(segment.index, segment.first_step, segment.last_step, "unable", 0)
-    reason = ""
-    for span in _split_ranges(records, before):
-        begin, end = min(span.steps), max(span.steps)
-        steps += end - begin + 1
+def replay_sample(
+    journal: Journal, replay: Callable[[int], Iterable[Verdict]], beacon: bytes, count: int, tolerance: float
+) -> ReplayOutcome:
+    """Draw a sample and ``replay`` each of its segments, by index. Raises as ``draw_sample``."""
+    sampled, eligible = draw_sample(journal, beacon, count), len(list_eligible(journal))
+    outcomes = list[SegmentOutcome]()
+    for index in sampled:
+        segment, verdicts = journal.segments[index][0], list[Verdict]()
         try:
-            found = {result.step: result for result in function(begin, end)}
-        except Exception as error:  # noqa: BLE001  the lab's own function may fail in any way, and that is the outcome
-            return replace(outcome, steps=steps, reason=f"{type(error).__name__}: {error}"[:200])
-        recorded = span.steps if span.before is None else {begin - 1: span.before, **span.steps}
-        for step, root in sorted(recorded.items()):
-            replayed = found.get(step)
-            same_batch = replayed is None or replayed.batch in (None, span.batches.get(step, replayed.batch))
-            if replayed is not None and replayed.params == root and same_batch:
-                continue
-            deviation = replayed.deviation if replayed and same_batch else None
-            if deviation is not None and deviation <= tolerance:
-                bounds.append(deviation)
-                states.add("within-tolerance")
-                continue
-            states.add("diverged")
-            first.append(max(step, begin))
-            reason = reason or ("" if same_batch else f"step {step} was done with another batch")
-            break
-    if not steps:
-        without = any(Record.decode(data).event.kind in (EventKind.STEP, EventKind.GAP) for data in records)
-        return replace(outcome, reason="no step with its parameters") if without else replace(outcome, state="exact")
-    state: State = "diverged" if first else "within-tolerance" if states else "exact"
-    return replace(
-        outcome, state=state, steps=steps, first_diverged=min(first, default=None), bound=max(bounds, default=None),
-        reason=reason,
+            for verdict in replay(index):
+                verdicts.append(verdict)
+        except UnableError as error:
+            verdicts.append(Verdict(state="unable", reason=error.reason, detail=error.detail))
+        worst = _find_worst(verdicts)
+        outcomes.append(
+            SegmentOutcome(
+                index=index, first_step=segment.first_step, last_step=segment.last_step, state=worst.state,
+                steps=sum(verdict.steps for verdict in verdicts), first_diverged=worst.first_diverged,
+                bound=max((verdict.bound for verdict in verdicts if verdict.bound is not None), default=None),
+                reason=worst.reason, detail=worst.detail, batches=all(verdict.batches for verdict in verdicts),
+            )
+        )  # fmt: skip
+    worst, detection = _find_worst(outcomes), detection_probability(eligible, 1, len(sampled))
+    return ReplayOutcome(
+        beacon, len(journal.segments), sampled, worst.state, worst.first_diverged, tolerance, detection,
+        tuple(outcomes), eligible,
     )  # fmt: skip
 
 
-class _StepRange(NamedTuple):
-    """A range of consecutive steps to replay: the weights' root before it, and each step's root and batch digest."""
-
-    before: bytes | None
-    steps: dict[int, bytes]
-    batches: dict[int, bytes]
+def _find_worst(verdicts: Sequence[Verdict]) -> Verdict:
+    return min(verdicts, key=lambda verdict: (_WORST_FIRST.index(verdict.state), verdict.first_diverged or 0))
 
 
-def _split_ranges(records: list[bytes], before: bytes | None) -> list[_StepRange]:
-    found = [_StepRange(before, {}, {})]
-    for data in records:
-        event = Record.decode(data).event
-        if event.kind in (EventKind.GAP, EventKind.RESUME, EventKind.ROLLBACK):
-            found.append(_StepRange(event.params, {}, {}))
-        elif event.kind is EventKind.STEP and event.params is not None:
-            found[-1].steps[event.step] = event.params
-            if event.batch is not None:
-                found[-1].batches[event.step] = event.batch
-    return [span for span in found if span.steps]
+def _call_function(function: ReplayFunction, tolerance: float, span: Span) -> Verdict:
+    """Replay a span. The restored state must be the recorded one, or other parameters could be substituted."""
+    try:
+        found = {result.step: result for result in function(span.first, span.last)}
+    except Exception as error:  # the lab's own function may fail in any way, and that is the outcome
+        raise UnableError(f"the replay function raised {type(error).__name__[:100]}", str(error)) from error
+    steps, bounds, batches = span.last - span.first + 1, list[float](), 0
+    for step in range(span.first - 1, span.last + 1):
+        root, batch = span.roots.get(step), span.batches.get(step) if step >= span.first else None
+        replayed, at = found.get(step), max(step, span.first)
+        if replayed is not None and batch is not None and replayed.batch is not None:
+            if replayed.batch != batch:
+                reason = f"step {step} was done with another batch"
+                return Verdict(state="diverged", steps=steps, first_diverged=at, reason=reason)
+            batches += 1
+        if root is None or (replayed is not None and replayed.params == root):
+            continue
+        if replayed is None or replayed.deviation is None or not replayed.deviation <= tolerance:
+            return Verdict(state="diverged", steps=steps, first_diverged=at)
+        bounds.append(replayed.deviation)
+    state: State = "within-tolerance" if bounds else "exact"
+    return Verdict(state=state, steps=steps, bound=max(bounds, default=None), batches=batches == steps)
 
 
 def load_function(name: str) -> ReplayFunction:

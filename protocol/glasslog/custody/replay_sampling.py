@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from hashlib import sha256
@@ -12,6 +12,7 @@ from glasslog import codec, merkle
 
 RANK_DOMAIN = b"glasslog/rank/v1\x00"
 BEACON_DOMAIN = b"glasslog/replay/v1\x00"
+DRAW = "glasslog/replay/v2"
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,24 +43,42 @@ def merge_ranks(roots: Sequence[bytes]) -> bytes:
     return shards_root([Shard(rank, "", 0, root) for rank, root in enumerate(roots)])
 
 
-def choose_segments(beacon: bytes, run: bytes, segments: int, count: int) -> tuple[int, ...]:
-    """Sample ``count`` of ``segments`` indices, ascending, from a randomness beacon published after the run (C10).
+def draw_segments(beacon: bytes, run: bytes, eligible: Sequence[int], count: int) -> tuple[int, ...]:
+    """Sample ``count`` of the ``eligible`` segment indices, those with steps, by the draw ``DRAW`` (C10).
 
-    Each choice is equally likely for a uniform beacon: a partial Fisher-Yates shuffle over rejection-sampled numbers.
+    A larger sample contains every smaller one, so an examiner cannot avoid a segment by choosing ``count``.
+
+    Raises:
+        ValueError: more segments asked for than are eligible.
+    """
+    domain = DRAW.encode() + b"\x00"
+    return _sample(
+        sorted(eligible), count, lambda counter: domain + codec.encode([beacon, run, len(eligible), counter])
+    )
+
+
+def choose_segments(beacon: bytes, run: bytes, segments: int, count: int) -> tuple[int, ...]:
+    """Sample ``count`` of all ``segments`` indices by version 1 of the draw, to check a replay that names none (C10).
 
     Raises:
         ValueError: more segments asked for than there are.
     """
-    if not 0 <= count <= segments:
-        raise ValueError(f"{count} of {segments} segments")
-    order, counter = list(range(segments)), 0
+    order = list(range(segments))
+    return _sample(order, count, lambda counter: BEACON_DOMAIN + codec.encode([beacon, run, segments, count, counter]))
+
+
+def _sample(order: list[int], count: int, seed: Callable[[int], bytes]) -> tuple[int, ...]:
+    """Return a uniform sample, ascending: a partial Fisher-Yates shuffle over rejection-sampled numbers."""
+    if not 0 <= count <= len(order):
+        raise ValueError(f"{count} of {len(order)} segments")
+    counter = 0
     for place in range(count):
-        left = segments - place
+        left = len(order) - place
         limit = (1 << 64) - (1 << 64) % left
         while True:
-            seed = sha256(BEACON_DOMAIN + codec.encode([beacon, run, segments, count, counter])).digest()
+            drawn = int.from_bytes(sha256(seed(counter)).digest()[:8], "big")
             counter += 1
-            if (drawn := int.from_bytes(seed[:8], "big")) < limit:
+            if drawn < limit:
                 break
         other = place + drawn % left
         order[place], order[other] = order[other], order[place]

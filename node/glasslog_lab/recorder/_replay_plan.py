@@ -1,0 +1,128 @@
+"""Work out from a journal which steps a replay of a segment must run, and from which state (C10, C18)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+
+from glasslog.custody import Event, EventKind, Record
+from glasslog_lab.recorder._journal import Journal
+
+_BACK = EventKind.RESUME, EventKind.ROLLBACK
+_SEAMS = EventKind.GAP, *_BACK
+
+
+class UnableError(Exception):
+    """A segment cannot be replayed or compared. The ``reason`` is published; the ``detail`` is only printed."""
+
+    def __init__(self, reason: str, detail: str = "") -> None:
+        super().__init__(reason)
+        self.reason, self.detail = reason, detail
+
+
+@dataclass(slots=True)
+class Span:
+    """Steps without a gap, resume or rollback between them. The maps are by step, and may cover further steps."""
+
+    first: int = 0
+    last: int = 0
+    roots: dict[int, bytes] = field(default_factory=dict[int, bytes])
+    batches: dict[int, bytes] = field(default_factory=dict[int, bytes])
+    records: dict[int, int] = field(default_factory=dict[int, int])  # the number of each step's record
+    checkpoints: dict[int, Event] = field(default_factory=dict[int, Event])
+    redone_from: int | None = None  # the first step that a following resume or rollback discards
+
+
+@dataclass(frozen=True, slots=True)
+class Route:
+    """The steps that one process must take from the checkpoint ``origin``, or from the start, to the end of ``span``.
+
+    ``steps`` is keyed by how many steps the process has then taken: step numbers repeat after a rollback. From
+    ``seam`` on, the original process did something that a replay may not repeat.
+    """
+
+    origin: Event | None
+    steps: dict[int, Event]
+    seam: int | None
+    span: Span
+
+
+class History:
+    """The events of a run's completed segments."""
+
+    def __init__(self, journal: Journal) -> None:
+        self._segments = [segment for segment, _ in journal.segments]
+        self._events = [Record.decode(data).event for _, records in journal.segments for data in records]
+        initial = journal.chain.start.initial_params
+        self._spans = [Span(roots={} if initial is None else {0: initial})]
+        for number, event in enumerate(self._events):
+            if event.kind in _SEAMS:
+                self._spans[-1].redone_from = event.step if event.kind in _BACK else None
+                self._spans.append(Span())
+            span = self._spans[-1]
+            if event.params is not None and event.kind not in (EventKind.GAP, EventKind.SKIP):
+                span.roots[event.params_step] = event.params
+            if event.kind is EventKind.CHECKPOINT:
+                span.checkpoints[event.step] = event
+            elif event.kind is EventKind.STEP:
+                span.records[event.step] = number
+                if event.batch is not None:
+                    span.batches[event.step] = event.batch
+
+    def list_spans(self, index: int) -> Iterator[Span]:
+        """Yield a segment's steps, each span widened to the weight commitments before and after it.
+
+        Raises:
+            UnableError: No commitment follows some steps that the run kept, or the segment has no others.
+        """
+        segment, found = self._segments[index], False
+        for span in self._spans:
+            own = [step for step, at in span.records.items() if segment.first_record <= at <= segment.last_record]
+            if not own:
+                continue
+            first = max((step for step in span.roots if step < own[0]), default=own[0] - 1) + 1
+            last = min((step for step in span.roots if step >= own[-1]), default=max(span.roots, default=0))
+            if last >= own[0]:
+                found = True
+                yield replace(span, first=first, last=last)
+            unbound = max(last + 1, own[0])
+            if unbound <= own[-1] and (span.redone_from is None or span.redone_from > unbound):
+                raise UnableError(f"no weight commitment follows step {unbound}")
+        if not found:
+            raise UnableError("no weight commitment follows the segment's steps")
+
+    def list_routes(self, index: int, *, from_start: bool, to_checkpoint: bool) -> Iterator[Route]:
+        """Yield the routes that cover a segment, on to the next checkpoint if asked. Raises as ``list_spans``."""
+        route = None
+        for span in self.list_spans(index):
+            if to_checkpoint:
+                span.last = min((step for step in span.checkpoints if step >= span.last), default=span.last)
+            following = self._trace(span, from_start=from_start)
+            if route is not None and following.steps.get(max(route.steps)) is not route.steps[max(route.steps)]:
+                yield route  # the following route does not pass through it
+            route = following
+        if route is not None:
+            yield route
+
+    def _trace(self, span: Span, *, from_start: bool) -> Route:
+        """Walk back from a span's end to the nearest earlier checkpoint, leaving out what a resume discarded."""
+        origin, kept, path = None, None, list[Event]()
+        for number in range(span.records[span.last], -1, -1):
+            event = self._events[number]
+            if kept is not None and event.step > kept:
+                continue
+            kept = event.step - 1 if event.kind is EventKind.RESUME else None
+            if event.checkpoint_files is not None and number < span.records[span.first] and not from_start:
+                origin = event
+                break
+            path.append(event)
+        steps, seam, taken = dict[int, Event](), None, 0
+        for event in reversed(path):
+            if event.kind is EventKind.STEP:
+                taken += 1
+                steps[taken] = event
+            elif event.kind in _SEAMS:
+                is_replayed = event.kind is EventKind.RESUME and event.params is not None and not taken
+                seam = seam or (None if is_replayed else taken + 1)
+                taken += event.count if event.kind is EventKind.GAP else 0
+        return Route(origin, steps, seam, span)
