@@ -23,6 +23,19 @@ from glasslog_lab.recorder._environment import (
 from glasslog_lab.recorder._exit_report import DEFAULT_FOLDER
 from glasslog_lab.recorder._launch import check_command, launch, read_options
 
+_BudgetOption = Annotated[
+    float | None,
+    typer.Option(
+        metavar="PERCENT",
+        help="Hash the weights as often as this share of training time allows, and at the start, checkpoints and end.",
+    ),
+]
+_LevelOption = Annotated[
+    int | None,
+    typer.Option(
+        help="The recording level: 0 records metadata only; 2, the default, hashes all weights at every step."
+    ),
+]
 _DatasetOption = Annotated[
     list[str] | None,
     typer.Option(envvar="GLASSLOG_RUN_DATASETS", help="A training dataset, by attestation or records root."),
@@ -31,20 +44,23 @@ _DatasetOption = Annotated[
 
 @with_headings(
     {
-        "Recording": "folder name level every seconds gradients optimizer_state gather",
+        "Recording": "folder name budget level every seconds gradients optimizer_state gather",
         "Inputs of the run": "base data dataset data_order seed hyperparameter",
     }
 )
 def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     command: Annotated[list[str], typer.Argument(help="The training command, after --.")],
     folder: Annotated[Path, typer.Option(help="The folder for the run's journal.")] = DEFAULT_FOLDER,
-    level: Annotated[
-        int, typer.Option(help="The recording level: 0 records metadata only; 2 hashes all parameters at every step.")
-    ] = 2,
-    every: Annotated[int, typer.Option(help="Steps per segment.", min=1)] = 100,
+    budget: _BudgetOption = None,
+    level: _LevelOption = None,
+    every: Annotated[
+        int | None,
+        typer.Option(help="Steps per segment. Default: 100; with --budget, up to the next checkpoint.", min=1),
+    ] = None,
     seconds: Annotated[
-        float, typer.Option(help="End a segment after this many seconds, even if it has fewer steps.", min=1)
-    ] = 60.0,
+        float | None,
+        typer.Option(help="End a segment after this many seconds. Default: 60; with --budget, 3600.", min=1),
+    ] = None,
     gradients: Annotated[bool, typer.Option("--gradients", help="Also commit to gradients.")] = False,
     optimizer_state: Annotated[bool, typer.Option("--optimizer", help="Also commit to optimizer state.")] = False,
     gather: Annotated[
@@ -74,14 +90,13 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     """Record every optimizer step of a PyTorch training run, without changing its code.
 
     The hashes go into a local journal, from which `glasslog publish` and `glasslog attest run` publish. A program that
-    trains several models gets one run for each. If nothing was recorded, a warning says why.
+    trains several models gets one run for each. If nothing was recorded, a warning says why. A private kit beside
+    the journal has the command and its source files, for `glasslog replay`.
 
     The exit status is that of the training command.
     """
-    if level not in (0, 2):
-        raise OperatingError("RECORD-07", f"unknown recording level {level}")
     options: dict[str, Any] = {
-        "level": level, "every": every, "seconds": seconds, "seed": seed,
+        **_choose_level(level, budget, gather=gather), "every": every, "seconds": seconds, "seed": seed,
         "hyperparameters": _parse_pairs(hyperparameter),
     }  # fmt: skip
     _check_start(folder, name, options | _make_data_options(dataset, data_order))
@@ -100,6 +115,19 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
         **options, "folder": str(folder.absolute()), "shared_name": name, "gradients": gradients,
         "optimizer_state": optimizer_state, "gather": gather, "inputs": inputs.to_value(folder.absolute()),
     })  # fmt: skip
+
+
+def _choose_level(level: int | None, budget: float | None, *, gather: bool) -> dict[str, Any]:
+    """Return the recorder's option that says how often weights are hashed. The recorder checks a budget's range."""
+    if level not in (None, 0, 2):
+        raise OperatingError("RECORD-07", f"unknown recording level {level}")
+    if budget is None:
+        return {"level": 2 if level is None else level}
+    if level is not None or gather:
+        other = "--gather" if level is None else f"--level {level}"
+        fact = f"--budget hashes the weights at some steps, and {other} at {'none' if level == 0 else 'every step'}"
+        raise OperatingError("RECORD-06", fact, f"leave out {other} or --budget")
+    return {"budget": budget}
 
 
 def _parse_pairs(texts: list[str] | None) -> dict[str, str]:

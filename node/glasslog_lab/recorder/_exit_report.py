@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import select
 import shutil
+import sys
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
@@ -35,6 +36,12 @@ def note(kind: Note, text: str = "", *, replace: bool = True) -> None:
             Path(folder).mkdir(parents=True, exist_ok=True)  # the script may have emptied its output folder
             with Path(folder, kind).open("wb" if replace else "xb") as file:
                 file.write(os.fsencode(text))
+
+
+def print_warning(line: str) -> None:
+    """Print a line in the training process, whose standard error may be closed."""
+    with suppress(OSError, ValueError):
+        sys.stderr.write(f"{line}\n")
 
 
 def open_notes(folder: Path) -> Path:

@@ -14,6 +14,7 @@ import shutil
 import sys
 import threading
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
@@ -26,6 +27,7 @@ import glasslog_lab
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder._artifact_locations import RunInputs
 from glasslog_lab.recorder._exit_report import NOTES, note, open_notes, report, take_notes, watch
+from glasslog_lab.recorder._kit_capture import KitCapture, describe_launch
 
 if TYPE_CHECKING:
     from glasslog_lab.recorder.torch import Attached
@@ -42,6 +44,10 @@ def launch(command: Sequence[str], options: Mapping[str, Any]) -> NoReturn:
     ``options`` are ``folder``, ``inputs`` and those of ``torch.attach``.
     """
     notes = open_notes(Path(options["folder"]))
+    inputs = RunInputs.from_value(options["inputs"], Path(options["folder"]))
+    described = describe_launch(command, inputs.base and inputs.base.location, [at.location for at in inputs.datasets])
+    with suppress(OSError):  # each process then warns that it has no kit
+        (notes / "launch").write_text(described)  # it may be too long for a variable
     started = {"process": _name_process(), "program": command[0], "cwd": str(Path.cwd())}
     environment = {**launch_environment(os.environ, {**options, "launch": started}), NOTES: str(notes)}
     watch(notes, command)
@@ -103,9 +109,20 @@ def install() -> None:
     atexit.register(_at_exit, options, os.getpid())  # registered first, so it runs after the runs are closed
     sys.meta_path.insert(0, imports)
     attached: list[Attached] = []
-    imports.add("torch", lambda _: attached.append(_attach(options)))
+    kit = (
+        KitCapture(Path(os.environ[NOTES], "launch"), options["folder"])
+        if "launch" in options and NOTES in os.environ
+        else None
+    )
+    imports.add("torch", lambda _: attached.append(_attach(options, kit)))
     for name in _HUGGING_FACE:  # registered now, since one of them may be the first to import torch
         imports.add(name, partial(_watch_hugging_face, attached))
+    if kit is not None:
+        imports.add("datasets.data_files", kit.watch_datasets)
+    if "replay" in options:
+        from glasslog_lab.recorder._replay_child import install_replay
+
+        install_replay(options["replay"], imports.add, attached)
 
 
 def _watch_hugging_face(attached: Sequence[Attached], module: ModuleType) -> None:
@@ -154,12 +171,12 @@ class _AfterImport(MetaPathFinder):
     """An import hook that calls a function after a module is imported, but not after a mere ``find_spec``."""
 
     def __init__(self) -> None:
-        self._waiting = dict[str, Callable[[ModuleType], None]]()
+        self._waiting = dict[str, list[Callable[[ModuleType], None]]]()
         self._asking = threading.local()
 
     def add(self, name: str, action: Callable[[ModuleType], None]) -> None:
         """Call ``action`` with the module once it is imported; at once if it already is."""
-        self._waiting[name] = action
+        self._waiting.setdefault(name, []).append(action)
         if (module := sys.modules.get(name)) is not None:
             self._run(name, module)
 
@@ -181,7 +198,7 @@ class _AfterImport(MetaPathFinder):
 
     def _run(self, name: str, module: ModuleType) -> None:
         try:
-            if (action := self._waiting.pop(name, None)) is not None:
+            for action in self._waiting.pop(name, ()):
                 action(module)
         except Exception as error:  # noqa: BLE001  a training goes on without its recorder
             fact = f"{type(error).__name__}: {error}"
@@ -211,7 +228,7 @@ class _ReportingLoader(Loader):
         self._on_loaded(module)
 
 
-def _attach(options: dict[str, Any]) -> Attached:
+def _attach(options: dict[str, Any], kit: KitCapture | None) -> Attached:
     from multiprocessing.util import Finalize
 
     from glasslog_lab.recorder.torch import attach
@@ -219,8 +236,10 @@ def _attach(options: dict[str, Any]) -> Attached:
     note("torch")
     options = read_options(options)
     folder, inputs = options.pop("folder"), options.pop("inputs", None)
-    options.pop("launch", None)
-    attached = attach(folder, **options)
+    attached = attach(folder, **{name: value for name, value in options.items() if name not in ("launch", "replay")})
+    if kit is not None:
+        attached.before_begin.append(kit.commit)
+        attached.after_begin.append(kit.store)
     if inputs is not None:
         attached.inputs = RunInputs.from_value(inputs, Path(folder))
     owner = os.getpid()

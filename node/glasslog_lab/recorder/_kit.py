@@ -1,0 +1,184 @@
+"""The replay kit: what an examiner needs to run a recorded command again (specs/protocol/custody.md, C17).
+
+A kit comes from the lab, so even one with the committed digest is untrusted input.
+"""
+
+from __future__ import annotations
+
+import json
+import posixpath
+import re
+import shutil
+import tempfile
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from hashlib import sha256
+from pathlib import Path
+from typing import Any
+
+from blake3 import blake3
+
+from glasslog.custody import RunStart
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.file_io import cannot_read, open_plain
+from glasslog_host.text_files import quote
+from glasslog_lab.recorder._checkpoint_files import MANIFEST_BYTES_MAX, FileDigest, describe_difference, list_entries
+from glasslog_lab.recorder._environment import KIT
+
+FORMAT = "glasslog/kit/v1"
+FILE_BYTES_MAX = 512 << 10
+FILES_BYTES_MAX = 4 << 20
+VARIABLES = re.compile(
+    r"(OMP|MKL|OPENBLAS|RAYON)_NUM_THREADS|MKL_CBWR|ATEN_CPU_CAPABILITY|(ONEDNN|DNNL)_MAX_CPU_ISA|PYTHONHASHSEED"
+    r"|CUBLAS_WORKSPACE_CONFIG|NVIDIA_TF32_OVERRIDE|TORCH_ALLOW_TF32_CUBLAS_OVERRIDE|TOKENIZERS_PARALLELISM"
+    r"|TORCH(DYNAMO|_COMPILE)_DISABLE|NCCL_(ALGO|PROTO)|(ACCELERATE|FSDP)_[A-Z0-9_]+"
+)
+HUB_FILE = re.compile(r"(?P<cache>.*)/(?P<repository>(models|datasets)--[^/]+)/snapshots/(?P<commit>[0-9a-f]{40})/.+")
+
+
+@dataclass(frozen=True)
+class Kit:
+    """A command and what it read before its first step. Paths are absolute, as on the lab's machine.
+
+    Attributes:
+        salt: Random bytes in hexadecimal, so that the digest reveals nothing.
+        command: The words of the command.
+        cwd: The folder that it started in.
+        python: The interpreter that trained.
+        search: The folders from which the project's modules were imported.
+        files: The source and configuration files.
+        inputs: The files that the examiner supplies, such as the base model and the data.
+        versions: The versions of Python and of the installed packages.
+        environment: The variables that were set and match ``VARIABLES``.
+        threads: PyTorch's numbers of intra-op and inter-op threads.
+    """
+
+    salt: str
+    command: tuple[str, ...]
+    cwd: str
+    python: str
+    search: tuple[str, ...]
+    files: Mapping[str, bytes]
+    inputs: Mapping[str, FileDigest]
+    versions: Mapping[str, str]
+    environment: Mapping[str, str]
+    threads: tuple[int, int]
+
+    @cached_property
+    def manifest(self) -> bytes:
+        """The content of ``kit.json``."""
+        value = {name: getattr(self, name) for name in self.__dataclass_fields__}
+        files = {name: _hash_bytes(data) for name, data in self.files.items()}
+        return json.dumps({**value, "format": FORMAT, "files": files}, indent=1, sort_keys=True).encode()
+
+    @property
+    def digest(self) -> str:
+        """The digest that the run's start commits to, in hexadecimal."""
+        return _hash_manifest(self.manifest)
+
+
+def kit_path(journal_path: Path) -> Path:
+    """Return the folder in which ``record`` writes the kit of a journal's run."""
+    return journal_path.with_suffix(".kit")
+
+
+def write_kit(kit: Kit, journal_path: Path) -> None:
+    """Store a kit beside its journal, readable only by its owner; raises ``OSError``."""
+    partial = Path(tempfile.mkdtemp(prefix=".kit-", dir=journal_path.parent))
+    try:
+        write_files(kit, partial / "files")
+        (partial / "kit.json").write_bytes(kit.manifest)
+        shutil.rmtree(kit_path(journal_path), ignore_errors=True)  # left by a deleted journal of the same name
+        partial.rename(kit_path(journal_path))
+    finally:
+        shutil.rmtree(partial, ignore_errors=True)
+
+
+def write_files(kit: Kit, root: Path) -> None:
+    """Write a kit's source and configuration files under ``root``, each at the lab's path."""
+    for name, data in kit.files.items():
+        path = root / name[1:]
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(data)
+        if data.startswith(b"#!"):
+            path.chmod(0o700)
+
+
+def read_kit(folder: Path, start: RunStart) -> Kit:
+    """Return the kit in ``folder``, which must be exactly the one that ``start`` commits to.
+
+    Raises:
+        OperatingError: REPLAY-04 the run has no kit, or this one is missing, differs or is malformed; FILE-01.
+    """
+    if KIT not in start.environment:
+        fact = "the run commits to no kit: it was not recorded by `glasslog record`, or by a release without kits"
+        refuse("REPLAY-04", fact, "replay it with a function of your own")
+    if not (folder / "kit.json").is_file():
+        refuse("REPLAY-04", f"there is no kit in {folder}")
+    fact = f"{folder} is not the kit that the run commits to"
+    try:
+        manifest = _read_file(folder, "kit.json", MANIFEST_BYTES_MAX)
+        if _hash_manifest(manifest) != start.environment[KIT]:
+            refuse("REPLAY-04", f"{fact}: 'kit.json' has another digest")
+        value = json.loads(manifest)
+        listed = {f"files{_check_path(name)}": FileDigest(*file) for name, file in value["files"].items()}
+        present = {name: None for name in list_entries(folder) if name != "kit.json"}
+        if sum(abs(file.size) for file in listed.values()) > FILES_BYTES_MAX:
+            raise ValueError("its files are too large")  # noqa: TRY301  reported like any other malformed field
+        if not (difference := describe_difference(dict.fromkeys(listed), present)):
+            files = {name: _read_file(folder, name, abs(file.size)) for name, file in listed.items()}
+            if not (difference := describe_difference(listed, {name: _hash_bytes(files[name]) for name in files})):
+                return _parse_kit(value, {name.removeprefix("files"): files[name] for name in files}, manifest)
+    except OSError as error:
+        raise cannot_read(error.filename or folder, error) from error
+    except (AttributeError, KeyError, RecursionError, TypeError, ValueError) as error:
+        refuse("REPLAY-04", f"the kit in {folder} cannot be used: {type(error).__name__}: {error}")
+    raise OperatingError("REPLAY-04", f"{fact}: {difference}")
+
+
+def _read_file(folder: Path, name: str, size_max: int) -> bytes:
+    if (folder / name).is_symlink() or not (folder / name).is_file():
+        raise ValueError(f"{quote(name)} is a link or a special file")
+    with open_plain(folder / name, follow=False) as file:
+        return file.read(size_max + 1)
+
+
+def _parse_kit(value: Any, files: Mapping[str, bytes], manifest: bytes) -> Kit:  # noqa: ANN401  JSON
+    inputs = {
+        _check_path(name): FileDigest(int(size), None if digest is None else _check_text(digest))
+        for name, (size, digest) in value["inputs"].items()
+    }
+    intra, inter = map(int, value["threads"])
+    kit = Kit(
+        _check_text(value["salt"]), tuple(map(_check_text, value["command"])), _check_path(value["cwd"]),
+        _check_path(value["python"]), tuple(map(_check_path, value["search"])), files, inputs,
+        {name: _check_text(version) for name, version in value["versions"].items()},
+        {name: _check_text(text) for name, text in value["environment"].items()}, (intra, inter),
+    )  # fmt: skip
+    if refused := [name for name in kit.environment if not VARIABLES.fullmatch(name)]:
+        raise ValueError(f"a kit may not set the variable {quote(refused[0])}")
+    if kit.manifest != manifest or not kit.command:
+        raise ValueError(f"it is not in the format {FORMAT}")
+    return kit
+
+
+def _check_text(value: object) -> str:
+    if not isinstance(value, str) or "\0" in value:
+        raise ValueError(f"{quote(value)} is not a text")
+    return value
+
+
+def _check_path(value: object) -> str:
+    path = _check_text(value)
+    if path != posixpath.normpath("/" + path.lstrip("/")):
+        raise ValueError(f"{quote(path)} is not a normalised absolute path")
+    return path
+
+
+def _hash_bytes(data: bytes) -> FileDigest:
+    return FileDigest(len(data), blake3(data).hexdigest())
+
+
+def _hash_manifest(manifest: bytes) -> str:
+    return sha256(FORMAT.encode() + b"\0" + manifest).hexdigest()
