@@ -117,7 +117,7 @@ def _parse_frames(journal: Journal | None, data: bytes, name: str) -> Journal | 
             raise OperatingError("RECORD-02", f"{name} is not a journal")
         at = len(MAGIC)
     try:
-        for tag, content, end in _frames(data, at, base, name):
+        for tag, content, end in read_frames(data, at, base, name):
             if journal is None:
                 if tag != START:
                     refuse("RECORD-03", f"{name} does not begin with a run's start record")
@@ -151,7 +151,7 @@ def _apply_frame(journal: Journal, tag: bytes, content: bytes, name: str) -> Non
         refuse("RECORD-03", f"{name} has an unexpected frame after record {chain.number - 1}")
 
 
-def _frames(data: bytes, at: int, base: int, name: str) -> Iterator[tuple[bytes, bytes, int]]:
+def read_frames(data: bytes, at: int, base: int, name: str) -> Iterator[tuple[bytes, bytes, int]]:
     """Yield the tag, content and end of each complete frame from ``at``; ``base`` is the file offset of ``data``."""
     while at + _HEAD_BYTES <= len(data):
         length = int.from_bytes(data[at : at + 4], "big")
