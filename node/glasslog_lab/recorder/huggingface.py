@@ -1,11 +1,11 @@
 """Record a Hugging Face ``Trainer`` with ``Trainer(callbacks=[callback(folder)])`` (specs/protocol/custody.md, C9).
 
-Under ``glasslog record`` no callback is needed: ``watch_module`` makes transformers and PEFT report loads and saves.
+Under ``glasslog record`` no callback is needed: ``watch_module`` makes transformers and PEFT report to the recorder.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import wraps
 from importlib import import_module
@@ -38,21 +38,16 @@ def callback(folder: Path | str, **options: Any) -> Any:
 
         def on_train_begin(self, args: Any, state: Any, control: Any, **kwargs: Any) -> None:
             settings: dict[str, Any] = {"seed": int(args.seed), **options}
-            first = int(state.global_step) + 1 if state.global_step else None
-            self.attached = attach(folder, kwargs["model"], first_step=first, **settings)
+            self.attached = attach(folder, kwargs["model"], first_step=_find_first_step(state), **settings)
 
         def on_epoch_begin(self, args: Any, state: Any, control: Any, **kwargs: Any) -> None:
-            if self.attached:
-                self.attached.epoch = int(state.epoch or 0)
+            _report(self.attached, "on_epoch_begin", args, state, kwargs)
 
         def on_log(self, args: Any, state: Any, control: Any, **kwargs: Any) -> None:
-            logs: dict[str, Any] = kwargs.get("logs") or {}
-            if self.attached:
-                self.attached.values |= {f"log/{name}": logs[name] for name in ("loss", "grad_norm") if name in logs}
+            _report(self.attached, "on_log", args, state, kwargs)
 
         def on_save(self, args: Any, state: Any, control: Any, **kwargs: Any) -> None:
-            if self.attached:
-                self.attached.saved(kwargs["model"], _find_checkpoint(args, state), checkpoint=True)
+            _report(self.attached, "on_save", args, state, kwargs)
 
         def on_train_end(self, args: Any, state: Any, control: Any, **kwargs: Any) -> None:
             if self.attached:
@@ -62,10 +57,27 @@ def callback(folder: Path | str, **options: Any) -> Any:
     return RecorderCallback()
 
 
-def _find_checkpoint(args: Any, state: Any) -> Path | None:
-    """Return the folder that the Trainer just saved to; None in a hyperparameter search, which uses other folders."""
-    folder = Path(args.output_dir, f"checkpoint-{state.global_step}")
-    return folder if folder.is_dir() else None
+def _report(attached: Attached | None, event: str, args: Any, state: Any, details: Mapping[str, Any]) -> None:
+    """Tell the hooks about a Trainer's event, whether it came through ``callback`` or ``glasslog record``."""
+    if attached is None:
+        return
+    if event == "on_train_begin":
+        attached.first_step = _find_first_step(state)
+    elif event == "on_epoch_begin":
+        attached.epoch = int(state.epoch or 0)
+    elif event == "on_log":
+        logs: dict[str, Any] = details.get("logs") or {}
+        attached.values |= {f"log/{name}": logs[name] for name in ("loss", "grad_norm") if name in logs}
+    elif event == "on_save":
+        folder = Path(args.output_dir, f"checkpoint-{state.global_step}")  # a hyperparameter search uses other folders
+        attached.saved(details["model"], folder if folder.is_dir() else None, checkpoint=True)
+    elif event == "on_train_end":  # the process may train another model next
+        attached.first_step, attached.epoch, attached.values = None, 0, {}
+        attached.saved(details["model"])
+
+
+def _find_first_step(state: Any) -> int | None:
+    return int(state.global_step) + 1 if state.global_step else None
 
 
 def _call_before(owner: Any, name: str, hook: Callable[..., None]) -> None:
@@ -87,25 +99,25 @@ def watch_module(module: ModuleType, attached: Sequence[Attached]) -> None:
     ``attached`` may still be empty.
     """
 
-    def saved(model: Any, folder: Path | str | None = None, *, checkpoint: bool = False) -> None:
+    def saved(model: Any, folder: Path | str | None = None) -> None:
         for hooks in attached:
-            hooks.saved(model, folder, checkpoint=checkpoint)
+            hooks.saved(model, folder)
 
-    def on_save(handler: Any, args: Any, state: Any, *_: Any, **__: Any) -> None:
-        saved(handler.model, _find_checkpoint(args, state), checkpoint=True)
-
-    def on_train_end(handler: Any, *_: Any, **__: Any) -> None:
-        saved(handler.model)
+    def on_event(handler: Any, event: str, args: Any, state: Any, *_: Any, **details: Any) -> None:
+        for hooks in attached:
+            _report(hooks, event, args, state, {"model": handler.model, **details})
 
     def on_save_pretrained(model: Any, save_directory: Any, *_: Any, **__: Any) -> None:
         saved(model, save_directory)
         note("output", str(Path(save_directory).absolute()))
 
     if module.__name__ == "transformers.trainer_callback":
-        _call_before(module.CallbackHandler, "on_save", on_save)
-        _call_before(module.CallbackHandler, "on_train_end", on_train_end)
+        _call_before(module.CallbackHandler, "call_event", on_event)
     elif module.__name__ == "peft.peft_model":
         _call_before(module.PeftModel, "save_pretrained", on_save_pretrained)
+        tuner = import_module("peft.tuners.tuners_utils").BaseTuner
+        for merge in {"merge_and_unload", "merge_adapter"} & set(vars(tuner)):  # these write to frozen tensors unseen
+            _call_before(tuner, merge, lambda model, *_, **__: saved(model))
     else:
         _call_before(module.PreTrainedModel, "save_pretrained", on_save_pretrained)
         _watch_loading(module.PreTrainedModel)
