@@ -12,7 +12,7 @@ from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.model import Model, read_pin
 from glasslog.predicates.release import Release
-from glasslog.predicates.training import TrainingRun
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.withdrawal import Withdrawal, withdrawal_applies
 from glasslog.publishers.statements import RESTATED_FORMAT
 from glasslog_api.verify.result import ReleaseFacts, WeightsClaim, describe_credit
@@ -153,6 +153,17 @@ class LoggedRelease:
                 what = f"the {node.kind.name.lower()} {quote(node.name)} in its lineage"
                 yield f"{node.author} withdrew {what}, reason: {reason}."
 
+    def _describe_coverage(self, entries: Sequence[Entry]) -> tuple[str, ...]:
+        if not any(segment.coverage for _, segment in select(entries, TrainingSegment, self.entry.author)):
+            return ()
+        from glasslog.claims.weight_derivations import find_coverage  # lazy: it loads the custody rules
+        from glasslog_reader._lineage_rules_precheck import make_claims
+
+        claims = make_claims(entries, {}).effective().by(self.entry.author)
+        heads = dict.fromkeys(head for run, _ in self.list_runs(entries) for head in list_subject_digests(run, HEAD))
+        found = (find_coverage(claims, run) for head in heads for run in claims.of(TrainingRun, HEAD, head)[:1])
+        return tuple(each.describe() for each in found if each is not None)
+
     def summarize(self, entries: Sequence[Entry]) -> ReleaseFacts:
         """Return the release and its direct lineage, as the publisher attested them."""
         author, runs = self.entry.author, [run for _, run in self.list_runs(entries)]
@@ -171,7 +182,7 @@ class LoggedRelease:
             attestation=self.entry.id.hex(), log_index=self.entry.index,
             bases=tuple(dict.fromkeys(describe_reference(base) for base in bases)),
             datasets=tuple(names.get(root or b"") or describe_reference(cited) for root, cited in data.items()),
-            runs=tuple(dict.fromkeys(run.name + steps for run in runs)),
+            runs=tuple(dict.fromkeys(run.name + steps for run in runs)), coverage=self._describe_coverage(entries),
             evaluations=tuple(map(describe_evaluation, self.list_evaluations(entries))), **describe_credit(self.entry),
         )  # fmt: skip
 

@@ -226,7 +226,7 @@ def _explain_no_origin(model: Weights, runs: Sequence[Run], search: Search) -> N
     if search.cause is not None:
         return NoOriginError("MODEL-06", search.cause.fact, search.cause.next_step)
     next_step = "name the weights that it was made from with --made-from, or a self-reported step with --operation"
-    if all(run.journal.end.params is None for run in runs):
+    if not any(run.journal.end.params or run.journal.chain.coverage.committed for run in runs):
         next_step = "leave --run out, and name the run in the model's release with --runs, which is self-reported"
     return NoOriginError("MODEL-06", f"{model.label} matches no recorded step: {ends}", next_step)
 

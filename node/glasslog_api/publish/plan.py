@@ -40,6 +40,7 @@ from glasslog_host.text_files import quote
 from glasslog_lab._weights.attestation import make_model, make_model_attestation
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.recorder._attestations import RunDetails, journal_statements
+from glasslog_lab.recorder._environment import describe_claim
 from glasslog_reader._searching.query import Entry
 
 if TYPE_CHECKING:
@@ -200,7 +201,11 @@ class ReleasePlan:
         """Add a run, its initial weights and its segments to the plan; return the run's attested parent model."""
         if provenance.journal is None:
             return None
-        head = provenance.journal.chain.start.run
+        start = provenance.journal.chain.start
+        head = start.run
+        if (end := provenance.journal.end).by_coverage:
+            later = " Steps after its last segment are not published." if provenance.journal.open_records else ""
+            self.on_note(f"Run {quote(start.name)}: {describe_claim(start, end)}.{later}")
         roots = tuple(Resource(digest=dataset.digest) for dataset in datasets)
         run, *segments = journal_statements(
             provenance.journal, RunDetails(datasets=roots, parent=provenance.base_reference)
@@ -216,7 +221,7 @@ class ReleasePlan:
         parent = TrainingRun.read(run).parent
         is_linked = read_digest(parent, TENSORS) == read_digest(provenance.base_reference, TENSORS)
         self.statements += [*filter(None, [provenance.start if is_linked else None]), run, *segments]
-        self._runs = (Resource(name=provenance.journal.chain.start.name, digest={HEAD: head}),)
+        self._runs = (Resource(name=start.name, digest={HEAD: head}),)
         return parent
 
     def add_model(

@@ -59,6 +59,7 @@ class ReleaseFacts:
         datasets: The datasets that its runs declare.
         runs: Its recorded training runs.
         evaluations: The results that the release cites.
+        coverage: How often each run hashed its weights, in words, if its segments were read and state it.
         publisher_id: A sponsored publisher's ID, in hexadecimal. This and the next three are None for a member.
         published_as: The name under which it signed this release; after a change of sponsor, not its first name.
         sponsor: The member who relayed the release, without vouching for its content.
@@ -81,6 +82,7 @@ class ReleaseFacts:
     published_as: str | None = None
     sponsor: str | None = None
     envelope: str | None = None
+    coverage: tuple[str, ...] = ()
 
 
 def describe_credit(entry: Entry) -> dict[str, Any]:

@@ -92,7 +92,8 @@ def describe(details: AssessDetails, search: str) -> list[str]:
         *describe_answers(assessment.answers),
     ]
     lineage = describe_lineage(assessment.lineage, assessment.terms, assessment.examinations, report.date)
-    lines += ["lineage", *(f"  {line}" for line in lineage if line not in assessment.answers[0].more)]
+    said = {line for answer in assessment.answers for line in answer.more}
+    lines += ["lineage", *(f"  {line}" for line in lineage if line not in said)]
     lines += _describe_tests(assessment.examinations)
     lines += _describe_documented(assessment)
     return [*lines, *describe_judgement(assessment.judgement, details.dates), *ledger]
@@ -104,6 +105,7 @@ def describe_lineage(
     """Format the lineage tree, releases, detected derivations (Z8), withdrawals and gaps."""
     return [
         *draw_text(lineage, terms, date),
+        *(each.describe() for each in lineage.coverage),
         *describe_releases(lineage, date),
         *(f"{describe_link(link)}{format_log_indices([link.index])}" for link in list_links(lineage, examinations)),
         *describe_withdrawn(lineage),

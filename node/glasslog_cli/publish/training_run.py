@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, cast
 import typer
 
 from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS, Resource
+from glasslog.predicates.schema import dump_record
 from glasslog.predicates.training import TrainingRun
 from glasslog.statement import Statement
 from glasslog_api.attest.attestation_lookup import LookupSources
@@ -83,6 +84,7 @@ def describe_journal(journal: Journal) -> dict[str, object]:
         "name": start.name, "worldSize": start.world_size, "rank": start.rank,
         "weights": start.environment.get(WEIGHTS), "notWatched": start.environment.get(UNWATCHED),
         "unrecorded": [{"afterStep": step, "reason": reason} for reason, step in journal.unrecorded.items()],
+        "coverage": dump_record(journal.chain.coverage), "claim": describe_claim(start, end),
         "verified": True, "status": 0, "sameRunAs": start.environment.get(SAME_RUN),
     }  # fmt: skip
 

@@ -70,7 +70,8 @@ def _describe(model: VerifiedModel) -> Iterator[str]:
     else:
         yield from _row("files", "the file matches" if model.files == 1 else f"all {model.files:,} match")
     yield from _row("licence", release.license)
-    rows = {"base": release.bases, "dataset": release.datasets, "run": release.runs, "evaluation": release.evaluations}
+    rows = {"base": release.bases, "dataset": release.datasets, "run": release.runs}
+    rows |= {"coverage": release.coverage, "evaluation": release.evaluations}
     yield from (line for label, texts in rows.items() for text in texts for line in _row(label, text))
     yield from _row("log", f"{model.origin} as of {model.as_of}, size {model.log_size:,}")
     withdrawn = "none as of then" if model.withdrawals_checked else "not checked offline; add --log ADDRESS"

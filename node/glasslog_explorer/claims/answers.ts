@@ -41,6 +41,8 @@ export interface ModelFacts {
   /** The first withdrawal of each attestation that the lineage cites. */
   citedWithdrawn: { part: Artifact; withdrawal: Claim<"withdrawal:v1"> }[];
   replays: Claim<"replay:v1">[];
+  /** How often the first runs of the lineage hashed their weights. */
+  coverage: Sentence[];
   /** The thresholds that the evaluations in `stated` refer to, by the evaluation's log index. */
   bars: ReadonlyMap<number, Claim<"evaluation-bar:v1">>;
   /** The withdrawals of results and checks, by their log index. */
@@ -144,7 +146,7 @@ export function describeReplay({ author, predicate }: Claim<"replay:v1">): Sente
   return say(`model.replay.${predicate.outcome}`, {
     author,
     count: predicate.sampled.length,
-    segments: predicate.segments,
+    segments: predicate.eligible || predicate.segments,
   });
 }
 
@@ -153,7 +155,7 @@ function describeUngraded({ author, predicate }: Claim<"finding:v1">): Sentence 
   return say(`model.finding.${predicate.outcome}`, { author, reference: formatNamedSource(predicate.reference) });
 }
 
-function answerData({ lineage, isCut }: ModelFacts): Answer {
+function answerData({ lineage, coverage, isCut }: ModelFacts): Answer {
   const isRoot = (part: Artifact) => artifactKey(part) === artifactKey(lineage.root);
   const models = lineage.parts.filter(isRoot).flatMap(({ stated }) => filterKinds(stated ?? [], "model:v1"));
   const operations = models.flatMap(({ author, index, predicate }) =>
@@ -177,8 +179,10 @@ function answerData({ lineage, isCut }: ModelFacts): Answer {
     .slice(0, LISTED)
     .map(toArtifactRef)
     .map(({ author, name }) => say("model.data.unstated", { author: author ?? "", name: truncate(name) }));
-  if (first === undefined) return answer;
-  return answer.isAnswered ? { ...answer, more: [...answer.more, first, ...more] } : { ...answer, says: first, more };
+  if (first === undefined) return { ...answer, more: [...answer.more, ...coverage] };
+  return answer.isAnswered
+    ? { ...answer, more: [...answer.more, first, ...more, ...coverage] }
+    : { ...answer, says: first, more: [...more, ...coverage] };
 }
 
 /** Describe an edge in its author's own words, and how the reference was resolved unless it cites an attestation. */

@@ -67,17 +67,24 @@ export interface Sketch { method: string; of: string; commitment: Commitment; }
 export interface TrainingRun { name: string; buildDefinition: BuildDefinition; operator?: Organisation;
     level: "L0" | "L2"; commits: ("parameters" | "gradients" | "optimizer")[]; initialWeights?: Commitment;
     parent?: Resource; datasets: Resource[]; dataOrder?: Commitment; seeds?: Commitment; environment?: Commitment;
-    environmentFacts?: ValueMap; worldSize: number | bigint; plannedSteps?: number | bigint; plannedFlop?: string;
-    segmentSteps?: number | bigint; segmentSeconds?: number | bigint; started: string; evidence: Resource[]; }
+    environmentFacts?: ValueMap; kit?: Commitment; worldSize: number | bigint; plannedSteps?: number | bigint;
+    plannedFlop?: string; segmentSteps?: number | bigint; segmentSeconds?: number | bigint; started: string;
+    evidence: Resource[]; }
 export interface BuildDefinition { buildType: string; externalParameters: ValueMap; internalParameters?: ValueMap;
     resolvedDependencies: Resource[]; }
 export interface TrainingSegment { run: Commitment; number: number | bigint; firstStep: number | bigint;
     lastStep: number | bigint; previousHead: Commitment; head: Commitment; stepsRoot: Commitment;
     paramsRoot?: Commitment; optimizerRoot?: Commitment; checkpoint?: Resource; records: number | bigint;
-    skipped: number | bigint; tokens?: string; flop?: string; seams: Seam[];
-    closed: "continues" | "checkpoint" | "finished" | "aborted"; ended: string; evidence: Resource[]; }
+    skipped: number | bigint; tokens?: string; flop?: string; seams: Seam[]; coverage?: Coverage; consumed?: Consumed;
+    rankHeads?: Commitment; closed: "continues" | "checkpoint" | "finished" | "aborted"; ended: string;
+    evidence: Resource[]; }
 export interface Seam { kind: "resume" | "rollback" | "gap"; step: number | bigint; lost: number | bigint;
     reason?: string; }
+export interface Coverage { steps?: number | bigint; committed?: number | bigint; distance?: number | bigint;
+    trailing?: number | bigint; frozenReads?: number | bigint; frozenReused?: number | bigint; gaps?: number | bigint;
+    unbound?: number | bigint; }
+export interface Consumed { root: Commitment; batches: number | bigint; rows: number | bigint; indexed: boolean;
+    shuffled?: boolean; }
 export interface EvaluationBar { metric?: string; comparator?: "lt" | "lte" | "gt" | "gte" | "eq"; threshold?: string;
     dataset?: Resource; seed?: string; harness?: Resource; sampleSize?: string; due?: string; note?: string;
     sealed?: SealedBar; evidence: Resource[]; }
@@ -99,9 +106,9 @@ export interface Source {
     datasets: Resource[]; size: SizeBand[]; description?: string; crawlers: string[]; collected?: Period;
     domains: string[]; domainsListed?: Resource; services: string[]; models: Resource[]; }
 export interface Replay { run: Commitment; examiner?: Organisation; beacon: Resource; segments: number | bigint;
-    sampled: ReplayedSegment[]; detectionProbability: string; tolerance?: string;
-    outcome: "exact" | "within-tolerance" | "diverged" | "unable"; environment?: Commitment;
-    sameEnvironment: "same" | "different" | "unknown"; note?: string; evidence: Resource[]; }
+    draw?: string; eligible?: number | bigint; sampled: ReplayedSegment[]; batches?: boolean;
+    detectionProbability: string; tolerance?: string; outcome: "exact" | "within-tolerance" | "diverged" | "unable";
+    environment?: Commitment; sameEnvironment: "same" | "different" | "unknown"; note?: string; evidence: Resource[]; }
 export interface ReplayedSegment { segment: Commitment; outcome: "exact" | "within-tolerance" | "diverged" | "unable";
     largestDifference?: string; divergedAt?: number | bigint; reason?: string; }
 export interface Finding { suspect: Resource; reference: Resource; access: "weights" | "logits" | "text" | "metadata";
@@ -285,15 +292,19 @@ export const FORMS: Record<string, Record<string, string>> = {
   TrainingRun: { name: "!$0", buildDefinition: "!BuildDefinition", operator: "?Organisation", level: "!=L0|L2",
     commits: "?*=parameters|gradients|optimizer", initialWeights: "?Commitment", parent: "?Resource",
     datasets: "?*Resource", dataOrder: "?Commitment", seeds: "?Commitment", environment: "?Commitment",
-    environmentFacts: "?object", worldSize: "!#0", plannedSteps: "?#0", plannedFlop: "?$13", segmentSteps: "?#0",
-    segmentSeconds: "?#0", started: "!$5", evidence: "?*Resource", },
+    environmentFacts: "?object", kit: "?Commitment", worldSize: "!#0", plannedSteps: "?#0", plannedFlop: "?$13",
+    segmentSteps: "?#0", segmentSeconds: "?#0", started: "!$5", evidence: "?*Resource", },
   BuildDefinition: { buildType: "!$6", externalParameters: "!object", internalParameters: "?object",
     resolvedDependencies: "?*Resource", },
   TrainingSegment: { run: "!Commitment", number: "!#0", firstStep: "!#0", lastStep: "!#0", previousHead: "!Commitment",
     head: "!Commitment", stepsRoot: "!Commitment", paramsRoot: "?Commitment", optimizerRoot: "?Commitment",
     checkpoint: "?Resource", records: "!#0", skipped: "!#0", tokens: "?$13", flop: "?$13", seams: "?*Seam",
+    coverage: "?Coverage", consumed: "?Consumed", rankHeads: "?Commitment",
     closed: "!=continues|checkpoint|finished|aborted", ended: "!$5", evidence: "?*Resource", },
   Seam: { kind: "!=resume|rollback|gap", step: "!#0", lost: "!#0", reason: "?$8", },
+  Coverage: { steps: "?#0", committed: "?#0", distance: "?#0", trailing: "?#0", frozenReads: "?#0", frozenReused: "?#0",
+    gaps: "?#0", unbound: "?#0", },
+  Consumed: { root: "!Commitment", batches: "!#0", rows: "!#0", indexed: "!flag", shuffled: "?flag", },
   EvaluationBar: { metric: "?$0", comparator: "?=lt|lte|gt|gte|eq", threshold: "?$12", dataset: "?Resource",
     seed: "?$13", harness: "?Resource", sampleSize: "?$13", due: "?$10", note: "?$8", sealed: "?SealedBar",
     evidence: "?*Resource", },
@@ -312,8 +323,8 @@ export const FORMS: Record<string, Record<string, string>> = {
   Source: { category: "!=public-dataset|licensed-private|other-private|crawled|user-data|synthetic|other",
     datasets: "?*Resource", size: "?*SizeBand", description: "?$8", crawlers: "?*$0", collected: "?Period",
     domains: "?*$3", domainsListed: "?Resource", services: "?*$0", models: "?*Resource", },
-  Replay: { run: "!Commitment", examiner: "?Organisation", beacon: "!Resource", segments: "!#0",
-    sampled: "!*ReplayedSegment", detectionProbability: "!$12", tolerance: "?$12",
+  Replay: { run: "!Commitment", examiner: "?Organisation", beacon: "!Resource", segments: "!#0", draw: "?$0",
+    eligible: "?#0", sampled: "!*ReplayedSegment", batches: "?flag", detectionProbability: "!$12", tolerance: "?$12",
     outcome: "!=exact|within-tolerance|diverged|unable", environment: "?Commitment",
     sameEnvironment: "!=same|different|unknown", note: "?$8", evidence: "?*Resource", },
   ReplayedSegment: { segment: "!Commitment", outcome: "!=exact|within-tolerance|diverged|unable",

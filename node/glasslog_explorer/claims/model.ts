@@ -32,7 +32,7 @@ import { byStrength, describeExamination, type Examination, listExaminations } f
 import { joinSentences, truncate } from "./formatting.ts";
 import { type Lineage, trace } from "./lineage.ts";
 import { toAuthor } from "./publishers.ts";
-import { describeSteps } from "./runs.ts";
+import { describeRunCoverage, describeSteps } from "./runs.ts";
 import { describeKind, summarizeClaim } from "./summaries.ts";
 import type { CitedSentence, MissingClaim, ModelPage, TimelineEvent } from "./types.ts";
 import {
@@ -59,6 +59,8 @@ const KINDS = [
  */
 const CHECKS_MAX = 24;
 const RUNS_MAX = 3;
+/** The most runs whose weight commitments an answer describes. */
+const COVERED = 2;
 
 /**
  * Describe the claim of `publisher`, by default the first author to attest the weights; null if nothing is attested.
@@ -168,10 +170,13 @@ async function loadModelFacts(claims: Claims, root: Artifact, first: Claim, othe
     async (check) =>
       (await claims.withdrawing(check)).slice(0, 1).map((withdrawal) => [check.index, withdrawal] as const),
   );
+  const attested = runs.flatMap((part) => filterKinds(part.stated ?? [], "training-run:v1").slice(0, 1));
+  const coverage = await flatMapAsync(attested.slice(0, RUNS_MAX), (run) => describeRunCoverage(claims, run));
   return {
     lineage,
     first,
     stated,
+    coverage: coverage.slice(0, COVERED),
     releases,
     others,
     withdrawals,

@@ -19,6 +19,7 @@ import {
   TENSORS,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
+import { describeCoverage } from "./coverage.ts";
 import type { RecordedState } from "./declarations.ts";
 import { joinSentences, truncate } from "./formatting.ts";
 import type { CitedSentence } from "./types.ts";
@@ -105,6 +106,23 @@ export async function describeSteps(claims: Claims, run: Run): Promise<CitedSent
   return { sentence, indices: segments.map((segment) => segment.index) };
 }
 
+/** Describe how often a run hashed its weights, in one sentence; none if no segment states it (C6). */
+export async function describeRunCoverage(claims: Claims, run: Run): Promise<Sentence[]> {
+  const { segments, isWhole } = await listSegments(claims, run);
+  const stated = new Map(
+    segments.flatMap(({ predicate: { number, coverage, seams } }) => {
+      const gaps = seams.filter((seam) => seam.kind === "gap").length;
+      return coverage ? [[number, gaps > (coverage.gaps ?? 0) ? { ...coverage, gaps } : coverage] as const] : [];
+    }),
+  );
+  const last = segments.at(-1)?.predicate;
+  if (last === undefined || !stated.size) return [];
+  const isClosed = last.closed === "finished" || last.closed === "aborted";
+  const isPartial = !isWhole || !isClosed || stated.size < segments.length || stated.size < last.number;
+  const coverage = describeCoverage([...stated.values()], isPartial);
+  return [say("coverage.run", { author: run.author, name: truncate(run.predicate.name), coverage })];
+}
+
 /** Return the runs that a head digest identifies: a run's own head, or the head of one of its segments. */
 async function findRuns(claims: Claims, head: Uint8Array | null, publisher: string | null): Promise<Run[]> {
   const [runs, segments] = await Promise.all([
@@ -128,12 +146,11 @@ async function reachedState(claims: Claims, run: Run, { step, paramsRoot }: Reco
   if ((await claims.effective(naming.filter((segment) => belongsToRun(segment, run) && hasRoot(segment)))).length)
     return true;
   const { segments, isWhole } = await listSegments(claims, run);
-  if (
-    segments.some(
-      (segment) => hasRoot(segment) || (segment.predicate.firstStep <= step && step < segment.predicate.lastStep),
-    )
-  )
-    return true;
+  const mayCommit = ({ predicate: { firstStep, lastStep, coverage, paramsRoot, seams } }: Segment) =>
+    firstStep <= step &&
+    step < lastStep &&
+    (!coverage || (coverage.committed ?? 0) > (paramsRoot && !seams.length ? 1 : 0));
+  if (segments.some((segment) => hasRoot(segment) || mayCommit(segment))) return true;
   if (!isWhole) claims.cut();
   return false;
 }

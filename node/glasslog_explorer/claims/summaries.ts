@@ -3,6 +3,7 @@
 import { type Sentence, type SentenceValue, say } from "../sentences.ts";
 import { describeReplay } from "./answers.ts";
 import { type Claim, isRestated, subjectOf, TENSORS } from "./claim.ts";
+import { describeCoverage } from "./coverage.ts";
 import type { Period, Resource, Rule } from "./declarations.ts";
 import { describeFinding, describeGradeBasis } from "./finding-text.ts";
 import { displayName, formatDate, joinSentences, resourceName, truncate, withdrawalValues } from "./formatting.ts";
@@ -58,10 +59,11 @@ const SAYINGS: { [K in Kind]: (claim: Claim<K>) => Sentence } = {
       datasets.length > 0 && say("site.claims.said.on", { names: listResourceNames(datasets) }),
     ),
   "training-segment:v1": (claim) => {
-    const { firstStep: first, lastStep: step, number } = claim.predicate;
+    const { firstStep: first, lastStep: step, number, coverage } = claim.predicate;
     return joinSentences(
       say("site.claims.said.steps", { first, step, number }),
       subjectOf(claim, TENSORS) && say("said.weights-after", { step }),
+      !!coverage?.steps && say("coverage.segment", { coverage: describeCoverage([coverage]) }),
     );
   },
   "evaluation-bar:v1": ({

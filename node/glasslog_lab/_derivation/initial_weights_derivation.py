@@ -18,7 +18,7 @@ from glasslog_lab._derivation.recipe import FLOATS, TensorSet
 from glasslog_lab._derivation.recipe_planner import Draft, Planner, decide
 from glasslog_lab._derivation.recipe_summary import describe, list_operations
 from glasslog_lab._derivation.run_states import Run
-from glasslog_lab._derivation.tensor_list_guessing import compute_root, guess_parents
+from glasslog_lab._derivation.tensor_list_guessing import compute_root, guess_parents, read_ties
 from glasslog_lab._derivation.tensor_matching import list_namesakes
 from glasslog_lab._derivation.tensor_names import STATISTICS, find_layer, parse_lora
 from glasslog_lab._derivation.tensor_reader import Weights
@@ -69,12 +69,14 @@ def link_start(journal: Path, base: Weights | bytes) -> Start:
     verdict = decide(draft.list_recipes(), None, files)
     operations = list_operations(verdict.recipe, is_start=True)
     name, content = f"{run.start.name[:_NAME_CHARACTERS]} (initial weights)", {TENSORS: first.tensors.root}
+    # New tensors count under each name, as they do in the derivation's ``new_parameters``.
+    copies = {name for tie in read_ties(run.ties or "") for name in sorted(tie & verdict.recipe.derived.keys())[1:]}
+    parameters = sum(tensor.parameters for tensor in first.tensors.tensors if tensor.name not in copies)
     model = Model(
         name=name, format="memory", content_root=Commitment(digest={**content}), tensors=len(first.tensors.tensors),
-        parameters=sum(tensor.parameters for tensor in first.tensors.tensors), operations=operations,
-        derivation=verdict.derivation,
+        parameters=parameters, operations=operations, derivation=verdict.derivation,
     )  # fmt: skip
-    line = describe(f"the first state of {run.label}", label, verdict, operations) + note
+    line = describe(f"the first state of {run.label}", label, verdict, operations, parameters) + note
     return Start(model.statement(Subject(name, {**content})), verdict.encoded, (line,))
 
 

@@ -102,8 +102,8 @@ def _is_renamed(name: str, node: Node) -> bool:
     return not plain(name).endswith(plain(node.refs()[0].tensor.name))
 
 
-def describe(label: str, source: str, verdict: Verdict, operations: Sequence[Operation]) -> str:
-    """Describe in one sentence how the model ``label`` derives from ``source``."""
+def describe(label: str, source: str, verdict: Verdict, operations: Sequence[Operation], total: int = 0) -> str:
+    """Describe in one sentence how the model ``label``, of ``total`` parameters if given, derives from ``source``."""
     derivation, tensors = verdict.derivation, verdict.recipe.target.tensors
     names = {operation.name for operation in operations}
     is_whole = derivation.dropped_parameters < sum(tensor.parameters for tensor in tensors)
@@ -115,7 +115,7 @@ def describe(label: str, source: str, verdict: Verdict, operations: Sequence[Ope
     if "part" in names:
         parts.append(f"{len(verdict.recipe.derived)} of its {len(tensors)} tensors are from that run")
     if derivation.new_parameters:
-        total = sum(tensor.parameters for tensor in tensors)
+        total = total or sum(tensor.parameters for tensor in tensors)
         parts.append(f"{derivation.new_parameters:,} of its {total:,} parameters are new")
     if verdict.dropped and not adapts:
         example = quote(next(iter(verdict.dropped)).name)

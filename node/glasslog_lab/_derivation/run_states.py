@@ -107,7 +107,7 @@ class Run:
         """Describe the run's final state in a clause."""
         end = self.journal.end
         if end.params is None:
-            reason = self.start.environment.get(UNWATCHED) or f"level L{int(self.start.level)}"
+            reason = self.start.environment.get(UNWATCHED) or self.journal.chain.coverage.describe()
             return f"{self.label} has no record of its weights at its end ({reason})"
         return f"{self.label} ended with {TENSORS} {end.params.hex()} after step {end.last_step}"
 

@@ -179,7 +179,7 @@ def require_outputs(bom: Bom, attested: tuple[tuple[Subject, ...], TrainingRun])
 
 def _may_reach(segments: Sequence[TrainingSegment], ends: Sequence[bytes | str], state: RecordedState) -> bool:
     """Return whether a training segment ends at the recorded state or spans its step; true without segments."""
-    is_inside = any(part.first_step <= state.step < part.last_step for part in segments)
+    is_inside = any(part.may_commit(state.step) for part in segments)
     return is_inside or not segments or state.params_root.digest.get(TENSORS) in ends
 
 

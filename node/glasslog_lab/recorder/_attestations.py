@@ -141,8 +141,9 @@ def replay_statement(
         run=Commitment(digest={HEAD: run}),
         beacon=Resource(name="root of a checkpoint", digest={"sha256": outcome.beacon}),
         segments=outcome.segments,
-        draw=getattr(outcome, "draw", None),
-        eligible=getattr(outcome, "eligible", None),
+        draw=outcome.draw,
+        eligible=outcome.eligible,
+        batches=outcome.batches,
         sampled=tuple(
             ReplayedSegment(
                 segment=Commitment(digest={HEAD: heads[result.index]}),

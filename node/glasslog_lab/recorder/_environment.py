@@ -11,13 +11,17 @@ import platform
 import subprocess
 import sys
 from collections.abc import Collection
+from contextlib import suppress
 from functools import lru_cache
 from importlib import import_module, metadata
+from pathlib import Path
 from typing import Any
 
 from glasslog.custody import RunEnd, RunStart, run_records
 
-_LIBRARIES = ("torch", "numpy", "transformers", "accelerate", "lightning", "jax", "jaxlib", "optax", "scikit-learn")
+_LIBRARIES = (
+    "torch", "numpy", "transformers", "accelerate", "peft", "lightning", "jax", "jaxlib", "optax", "scikit-learn",
+)  # fmt: skip
 _VARIABLES = (
     "CUBLAS_WORKSPACE_CONFIG", "MKL_NUM_THREADS", "OMP_NUM_THREADS", "PYTHONHASHSEED", "RANK", "WORLD_SIZE",
     "TF32_OVERRIDE", "XLA_FLAGS",
@@ -61,6 +65,8 @@ def _describe_torch() -> dict[str, str]:
     torch: Any = import_module("torch")
 
     found = {
+        "cpu": _name_processor(),
+        "cpu-capability": str(torch.backends.cpu.get_cpu_capability()),
         "torch-threads": str(torch.get_num_threads()),
         "torch-interop-threads": str(torch.get_num_interop_threads()),
         "torch-deterministic": str(torch.are_deterministic_algorithms_enabled()).lower(),
@@ -71,6 +77,15 @@ def _describe_torch() -> dict[str, str]:
         names = sorted({torch.cuda.get_device_name(device) for device in range(torch.cuda.device_count())})
         found["devices"] = ", ".join(names)
     return found
+
+
+@lru_cache(1)
+def _name_processor() -> str:
+    with suppress(OSError, ValueError), Path("/proc/cpuinfo").open(encoding="utf-8") as lines:
+        for line in lines:
+            if line.startswith("model name"):
+                return line.partition(":")[2].strip()[:100]
+    return platform.processor()[:100] or "unknown"
 
 
 @lru_cache(1)
@@ -87,15 +102,16 @@ def _git_commit() -> str | None:
 
 
 def describe_claim(start: RunStart, end: RunEnd) -> str:
-    """Return a sentence saying which weights a run covers, and whether it committed to every update."""
+    """Return a sentence saying which weights a run covers, whether it committed to every update, and how often (C2)."""
     weights = start.environment.get(WEIGHTS)
     if reason := start.environment.get(UNWATCHED):
         return f"{weights or 'its weights'}: not watched, {reason}"
     claim = "every update" if end.every_update_committed else "not every update"
     copy = f"rank {start.rank}'s copy of " if SAME_RUN in start.environment else ""
-    return (
-        f"{claim} of {copy}{weights} up to step {end.last_step:,} is committed" if weights else f"{claim} is committed"
-    )
+    claim += f" of {copy}{weights} up to step {end.last_step:,} is committed" if weights else " is committed"
+    covered = end.coverage
+    is_stated = covered is not None and (end.by_coverage or (covered.committed and not end.level))
+    return f"{claim} ({covered.describe()})" if covered and is_stated else claim
 
 
 def describe_runs(starts: Collection[RunStart]) -> str:

@@ -14,6 +14,7 @@ from typing import Generic, NamedTuple, TypeAlias
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.publisher_records import PublisherFacts, Unweighed, list_publishers, list_unweighed
 from glasslog.claims.typed_attestation import Claim, P_co, digest_of
+from glasslog.claims.weight_derivations import RunCoverage, find_coverage
 from glasslog.claims.weights_attribution import (
     Basis,
     Candidate,
@@ -208,6 +209,7 @@ class Lineage:
     claimants: list[Claimant] = field(default_factory=list[Claimant])
     named: list[NamedSource] = field(default_factory=list[NamedSource])
     publishers: list[PublisherFacts] = field(default_factory=list[PublisherFacts])
+    coverage: list[RunCoverage] = field(default_factory=list[RunCoverage])
     unweighed: Unweighed = field(default_factory=Unweighed)
     views: dict[bytes, list[Claims]] = field(default_factory=dict[bytes, list[Claims]], compare=False, repr=False)
     cited: list[tuple[Node, Claims]] = field(default_factory=list[tuple[Node, Claims]], compare=False, repr=False)
@@ -280,6 +282,7 @@ class Lineage:
             "releases": [release.to_value(date) for release in self.releases],
             "withdrawn_sources": [node.to_value(date) for node in self.withdrawn_sources],
             "withdrawn": [attested.to_value(date) for attested in self.withdrawn],
+            **({"coverage": [each.to_value() for each in self.coverage]} if self.coverage else {}),
             **({"publishers": [each.to_value(date) for each in self.publishers]} if self.publishers else {}),
             **({"unweighed": self.unweighed.to_value(date)} if self.unweighed.count else {}),
         }
@@ -328,6 +331,8 @@ def trace(claims: Claims, root: bytes, *, publisher: str | None = None) -> Linea
     own = claims.by(publisher or "")
     lineage = follow(own, root)
     lineage.publisher, lineage.claimants = publisher, claimants
+    found = (find_coverage(claims.trusting([run.author]), run) for run in lineage.runs.values())
+    lineage.coverage = list(filter(None, found))
     lineage.releases = [
         AttestationStatus(release, _find_withdrawal(own, release)) for release in own.of(Release, TENSORS, root)
     ]

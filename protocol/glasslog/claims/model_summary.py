@@ -23,6 +23,7 @@ from glasslog.predicates.release import Release
 from glasslog.sentences import say
 
 _LISTED = 4  # items listed in one answer; the rest are counted
+_COVERED = 2  # runs whose weight commitments an answer describes
 _WEIGHT = {"evidence": 0, "lead": 1, "nothing": 2}
 _CITED = (Basis.ID, Basis.OWN)
 _RELATIONS = {"continued-from": "base", "trained-on": "data"}  # a run's relations, as keys of the origin phrases
@@ -174,9 +175,10 @@ def _answer_data(lineage: Lineage) -> Answer:
     answer = _collect(say("model.data"), [*own, *_describe_operations(lineage), *ancestors])
     untrained = lineage.untrained[:_LISTED]
     unknown = tuple(say("model.data.unstated", author=node.author, name=truncate(node.name)) for node in untrained)
+    covered = tuple(each.describe() for each in lineage.coverage[:_COVERED])
     if not unknown or answer.is_answered:
-        return replace(answer, more=(*answer.more, *unknown))
-    return Answer(answer.question, unknown[0], unknown[1:], is_answered=False)
+        return replace(answer, more=(*answer.more, *unknown, *covered))
+    return Answer(answer.question, unknown[0], (*unknown[1:], *covered), is_answered=False)
 
 
 def _describe_source(lineage: Lineage, edge: Derivation, model: bytes) -> Iterator[str]:
@@ -294,10 +296,8 @@ def _describe_checks(claims: Claims, stated: Iterable[Claim[Predicate]]) -> Iter
             case Evaluation():
                 sentence = _describe_result(claims, claim, predicate)
             case Replay():
-                count = len(predicate.sampled)
-                sentence = say(
-                    f"model.replay.{predicate.outcome}", author=claim.author, count=count, segments=predicate.segments
-                )
+                count, segments = len(predicate.sampled), predicate.eligible or predicate.segments
+                sentence = say(f"model.replay.{predicate.outcome}", author=claim.author, count=count, segments=segments)
             case Finding():
                 sentence = say(
                     f"model.finding.{predicate.outcome}", author=claim.author, reference=_name(predicate.reference)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from glasslog.predicates.schema import member, record
+from glasslog.sentences import say
 
 
 @record
 class Coverage:
-    """The weight commitments of consecutive steps. Steps that were repeated after a rollback count each time."""
+    """The weight commitments of consecutive steps. Repeated steps count each time; an omitted number is 0."""
 
     steps: int = member("Number of updates in the hash chain.", default=0)
     committed: int = member("Number of steps after which the weights were hashed.", default=0)
@@ -35,6 +36,23 @@ class Coverage:
         """Whether every step has a weight commitment, and no gap or unbound restart interrupts them."""
         return self.committed == self.steps and self.distance <= 1 and self.trailing == self.gaps == self.unbound == 0
 
-    def describe(self) -> str:
-        """Return clauses such as "100 steps chained; weights hashed after 5, at most 21 steps apart"."""
-        return f"{self.steps:,} steps chained"
+    def describe(self, *, is_partial: bool = False) -> str:
+        """Return clauses such as "100 steps chained; weights hashed after 5, at most 21 steps apart".
+
+        ``is_partial`` adds that the run may have further steps.
+        """
+        clauses = [say("coverage.steps", count=_group(self.steps))]
+        if not self.committed:
+            clauses += [say("coverage.none")] if self.steps else []
+        elif self.committed == self.steps and self.distance <= 1:
+            clauses += [say("coverage.every")]
+        else:
+            clauses += [say("coverage.some", committed=_group(self.committed), count=_group(self.distance))]
+        counts = {"trailing": self.trailing if self.committed else 0, "gaps": self.gaps, "unbound": self.unbound}
+        clauses += [say("coverage.frozen", count=_group(self.frozen_reads))] if self.frozen_reused else []
+        clauses += [say(f"coverage.{name}", count=_group(count)) for name, count in counts.items() if count]
+        return "; ".join([*clauses, say("coverage.partial")] if is_partial else clauses)
+
+
+def _group(count: int) -> int | str:
+    return f"{count:,}" if count > 1 else count

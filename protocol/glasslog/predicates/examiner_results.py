@@ -9,6 +9,7 @@ from glasslog.predicates.field_types import (
     Commitment,
     Count,
     Decimal,
+    Flag,
     Name,
     Natural,
     Organisation,
@@ -192,6 +193,7 @@ class Replay(Predicate):
         "Number of segments that could be drawn, which are those with steps; all if omitted.", default=None
     )
     sampled: tuple[ReplayedSegment, ...] = member("The outcome for each sampled segment.")
+    batches: Flag | None = member("Whether every replayed step's batch commitment was reproduced.", default=None)
     detection_probability: Decimal = member(
         "The chance of catching one falsified segment when s of S eligible ones are sampled: 1 - C(S-1, s) / C(S, s)."
     )

@@ -91,6 +91,11 @@ class TrainingSegment(Predicate):
     closed: Literal["continues", "checkpoint", "finished", "aborted"] = member("The reason why the segment ends.")
     ended: Time = member("End time, by the recorder's clock.")
 
+    def may_commit(self, step: int) -> bool:
+        """Return whether ``step`` is inside the segment, before its end, and may have a weight commitment."""
+        at_end = self.params_root is not None and not self.seams
+        return self.first_step <= step < self.last_step and (self.coverage is None or self.coverage.committed > at_end)
+
 
 @record
 class BuildDefinition:

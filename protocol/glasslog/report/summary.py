@@ -82,7 +82,10 @@ def _describe_parts(predicate: Predicate) -> tuple[str, ...]:  # noqa: PLR0911 -
             sources = ", ".join(dict.fromkeys(source.category for source in predicate.sources))
             return (say("said.summary", provider=predicate.provider.name, sources=sources),)
         case TrainingSegment():
-            return (say("said.weights-after", step=predicate.last_step),)
+            covered = predicate.coverage
+            stated = say("coverage.segment", coverage=covered.describe()) if covered and covered.steps else ""
+            is_unhashed = covered is not None and predicate.params_root is None
+            return "" if is_unhashed else say("said.weights-after", step=predicate.last_step), stated
         case ValidatorRules():
             return (say("said.votes", rule=predicate.times),)
         case Withdrawal():

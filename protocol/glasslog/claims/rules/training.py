@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
+from glasslog.claims.attestation_index import Claims
 from glasslog.claims.rule_engine import (
     Case,
     RuleInstance,
@@ -116,10 +117,10 @@ def find_break(run: Claim[TrainingRun], segments: Sequence[Claim[TrainingSegment
     holds="a run's committed data order must belong to a dataset that the run declares",
     cites="specs/protocol/custody.md C1, specs/protocol/datasets.md D7",
     shows="The run committed to training on a dataset that it does not declare.",
-    does_not_show="The data of a run that committed only to a sampler's digest. Checking that needs the run's journal.",
+    does_not_show="The data that the run really read. Only an independent replay examines that.",
 )
 def undeclared_data(case: Case) -> Iterator[RuleInstance]:
-    """Compare a run's committed data order and its dataset dependencies with its declared datasets."""
+    """Compare a run's data order, consumed batches and dataset dependencies with its declared datasets (C6)."""
     claims = case.claims
     by_order: dict[tuple[str, bytes | None], Claim[Dataset]] | None = None
     for run in case.every(TrainingRun):
@@ -133,28 +134,57 @@ def undeclared_data(case: Case) -> Iterator[RuleInstance]:
         ]
         order = digest_of(run.predicate.data_order, ORDER) or digest_of(run.predicate.data_order, "sha256")
         at = (run.index, *(found.candidates[0].attestations[0].index for found in declared if found.binds))
-        if hidden:
-            yield failed(f"dataset {hidden[0].hex()[:16]} is a dependency of the run but is not declared", *at)
-        elif order is None:
-            yield undetermined("the run did not commit to a data order, so its training data cannot be checked", *at)
-        elif any(digest_of(dataset.predicate.order_root, ORDER) == order for dataset in datasets):
-            yield passed(*at)
-        else:
+        is_own_order = order is not None and any(digest_of(d.predicate.order_root, ORDER) == order for d in datasets)
+        other = None
+        if order is not None and not is_own_order:
             if by_order is None:
                 by_order = {
                     (own.author, digest_of(own.predicate.order_root, ORDER)): own for own in claims.every(Dataset)
                 }
             other = by_order.get((run.author, order))
-            if other is None:
-                yield undetermined(
-                    "the run's data order matches no dataset in the log; checking it needs the run's journal", *at
-                )
-            elif roots.isdisjoint(other.digests(RECORDS)):
-                yield failed(
-                    "the run's data order belongs to a dataset that it does not declare", run.index, other.index
-                )
-            else:
-                yield passed(*at)
+        is_own_order = is_own_order or other is not None
+        segments = [segment.predicate for segment in list_segments(claims, run)]
+        if hidden:
+            yield failed(f"dataset {hidden[0].hex()[:16]} is a dependency of the run but is not declared", *at)
+        elif other is not None and roots.isdisjoint(other.digests(RECORDS)):
+            yield failed("the run's data order belongs to a dataset that it does not declare", run.index, other.index)
+        elif is_own_order and any(segment.consumed and segment.consumed.shuffled for segment in segments):
+            yield undetermined("the run declares its dataset's own order, but its rows were shuffled", *at)
+        elif any(segment.consumed for segment in segments):
+            yield _check_consumed(claims, run, segments, at)
+        elif order is None:
+            yield undetermined("the run did not commit to a data order, so its training data cannot be checked", *at)
+        elif is_own_order:
+            yield passed(*at, note=f"the data order of “{run.predicate.name}” is self-reported")
+        else:
+            yield undetermined(
+                "the run's data order matches no dataset in the log; checking it needs the run's journal", *at
+            )
+
+
+def _check_consumed(
+    claims: Claims, run: Claim[TrainingRun], segments: Sequence[TrainingSegment], at: tuple[int, ...]
+) -> RuleInstance:
+    """Pass a run that commits to its batches once an independent member has reproduced a sample of them (PB11)."""
+    if any(s.coverage and s.coverage.steps > (s.consumed.batches if s.consumed else 0) for s in segments):
+        return undetermined("some of the run's steps commit to no batch, so their data cannot be checked", *at)
+    if not run.predicate.datasets:
+        return undetermined("order committed, but the run declares no dataset to compare it with", *at)
+    head, related = run.digest(HEAD), {run.author, *claims.sponsors(run.author)}
+    replays = [
+        (replay, {replay.predicate.outcome, *(sample.outcome for sample in replay.predicate.sampled)})
+        for replay in claims.everyone.of(Replay, HEAD, head)
+        if replay.credit is None and replay.author not in related and not claims.everyone.withdrawing(replay)
+        if digest_of(replay.predicate.run, HEAD) == head and replay.predicate.sampled
+    ]
+    for replay, outcomes in replays:
+        if "diverged" in outcomes:
+            return undetermined(f"order committed, but the replay by {replay.author} diverged", *at, replay.index)
+    for replay, outcomes in replays:
+        if replay.predicate.batches and "unable" not in outcomes:
+            note = f"{replay.author} reproduced the batches of “{run.predicate.name}” in the segments that it replayed"
+            return passed(*at, replay.index, note=note)
+    return undetermined("order committed, not examined: no independent member's replay has reproduced its batches", *at)
 
 
 @rule(
