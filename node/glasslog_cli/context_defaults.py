@@ -191,7 +191,7 @@ DEFAULTS: Mapping[str, Decisions] = {
     "model match": {**_DESTINATION, **_READING},
     "dataset overlap": {**_DESTINATION, "policy": POLICY},
     "node beacon": _DESTINATION,
-    "replay": _DESTINATION,
+    "replay": {**_DESTINATION, **dict.fromkeys(("log", "policy"), _RESOLVED_BY_COMMAND)},
     "attest import": _DESTINATION,
     "attest export": {
         "log": "giving a log makes the command read its inputs as log entries instead of files",

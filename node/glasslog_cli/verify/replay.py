@@ -1,65 +1,236 @@
-"""``glasslog replay``: re-run sampled segments of a training run (specs/protocol/custody.md, C10)."""
+"""``glasslog replay``: re-run sampled segments of a training run (specs/protocol/custody.md, C10, C18)."""
 
 from __future__ import annotations
 
+import shlex
+from dataclasses import dataclass
+from math import isfinite
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
+from glasslog_cli.options import with_headings, with_options
 from glasslog_cli.output import print_error
-from glasslog_cli.publish.destination import Destination, emit, with_destination
+from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
 from glasslog_cli.publish.training_run import parse_digest
-from glasslog_lab.recorder._attestations import (
-    format_probability,
-    replay_statement,
-)
-from glasslog_lab.recorder._environment import (
-    KEYS,
-    describe_environment,
-)
-from glasslog_lab.recorder._journal import read_journal
-from glasslog_lab.recorder._replay import load_function, replay_run
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.shell_commands import format_command
+from glasslog_lab.recorder._attestations import format_probability, replay_statement
+from glasslog_lab.recorder._environment import KEYS, SAME_RUN, describe_environment
+from glasslog_lab.recorder._journal import Journal, list_journals, read_journal, read_start
+from glasslog_lab.recorder._replay import ReplayOutcome, draw_sample, load_function, replay_run, replay_sample
+from glasslog_lab.recorder._replay_plan import UnableError
+
+if TYPE_CHECKING:
+    from glasslog_lab.recorder._kit import Kit
 
 EXIT_DIVERGED = 1
+_TIMEOUT_SECONDS = 86_400
+Sameness = Literal["same", "different", "unknown"]
 
 
-@with_destination
-def replay(
-    *,
-    path: Annotated[Path, typer.Argument(help="The run's journal.")],
-    function: Annotated[str, typer.Argument(help="The function that re-executes steps, as module:function.")],
+@dataclass(frozen=True, slots=True)
+class _Options:
     beacon: Annotated[
-        str,
+        str | None,
         typer.Option(
-            help="The root, in hexadecimal, of a log checkpoint published after the run ended. It seeds the "
-            "choice of segments."
+            help="The log root, in hexadecimal, that seeds the choice of segments. Default: the first one after the "
+            "run's last segment."
         ),
-    ],
-    count: Annotated[int, typer.Option(help="The number of segments to replay.")] = 1,
-    tolerance: Annotated[float, typer.Option(help="The largest deviation that still counts as a match.")] = 0.0,
-    note: Annotated[str, typer.Option(help="A free-text note on how the replay was done.")] = "",
+    ] = None
+    count: Annotated[int, typer.Option(help="The number of segments to replay.")] = 1
+    tolerance: Annotated[float, typer.Option(help="The largest deviation that still counts as a match.")] = 0.0
+    note: Annotated[str, typer.Option(help="A free-text note on how the replay was done.")] = ""
     publisher: Annotated[
         str | None, typer.Option(metavar="NAME", help="Whose run it is, if several publishers have attested it.")
+    ] = None
+    log: Annotated[
+        str | None, typer.Option(metavar="PATH|URL", help="The log that has the run. Default: the node's.")
+    ] = None
+    policy: Annotated[Path | None, typer.Option(help="The trust policy for that log.")] = None
+    kit: Annotated[Path | None, typer.Option(help="The run's replay kit. Default: the one beside the journal.")] = None
+    base: Annotated[
+        list[Path] | None, typer.Option(help="Your copy of the base model. Default: your Hugging Face cache.")
+    ] = None
+    data: Annotated[list[Path] | None, typer.Option(help="Your copy of the training data: a file or folder.")] = None
+    checkpoints: Annotated[
+        list[Path] | None, typer.Option(help="A folder with the lab's checkpoints. Default: where the run saved them.")
+    ] = None
+    from_start: Annotated[
+        bool, typer.Option("--from-start", help="Replay from the run's first step instead of a checkpoint.")
+    ] = False
+    run_code: Annotated[
+        str | None, typer.Option(metavar="KIT_DIGEST", help="Consent to running the code of the kit with this digest.")
+    ] = None
+    sandbox: Annotated[
+        str | None, typer.Option(metavar="bubblewrap|COMMAND", help="The sandbox in which the lab's code runs.")
+    ] = None
+    no_sandbox: Annotated[
+        bool, typer.Option("--no-sandbox", help="Run the lab's code with your own access to files and the network.")
+    ] = False
+    timeout: Annotated[
+        int | None, typer.Option(min=1, help="Seconds after which the lab's command is ended. Default: one day.")
+    ] = None
+
+
+_COMMAND_OPTIONS = "kit base data checkpoints from_start run_code sandbox no_sandbox timeout"
+
+
+def _replay(
+    *,
+    path: Annotated[Path, typer.Argument(help="The run's journal, or its records folder.")],
+    function: Annotated[
+        str | None,
+        typer.Argument(help="A function that re-executes steps, as module:function. Default: the recorded command."),
     ] = None,
+    options: _Options,
     to: Destination,
 ) -> None:
     """Re-run randomly chosen segments of a training run, and attest whether they match the record.
+
+    The recorded command is the lab's code. Without --run-code it is only shown, and nothing runs.
 
     Exit status: 0 all replayed segments match, 1 otherwise.
     """
     from glasslog_api.attest.publisher_references import cite_replayed
 
-    chosen_by = parse_digest(beacon, "REPLAY-03", "the beacon")
+    if not (isfinite(options.tolerance) and options.tolerance >= 0):
+        refuse("REPLAY-08", "the tolerance is negative or not finite", "give a positive --tolerance, or none")
+    given = None if options.beacon is None else parse_digest(options.beacon, "REPLAY-03", "the beacon")
+    check_destination(to)
+    path = _find_journal(path)
     journal = read_journal(path)
-    outcome = replay_run(journal, load_function(function), beacon=chosen_by, count=count, tolerance=tolerance)
-    recorded = {key: text for key, text in journal.chain.start.environment.items() if key not in KEYS}
-    same = describe_environment() == recorded
-    statement = replay_statement(journal, outcome, same_environment="same" if same else "different", note=note)
-    where = "" if outcome.first_diverged is None else f" at step {outcome.first_diverged}"
-    probability = format_probability(outcome.detection)
-    print_error(f"{outcome.state}{where}: {len(outcome.sampled)} of {outcome.segments} segments replayed")
-    print_error(f"this sample catches one falsified segment with probability {probability}")
-    emit([cite_replayed(statement, to.node, publisher, print_error)], to)
+    if function is None:
+        outcome, same = _replay_command(path, journal, given, options, to)
+    else:
+        if unused := [name for name in _COMMAND_OPTIONS.split() if getattr(options, name)]:
+            fact = f"--{unused[0].replace('_', '-')} does not apply to a replay function, which runs in this process"
+            refuse("REPLAY-08", fact, "leave out the option or the function")
+        beacon = _choose_beacon(journal, given, options, to, is_strict=given is None)
+        outcome = replay_run(
+            journal, load_function(function), beacon=beacon, count=options.count, tolerance=options.tolerance
+        )
+        found, recorded = describe_environment(), journal.chain.start.environment
+        same = "same" if all(key in KEYS or found.get(key) == text for key, text in recorded.items()) else "different"
+    _print_outcome(outcome)
+    statement = replay_statement(journal, outcome, same_environment=same, note=options.note)
+    emit([cite_replayed(statement, to.node, options.publisher, print_error)], to)
     if outcome.state not in ("exact", "within-tolerance"):
         raise typer.Exit(EXIT_DIVERGED)
+
+
+replay = with_headings({"The recorded command": _COMMAND_OPTIONS})(
+    with_destination(with_options(_replay, "options", _Options))
+)
+
+
+def _find_journal(path: Path) -> Path:
+    found = list_journals(path)
+    runs = [journal for journal in found if SAME_RUN not in read_start(journal).environment] or found
+    if len(runs) > 1:
+        refuse("REPLAY-08", f"{path} has {len(runs)} runs", f"name the journal of one, such as {runs[0]}")
+    return runs[0]
+
+
+def _choose_beacon(
+    journal: Journal, given: bytes | None, options: _Options, to: Destination, *, is_strict: bool
+) -> bytes:
+    """Return the beacon, and check the journal against the log. Without ``is_strict``, a failed check only warns."""
+    from glasslog_api.verify.replay_beacon import find_beacon
+
+    try:
+        logged = find_beacon(journal, log=options.log, policy=options.policy, node=to.node, publisher=options.publisher)
+    except OperatingError as error:
+        if is_strict or given is None:
+            raise
+        print_error(f"warning: the journal was not confirmed by the log: {error.fact}")
+        return given
+    if given is not None:
+        return given
+    if logged is None:
+        refuse("REPLAY-09", "no log is known from which to take the beacon")
+    if not (journal.segments and journal.segments[-1][0].closed):
+        fact = "the run has not ended, so a later segment could follow any beacon"
+        refuse("REPLAY-09", fact, "wait for its end; if it was killed for good, give the log's root with --beacon")
+    print_error(f"the journal matches the log; beacon {logged.hex()}")
+    return logged
+
+
+def _replay_command(
+    path: Path, journal: Journal, given: bytes | None, options: _Options, to: Destination
+) -> tuple[ReplayOutcome, Sameness]:
+    from glasslog_lab.recorder._kit import kit_path, read_kit
+    from glasslog_lab.recorder._replay_command import CommandReplay
+    from glasslog_lab.recorder._sandbox import check_sandbox
+
+    if options.sandbox is not None and options.no_sandbox:
+        refuse("REPLAY-08", "--sandbox and --no-sandbox contradict each other", "give only one")
+    folder = options.kit or kit_path(path)
+    kit = read_kit(folder, journal.chain.start)
+    is_allowed = options.run_code == kit.digest and (options.sandbox is not None or options.no_sandbox)
+    if not is_allowed:
+        _print_kit(kit, folder)
+    beacon = _choose_beacon(journal, given, options, to, is_strict=True)
+    sampled = draw_sample(journal, beacon, options.count)
+    replayer = CommandReplay(
+        path=path, journal=journal, kit=kit, inputs=(options.base or []) + (options.data or []),
+        checkpoints=options.checkpoints or (),
+        sandbox=options.sandbox, timeout=options.timeout or _TIMEOUT_SECONDS, tolerance=options.tolerance,
+        from_start=options.from_start, on_note=print_error,
+    )  # fmt: skip
+    replayer.check_inputs()
+    if not is_allowed:
+        for index in sampled:
+            try:
+                list(replayer.prepare(index))
+            except UnableError as error:
+                _print_reason(f"segment {index + 1} would be unable: {error.reason}", error.detail)
+        fact = "a replay runs the lab's code, and needs your consent"
+        if options.run_code is not None:
+            is_other = options.run_code != kit.digest
+            fact = "--run-code is not this kit's digest" if is_other else "consent needs --sandbox or --no-sandbox"
+        step = f"read the kit's files, then run `{_format_next(path, kit, options, to)}`"
+        refuse("REPLAY-07", f"nothing was run: {fact}", step)
+    if options.sandbox is not None:
+        check_sandbox(options.sandbox)
+    outcome = replay_sample(journal, replayer.replay, beacon, options.count, options.tolerance)
+    return outcome, "unknown" if replayer.different is None else "different" if replayer.different else "same"
+
+
+def _format_next(path: Path, kit: Kit, options: _Options, to: Destination) -> str:
+    """Return this command with consent added."""
+    named = {name: getattr(options, name) for name in _Options.__annotations__ if getattr(options, name)}
+    named |= {"count": None if options.count == 1 else options.count, "run_code": kit.digest}
+    named["sandbox"] = None if options.no_sandbox else options.sandbox or "bubblewrap"
+    named |= {name: getattr(to, name) for name in ("output", "spool", "node", "token_file", "wait", "author", "as_is")}
+    named |= {"json": to.as_json, "dry_run": to.show_public, "waive": to.waive}
+    return format_command("replay", path, **{name: tuple(v) if type(v) is list else v for name, v in named.items()})
+
+
+def _print_kit(kit: Kit, folder: Path) -> None:
+    print_error(f"kit      {folder}")
+    print_error(f"digest   {kit.digest}")
+    print_error(f"command  {shlex.join(kit.command)}")
+    for name, value in kit.environment.items():
+        print_error(f"variable {name}={shlex.quote(value)}")
+    for name, data in kit.files.items():
+        print_error(f"file     {name} ({len(data):,} bytes)")
+    for name, found in kit.inputs.items():
+        print_error(f"input    {name} ({found.size:,} bytes{', not hashed' * (found.digest is None)})")
+
+
+def _print_reason(line: str, detail: str) -> None:
+    print_error(line)
+    for part in filter(str.strip, detail.splitlines()):
+        print_error(f"  | {part}")
+
+
+def _print_outcome(outcome: ReplayOutcome) -> None:
+    for segment in outcome.outcomes:
+        bound = "" if segment.bound is None else f"the largest difference is {segment.bound:.3g}"
+        if facts := "; ".join(filter(None, (segment.reason, bound))):
+            _print_reason(f"segment {segment.index + 1}: {segment.state}: {facts}", segment.detail)
+    where = "" if outcome.first_diverged is None else f" at step {outcome.first_diverged}"
+    print_error(f"{outcome.state}{where}: {len(outcome.sampled)} of {outcome.eligible} segments replayed")
+    print_error(f"this sample catches one falsified segment with probability {format_probability(outcome.detection)}")

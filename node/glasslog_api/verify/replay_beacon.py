@@ -1,0 +1,63 @@
+"""Check a journal against the log, and derive the beacon that draws its replayed segments (C10)."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from glasslog import merkle
+from glasslog.bundle.encoding import entry_bundle
+from glasslog.predicates.field_types import HEAD
+from glasslog.predicates.training import TrainingRun, TrainingSegment
+from glasslog_api.attest.publisher_references import list_places
+from glasslog_api.logged_releases import list_subject_digests, read_digest, select
+from glasslog_host.contexts import resolve_log, resolve_node, resolve_policy
+from glasslog_host.errors import refuse
+from glasslog_lab.recorder._journal import Journal
+from glasslog_reader._lookup import Entry, Lookup, open_lookup
+
+
+def find_beacon(
+    journal: Journal, *, log: str | None, policy: Path | None, node: str | None, publisher: str | None
+) -> bytes | None:
+    """Return the log's root at the end of the height with the run's last segment; None if no log is known.
+
+    Every examiner gets the same root, whenever they ask, so none can try roots until a sample suits them.
+
+    Raises:
+        OperatingError: REPLAY-10 the journal is not the logged run; ATTEST-06 several publishers logged it and none is
+            chosen; as ``open_lookup``.
+    """
+    own = resolve_node(node)
+    if (source := resolve_log(log, own) or own) is None:
+        return None
+    trusted = resolve_policy(policy) if policy or log or node is None else None  # one's own node needs none
+    with open_lookup(source.value, None if trusted is None else trusted.path) as lookup:
+        bundle = entry_bundle(lookup.bundle(_find_last_segment(lookup, journal, publisher), as_logged=True))
+    assert bundle.date is not None, "a lookup's bundles are dated"
+    ending, size = bundle.date.ending, int(bundle.checkpoint.split(b"\n")[1])
+    return merkle.root_up_to(ending.index, size, merkle.hash_leaf(ending.leaf), merkle.split_path(ending.path))
+
+
+def _find_last_segment(lookup: Lookup, journal: Journal, publisher: str | None) -> int:
+    """Return the log index of the run's last segment, if the log has exactly the journal's segments."""
+    run = journal.chain.start.run
+    found = select(lookup.find([run], types=[TrainingRun], author=publisher, subjects_only=True), TrainingRun)
+    runs = [entry for entry, _ in found if run in list_subject_digests(entry, HEAD)]
+    if not runs:
+        fact = f"{publisher or 'nobody'} has {'not ' * bool(publisher)}attested this run in {lookup.origin}"
+        refuse("REPLAY-10", fact, "ask the lab to publish the run, or name its log with --log")
+    if runs[0].envelope is not None and len({entry.author for entry in runs}) > 1:
+        fact = f"several publishers have logged this run: {list_places(runs)}"
+        refuse("ATTEST-06", fact, "name the one whose run you replay with --publisher")
+    author, first, logged = runs[0].author, dict[bytes, Entry](), set[bytes | None]()
+    for entry, segment in select(lookup.find([run], types=[TrainingSegment], author=author), TrainingSegment, author):
+        if read_digest(segment.run, HEAD) == run:
+            first.setdefault(entry.id, entry)
+            logged.add(read_digest(segment.head, HEAD))
+    heads = {segment.head for segment, _ in journal.segments}
+    if others := logged - heads:
+        refuse("REPLAY-10", f"the journal lacks {len(others):,} of the {len(logged):,} segments that {author} logged")
+    if len(logged) < len(heads):
+        fact = f"{author} has logged only {len(logged):,} of the journal's {len(heads):,} segments"
+        refuse("REPLAY-10", fact, "ask the lab to attest the others with `glasslog attest run`")
+    return max((entry.index for entry in first.values()), default=runs[0].index)

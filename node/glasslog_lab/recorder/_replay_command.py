@@ -1,0 +1,199 @@
+"""Replay segments by running the lab's recorded command, and decide their outcomes (C18)."""
+
+from __future__ import annotations
+
+import os
+import re
+import signal
+import subprocess
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field, replace
+from importlib import metadata
+from pathlib import Path
+from tempfile import TemporaryDirectory, TemporaryFile
+
+from glasslog.custody import Event, Level
+from glasslog_host.errors import OperatingError
+from glasslog_lab.recorder._checkpoint_files import find_checkpoint
+from glasslog_lab.recorder._environment import KEYS, WEIGHTS
+from glasslog_lab.recorder._journal import Journal
+from glasslog_lab.recorder._kit import Kit
+from glasslog_lab.recorder._kit_staging import stage_kit
+from glasslog_lab.recorder._launch import launch_environment
+from glasslog_lab.recorder._replay import Verdict
+from glasslog_lab.recorder._replay_child import RESULT, Plan
+from glasslog_lab.recorder._replay_plan import History, Route, UnableError
+from glasslog_lab.recorder._replay_results import (
+    BATCH,
+    RANDOM_STATE,
+    Result,
+    list_differences,
+    measure_deviation,
+    read_result,
+)
+from glasslog_lab.recorder._sandbox import wrap
+
+_TAIL_BYTES = 2_000
+_GRACE_SECONDS = 10
+_IGNORED = KEYS | {"git-commit", "OMP_NUM_THREADS", "MKL_NUM_THREADS", "torch-interop-threads"}  # see torch-threads
+
+
+@dataclass(slots=True, kw_only=True)
+class CommandReplay:
+    """Replays the segments of the ``journal`` at ``path``. Only ``replay`` runs the lab's code.
+
+    ``inputs`` and ``checkpoints`` are places in which to look for those, and ``sandbox`` is as for ``wrap``.
+    ``different`` collects what differs from the run's environment; it is None until a replay has shown that.
+    """
+
+    path: Path
+    journal: Journal
+    kit: Kit
+    inputs: Sequence[Path]
+    checkpoints: Sequence[Path]
+    sandbox: str | None
+    timeout: float
+    tolerance: float
+    from_start: bool
+    on_note: Callable[[str], None]
+    different: list[str] | None = None
+    _history: History = field(init=False)
+
+    def __post_init__(self) -> None:
+        self._history = History(self.journal)
+
+    def check_inputs(self) -> None:
+        """Check that the kit's inputs are here; raises REPLAY-05."""
+        with TemporaryDirectory(prefix="glasslog-replay-") as scratch:
+            stage_kit(self.kit, self.inputs, Path(scratch))
+
+    def prepare(self, index: int) -> Iterator[tuple[Route, Path | None]]:
+        """Yield a segment's routes, each with the verified checkpoint that it starts from; raises ``UnableError``."""
+        for route in self._history.list_routes(index, from_start=self.from_start, to_checkpoint=self.tolerance > 0):
+            origin = route.origin
+            checkpoint = None if origin is None else self._find(origin, ", or replay with --from-start")
+            source = "the start" if checkpoint is None else checkpoint
+            first = 1 if origin is None else origin.step + 1
+            self.on_note(f"segment {index + 1}: steps {first:,} to {route.span.last:,}, from {source}")
+            yield route, checkpoint
+
+    def replay(self, index: int) -> Iterator[Verdict]:
+        """Replay a segment, and yield a verdict for each of its routes; raises ``UnableError``."""
+        for route, checkpoint in self.prepare(index):
+            yield self._judge(route, checkpoint)
+
+    def _find(self, saved: Event, or_else: str = "") -> Path:
+        step = f"give the lab's checkpoints with --checkpoints FOLDER{or_else}"
+        try:
+            found = find_checkpoint(self.path, saved.step, saved.checkpoint_files or b"", self.checkpoints)
+        except OperatingError as error:
+            reason = f"the checkpoint of step {saved.step} does not match its commitment"
+            raise UnableError(reason, f"{error.fact}; {step}") from error
+        if found is None:
+            raise UnableError(f"the checkpoint of step {saved.step} is missing", step)
+        return found.resolve()
+
+    def _judge(self, route: Route, checkpoint: Path | None) -> Verdict:
+        """Call a replay diverged only if nothing but the lab's computation can explain the difference."""
+        result, origin = self._run(route, checkpoint), route.origin
+        self.different = self._compare_environments(result)
+        wanted = self.journal.chain.start.initial_params if origin is None else origin.params
+        hint = "the script must seed them" if origin is None else "try --from-start"
+        if wanted is None or result.start.initial_params != wanted:
+            raise UnableError("the replay did not start from the recorded weights", hint)
+        if origin is not None and origin.optimizer not in (None, result.optimizer[0]):
+            raise UnableError("the checkpoint did not restore the recorded optimizer state", hint)
+        differences = dict(list_differences(route, result))
+        has_batches = all(step.batch is not None for step in route.steps.values())
+        verdict = Verdict(state="exact", steps=len(route.steps), batches=has_batches)
+        if not differences:
+            return verdict
+        place = min(differences)
+        step = route.steps[place].step
+        fact = f"step {step} differs in {', '.join(differences[place])}"
+        is_resized = result.start.world_size != self.journal.chain.start.world_size
+        if self.tolerance and (is_resized or not any(BATCH in names for names in differences.values())):
+            verdict = replace(verdict, bound=self._measure(route, result), batches=has_batches and not is_resized)
+            if (verdict.bound or 0) <= self.tolerance:
+                return replace(verdict, state="within-tolerance")
+            fact += ", and the weights end beyond the tolerance"
+        unable = replace(verdict, state="unable", batches=False)
+        if self.different:
+            hint = f"match the lab's {', '.join(self.different)}{'' if self.tolerance else ', or state a --tolerance'}"
+            return replace(unable, reason=f"{fact}, in a different environment", detail=hint)
+        if route.seam is not None and route.seam <= place:
+            return replace(unable, reason=f"{fact}, after a declared gap, resume or rollback")
+        if place == 1 and (RANDOM_STATE in differences[1] or (origin is not None and BATCH in differences[1])):
+            return replace(unable, reason=f"{fact}: its random state or data position was not restored", detail=hint)
+        self.on_note(f"{fact}; repeating the replay, to see whether it is deterministic")
+        again = self._run(route, checkpoint)
+        if again.state.root != result.state.root or dict(list_differences(route, again)) != differences:
+            return replace(unable, reason=f"{fact}, but two replays also differ from each other")
+        return replace(unable, state="diverged", first_diverged=step, reason=fact)
+
+    def _measure(self, route: Route, result: Result) -> float:
+        saved = route.span.checkpoints.get(route.span.last)
+        if saved is None or saved.checkpoint_files is None:
+            raise UnableError("the replay is not exact, and no later checkpoint allows measuring the difference")
+        try:
+            return measure_deviation(result, self.path, route.span.roots[saved.step], self._find(saved))
+        except OperatingError as error:
+            raise UnableError(f"the weights recorded after step {saved.step} cannot be read", error.fact) from error
+
+    def _compare_environments(self, result: Result) -> list[str]:
+        start = self.journal.chain.start
+        recorded, found = dict(start.environment), dict(result.start.environment)
+        recorded["world size"], found["world size"] = str(start.world_size), str(result.start.world_size)
+        providers = metadata.packages_distributions()
+        imported = {_normalise(name) for module in result.modules for name in providers.get(module, ())}
+        for name, version in self.kit.versions.items():
+            if _normalise(name) in imported and not name.startswith("glasslog"):
+                found.setdefault(name, metadata.version(name))
+                recorded.setdefault(name, version)
+        names = sorted(name for name in {*recorded, *found} - _IGNORED if recorded.get(name) != found.get(name))
+        return [f"{name} ({recorded.get(name, 'none')}, here {found.get(name, 'none')})" for name in names]
+
+    def _run(self, route: Route, checkpoint: Path | None) -> Result:
+        start, is_shared = self.journal.chain.start, self.journal.chain.start.world_size > 1
+        with TemporaryDirectory(prefix="glasslog-replay-", ignore_cleanup_errors=True) as scratch:
+            staged = stage_kit(self.kit, self.inputs, Path(scratch))
+            folder, resumed = staged.scratch / "replayed", () if checkpoint is None else (checkpoint,)
+            weights = None if is_shared else start.environment.get(WEIGHTS)
+            plan = Plan(str(folder), next(map(str, resumed), None), max(route.steps), weights, start.rank)
+            environment = launch_environment(staged.environment, {
+                "folder": str(folder), "replay": asdict(plan), "shared_name": "run",
+                "gradients": "gradients" in start.commits, "optimizer_state": "optimizer" in start.commits,
+                "gather": is_shared and start.level is Level.L2,
+            })  # fmt: skip
+            staged = replace(staged, environment=environment, readable=(*staged.readable, *resumed))
+            status, output = _execute(wrap(self.sandbox, staged, hidden=[self.path]), self.timeout)
+            if status is None:
+                raise UnableError(f"the replay did not end within {self.timeout:g} seconds", output)
+            if status or not (folder / RESULT).exists():
+                reason = f"the command ended with status {status} before step {route.span.last} was replayed"
+                raise UnableError(reason, output)
+            return read_result(folder, start.salt)
+
+
+def _normalise(package: str) -> str:
+    return re.sub(r"[-_.]+", "-", package).lower()
+
+
+def _execute(command: Sequence[str], timeout: float) -> tuple[int | None, str]:
+    """Run a command and end its process group. Return its status, or None at the time limit, and its last output."""
+    with TemporaryFile() as output:
+        process = subprocess.Popen(  # noqa: S603  the examiner consented to it
+            command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True
+        )
+        status = None
+        try:
+            with suppress(subprocess.TimeoutExpired):
+                status = process.wait(timeout)
+        finally:
+            for number in (signal.SIGTERM, signal.SIGKILL):  # torchrun passes the first on to its ranks
+                with suppress(ProcessLookupError, subprocess.TimeoutExpired):
+                    os.killpg(process.pid, number)
+                    process.wait(_GRACE_SECONDS)
+        output.seek(max(0, output.seek(0, os.SEEK_END) - _TAIL_BYTES))
+        return status, output.read(_TAIL_BYTES).decode(errors="replace")
