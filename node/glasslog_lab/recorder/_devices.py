@@ -63,8 +63,9 @@ class Snapshot:
         self._streams = dict[Any, Any]()  # the side stream of each device
         self._copies = _Copies()
         self._versions = dict[str, tuple[Any, int]]()  # the tensors that a side stream reads in place
-        self._overwritten: list[str] | None = []  # which of them changed before the next update; None until then
-        self._unsteady = set[str]()
+        self._written = list[str]()  # those that changed before the copy was known to be complete
+        self._unsteady = set[str]()  # all that ever did, as with a clamp after each step; treated as buffers
+        self._lock = threading.Lock()
 
     @staticmethod
     def fits(nbytes: int) -> bool:
@@ -105,11 +106,10 @@ class Snapshot:
 
         def read() -> Iterator[Memory]:
             copies.wait()
-            written = self._list_written()  # first: an update that begins meanwhile is not such a write
-            if written := written if self._overwritten is None else self._overwritten:
-                raise RuntimeError(f"{written[0]} was changed outside a step, while it was being copied from the GPU")
             if self._copies is not copies:
                 raise RuntimeError("the copy of the weights was replaced before it was read")
+            if written := self._check_writes():
+                raise RuntimeError(f"{written[0]} was changed outside a step, while it was being copied from the GPU")
             copied.update((memory.name, memory) for memory in list_tensors(targets))
             return (copied[name] for name in places)
 
@@ -118,13 +118,15 @@ class Snapshot:
     def before_update(self) -> None:
         """Make the device, not this thread, wait for the copy. Call it before anything changes the steady tensors."""
         self._copies.hold_device()
-        if self._overwritten is None:
-            self._overwritten = self._list_written()
-            self._unsteady.update(self._overwritten)  # as with a clamp after each step: treated as buffers from now on
-            self._versions = {}
+        self._check_writes()
 
-    def _list_written(self) -> list[str]:
-        return [name for name, (tensor, version) in self._versions.items() if _get_version(tensor) != version]
+    def _check_writes(self) -> list[str]:
+        """Return the steady tensors that changed under the copy, and stop watching: from now on they may."""
+        with self._lock:
+            self._written += [name for name, (tensor, was) in self._versions.items() if _get_version(tensor) != was]
+            self._unsteady.update(self._written)
+            self._versions = {}
+            return self._written
 
     def _reserve(self, tensors: Mapping[str, Any], *, pinned: bool) -> dict[str, slice]:
         """Return each tensor's place in the buffer, which is replaced only if it is too small or not pinned."""
@@ -160,7 +162,7 @@ class Snapshot:
                     targets[name].copy_(tensor, non_blocking=True)
                     tensor.record_stream(side)  # if it is freed, its memory is not reused before the copy ends
         self._versions = {name: (tensor, _get_version(tensor)) for name, tensor in tensors.items() if name in steady}
-        self._overwritten = None
+        self._written = []
         return _Copies(self._streams[device] for device in sources)
 
 
