@@ -1,16 +1,14 @@
-"""Hash in-memory tensors during training, without copying them (specs/protocol/custody.md, C2).
-
-Hashing runs on the calling thread: a snapshot for a background thread would cost as much and double the memory.
-"""
+"""Hash in-memory tensors during training, without copying them (specs/protocol/custody.md, C2)."""
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from hashlib import sha256
 from math import prod
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeAlias, TypeVar, cast
 
 from glasslog import codec, merkle
 from glasslog.tensors import TENSOR_DOMAIN, Tensor
@@ -24,6 +22,32 @@ _TREE_PREFIX_BYTES = 1 + len(TENSOR_DOMAIN)
 _T = TypeVar("_T")
 Later: TypeAlias = _T | Callable[[], _T]  # a value, or a function that the recorder calls on a background thread
 WIDE_FLOATS = frozenset({"F32", "F64"})  # the types that a bfloat16 release casts
+
+
+class Deferred(Generic[_T]):
+    """A function that is called at most once, by whichever thread first needs its result."""
+
+    def __init__(self, compute: Callable[[], _T]) -> None:
+        self._compute: Callable[[], _T] | None = compute
+        self._results, self._lock = list[_T](), threading.Lock()
+        self._error: Exception | None = None
+
+    @property
+    def done(self) -> bool:
+        """Whether a call returns without waiting."""
+        return self._compute is None
+
+    def __call__(self) -> _T:
+        with self._lock:
+            if self._compute is not None:
+                try:
+                    self._results.append(self._compute())
+                except Exception as error:  # noqa: BLE001  raised below, to every caller
+                    self._error = error
+                self._compute = None
+        if self._error is not None:
+            raise self._error
+        return self._results[0]
 
 
 class Memory(NamedTuple):
@@ -51,20 +75,20 @@ class State:
     """The digests of a set of tensors at one moment: the content root, the layout and each tensor's BLAKE3.
 
     ``casts`` has the BLAKE3 of each float32 and float64 tensor cast to bfloat16; None if these were not computed.
+    ``frozen_read`` is False if digests of frozen tensors were reused, and None if no tensor is frozen. ``gap`` is the
+    reason for a gap that hashing revealed.
     """
 
     root: bytes
     form: Form
     contents: dict[bytes, bytes]
     casts: dict[bytes, bytes] | None = None
+    frozen_read: bool | None = field(default=None, compare=False)
+    gap: str = field(default="", compare=False)
 
     def list_tensors(self) -> tuple[tuple[Tensor, ...], tuple[Tensor, ...] | None]:
         """Return the list of tensor digests (K11), and the list for a bfloat16 cast if it is known and differs."""
-        tensors = list[Tensor]()
-        for key in sorted(self.form):
-            described = self.form[key][_TREE_PREFIX_BYTES:]
-            name, dtype, shape = cast("list[Any]", codec.decode(described, size_max=len(described)))
-            tensors.append(Tensor(name, dtype, tuple(shape), self.contents[key]))
+        tensors = [Tensor(*_read_prefix(self.form[key]), self.contents[key]) for key in sorted(self.form)]
         if not (casts := self.casts):
             return tuple(tensors), None
         return tuple(tensors), tuple(
@@ -85,6 +109,26 @@ class State:
         return found
 
 
+Tensors = Iterable[Memory] | State | bytes | None  # tensors, their digests, their root, or None for no commitment
+
+
+def hash_tensors(tensors: Tensors) -> State | bytes | None:
+    """Hash tensors, unless they are digests already."""
+    return tensors if tensors is None or isinstance(tensors, State | bytes) else read_state(tensors)
+
+
+def root_of(tensors: Tensors, digest: Callable[[Iterable[Memory]], bytes] | None = None) -> bytes | None:
+    """Return the tensors' root; those that are not hashed yet go to ``digest``, by default ``content_root``."""
+    if isinstance(tensors, State):
+        return tensors.root
+    return tensors if tensors is None or isinstance(tensors, bytes) else (digest or content_root)(tensors)
+
+
+def resolve(later: Later[_T]) -> _T:
+    """Return a value that may have been deferred."""
+    return cast("_T", later() if callable(later) else later)
+
+
 def content_root(tensors: Iterable[Memory]) -> bytes:
     """Return the tensors' content root, equal to that of their checkpoint files; raises as ``read_state``."""
     return read_state(tensors).root
@@ -98,24 +142,37 @@ def read_state(tensors: Iterable[Memory], hash_cast: Callable[[Memory, bytes], b
         TypeError, BufferError: A tensor's memory is not contiguous.
     """
     hasher = new_hasher()
-    leaves, form, contents = dict[bytes, bytes](), Form(), dict[bytes, bytes]()
-    casts = dict[bytes, bytes]()
+    form, contents, casts = Form(), dict[bytes, bytes](), dict[bytes, bytes]()
     for name, dtype, shape, data in tensors:
         plain = _in_bytes(data)
         key, prefix, size = _prefix(name, dtype, tuple(shape))
         if size not in (None, len(plain)):
             raise ValueError(f"the tensor {name!r} has {len(plain)} bytes, but its type and shape need {size}")
-        if key in leaves:
+        if key in form:
             raise ValueError(f"two tensors named {name!r}")
         hasher.reset()
         hasher.update(plain)
-        contents[key] = hasher.digest()
-        leaves[key] = sha256(prefix + contents[key]).digest()
-        form[key] = prefix
+        form[key], contents[key] = prefix, hasher.digest()
         if hash_cast is not None and dtype in WIDE_FLOATS:
             casts[key] = hash_cast(Memory(name, dtype, shape, plain), contents[key])
-    root = merkle.root(b"".join([leaves[key] for key in sorted(leaves)]))
-    return State(root, form, contents, None if hash_cast is None else casts)
+    return make_state(form, contents, None if hash_cast is None else casts)
+
+
+def make_state(form: Form, contents: dict[bytes, bytes], casts: dict[bytes, bytes] | None) -> State:
+    """Return the state of tensors whose digests are known."""
+    root = merkle.root(b"".join([sha256(form[key] + contents[key]).digest() for key in sorted(form)]))
+    return State(root, form, contents, casts)
+
+
+def rename_prefix(prefix: bytes, name: str) -> bytes:
+    """Return the Merkle leaf prefix of a tensor with the same type and shape under another name."""
+    _, dtype, shape = _read_prefix(prefix)
+    return _prefix(name, dtype, shape)[1]
+
+
+def _read_prefix(prefix: bytes) -> tuple[str, str, tuple[int, ...]]:
+    name, dtype, shape = cast("list[Any]", codec.decode(prefix[_TREE_PREFIX_BYTES:], size_max=len(prefix)))
+    return name, dtype, tuple(shape)
 
 
 def batch_digest(tensors: Iterable[Memory]) -> bytes:

@@ -9,29 +9,81 @@ from __future__ import annotations
 import queue
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 from glasslog.custody import Chain, Counts, Event, EventKind, RunEnd, count_event, end_of
+from glasslog.custody.run_records import FROZEN_READ
 from glasslog.errors import ProtocolError
+from glasslog_lab.recorder._digests import (
+    Deferred,
+    Form,
+    Later,
+    State,
+    Tensors,
+    batch_digest,
+    hash_tensors,
+    resolve,
+    root_of,
+)
 from glasslog_lab.recorder._exit_report import note
 from glasslog_lab.recorder._journal import BOUNDARY, RECORD, JournalFile
 
 QUEUE_MAX = 4_096
 SYNC_SECONDS = 1.0
 _LAST = EventKind.CHECKPOINT, EventKind.CLOSE  # these join their step's segment even if it is full
+OVERFLOW = "the gradients overflowed"
+_OTHER_TENSORS = "the tensors are not those of the step before, so updates of some are not recorded"
+
+Values = Mapping[str, Later[float | None]]  # a deferred value of None is left out
+MergeHeads = Callable[[bytes], bytes | None] | None
+
+
+@dataclass(frozen=True, slots=True)
+class Draft:
+    """An event with the parts that the writer's thread completes.
+
+    Its step number counts the steps that ``overflowed``, because the training does not wait to learn of them.
+    """
+
+    event: Event
+    params: Deferred[Tensors] | State | bytes | None = None
+    batch: Later[Tensors] = None
+    values: Values = field(default_factory=dict[str, float])
+    overflowed: Deferred[bool] | None = None
+    heads: MergeHeads = None
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the parameters and the overflow can be read without waiting."""
+        return all(part.done for part in (self.params, self.overflowed) if isinstance(part, Deferred))
 
 
 class Writer:
-    """The background writer that owns the hash chain. ``put`` never blocks; ``finish`` has a timeout."""
+    """The background writer that owns the hash chain. ``put`` never blocks; ``finish`` has a timeout.
 
-    def __init__(self, chain: Chain, file: JournalFile, *, every: int, seconds: float) -> None:
+    It reports its processor time to ``charge``, and gaps that it finds in the parameters to ``warn``.
+    """
+
+    def __init__(
+        self,
+        chain: Chain,
+        file: JournalFile,
+        every: int,
+        seconds: float,
+        *,
+        charge: Callable[[float], None],
+        warn: Callable[[str], None],
+    ) -> None:
         self.counts = Counts()
         self.faults: list[str] = []
+        self.form: Form | None = None  # of the last parameters written
         self._chain, self._file = chain, file
-        self._every, self._seconds = every, seconds
-        self._queue = queue.Queue[Event | Callable[[], None] | None](QUEUE_MAX)
+        self._every, self._seconds, self._charge = every, seconds, charge
+        self._queue = queue.Queue[Callable[[], None] | None](QUEUE_MAX)
+        self._warn, self._overflows = warn, 0
         self._stepped = False
         self._lost = 0  # events that found the queue full
         self._finished = False
@@ -44,12 +96,17 @@ class Writer:
         """The summary of the run up to the last written record."""
         return end_of(self._chain, self.counts)
 
-    def put(self, event: Event) -> None:
+    @property
+    def head(self) -> bytes:
+        """The chain's head after the last written record."""
+        return self._chain.head
+
+    def put(self, draft: Draft) -> None:
         """Queue an event. If the queue is full, the event becomes part of a gap."""
         if self._finished:
             self._finished, self._thread = False, self._start()
         try:
-            self._queue.put_nowait(event)
+            self._queue.put_nowait(partial(self._take, draft))
         except queue.Full:
             self._lost += 1
             self._note("the queue of events is full")
@@ -89,15 +146,18 @@ class Writer:
         return thread
 
     def _run(self) -> None:
-        running = True
+        running, charged = True, 0.0
         while running:
             try:
-                event = self._queue.get(timeout=SYNC_SECONDS)
+                task = self._queue.get(timeout=SYNC_SECONDS)
             except queue.Empty:
                 self._guarded(self._do_due)
                 continue
-            running = event is not None
-            self._guarded(event if callable(event) else partial(self._take, event))
+            running = task is not None
+            self._guarded(task or self._end_segment)
+            used = time.thread_time()
+            self._charge(used - charged)
+            charged = used
             self._queue.task_done()
         self._file.close()
 
@@ -111,21 +171,42 @@ class Writer:
         except Exception as error:  # noqa: BLE001  our own bug is a gap in the chain, never an end of the training
             self._note(f"{type(error).__name__}: {error}")
 
-    def _take(self, event: Event | None) -> None:
-        if event is None:
-            self._end_segment()
-        else:
-            if self._chain.pending >= self._every and event.kind not in _LAST:
-                self._end_segment()
-            try:
+    def _take(self, draft: Draft) -> None:
+        kind = draft.event.kind
+        try:
+            for event in self._complete(draft):
+                if self._chain.pending >= self._every and event.kind not in _LAST:
+                    self._end_segment()
                 self._record(event)
-            except Exception:
-                self._lost += event.kind not in (
-                    EventKind.STEP,
-                    EventKind.CLOSE,
-                )  # missing steps show in the step numbers
-                raise
+        except Exception:
+            self._lost += kind not in (EventKind.STEP, EventKind.CLOSE)  # missing steps show in the step numbers
+            raise
         self._do_due()
+
+    def _complete(self, draft: Draft) -> list[Event]:
+        """Return the event with its deferred parts, and the gaps that its parameters reveal."""
+        event = replace(draft.event, step=draft.event.step - self._overflows)
+        overflowed = bool(resolve(draft.overflowed))
+        self._overflows += overflowed
+        params = hash_tensors(resolve(draft.params))
+        batch = draft.heads(self.head) if draft.heads else root_of(resolve(draft.batch), batch_digest)
+        values = {name: float(found) for name, value in draft.values.items() if (found := resolve(value)) is not None}
+        reasons = list[str]()
+        if isinstance(params, State):
+            reasons = [*filter(None, [params.gap]), *[_OTHER_TENSORS] * (self.form not in (None, params.form))]
+            self.form = params.form
+            if params.frozen_read is not None and not overflowed:
+                values[FROZEN_READ] = float(params.frozen_read)
+        elif event.kind is EventKind.GAP:
+            self.form = None  # this gap covers a change of the tensors
+        if overflowed:
+            event = Event(kind=EventKind.SKIP, step=event.step, epoch=event.epoch, reason=OVERFLOW)
+        event = replace(event, params=None if overflowed else root_of(params), batch=batch, values=values)
+        for reason in reasons:
+            self._warn(reason)
+        step = event.step + (event.kind in _LAST)
+        gaps = [Event(kind=EventKind.GAP, step=step, reason=reason[:200]) for reason in reasons]
+        return [event, *gaps] if event.kind is EventKind.ROLLBACK else [*gaps, event]
 
     def _record(self, event: Event) -> None:
         if not self._file.is_open:

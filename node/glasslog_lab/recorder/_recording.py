@@ -5,31 +5,41 @@ from __future__ import annotations
 import os
 import re
 import secrets
-import sys
 import time
-from collections.abc import Callable, Collection, Generator, Iterable, Mapping
-from contextlib import contextmanager, suppress
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import AbstractContextManager, suppress
 from copy import deepcopy
 from dataclasses import replace
-from functools import lru_cache
 from pathlib import Path
 from typing import Any, Self
 
 from glasslog.custody import STATES, Chain, Counts, Event, EventKind, Level, Roots, RunEnd, RunStart
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs
-from glasslog_lab.recorder._digests import Memory, State, batch_digest, content_root, read_state
-from glasslog_lab.recorder._environment import DATASETS, WEIGHTS, describe_claim, describe_environment
-from glasslog_lab.recorder._exit_report import note
-from glasslog_lab.recorder._journal import Journal, JournalFile, read_journal
-from glasslog_lab.recorder._journal_writer import Writer
+from glasslog_lab.recorder._budget import Budget
+from glasslog_lab.recorder._digests import (
+    Deferred,
+    Later,
+    Memory,
+    State,
+    Tensors,
+    batch_digest,
+    hash_tensors,
+    resolve,
+    root_of,
+)
+from glasslog_lab.recorder._environment import BUDGET, describe_claim, describe_environment
+from glasslog_lab.recorder._exit_report import note, print_warning
+from glasslog_lab.recorder._journal import Journal, JournalFile
+from glasslog_lab.recorder._journal_choice import open_journal
+from glasslog_lab.recorder._journal_writer import Draft, MergeHeads, Values, Writer
 from glasslog_lab.recorder._tensor_lists import SavedState, write_state
 
 CLOSE_SECONDS = 10.0
 FLUSH_SECONDS = 2.0
+_SEGMENT, _BUDGETED_SEGMENT = (100, 60.0), (50_000, 3_600.0)  # records and seconds; an open segment is kept in memory
 _NAME = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}")
-
-Tensors = Iterable[Memory] | State | bytes | None  # tensors, their digests, their root, or None for no commitment
 
 
 class Recorder:
@@ -44,7 +54,10 @@ class Recorder:
         level: ``L2`` commits to the parameters after every step; ``L0`` does not.
         commits: Further state that every step must commit to: ``gradients``, ``optimizer``.
         every: End a segment after this many records (steps or skips). A checkpoint also ends one.
-        seconds: End a segment after this much time.
+            The default is 100, or 50,000 with a budget.
+        seconds: End a segment after this much time. The default is a minute, or an hour with a budget.
+        budget: The percentage of training time that recording may take. The run is then at level ``L0``, and hashes
+            the parameters at the start, at checkpoints, at the end, and after as many steps as the budget allows.
         strict: Make ``begin`` raise if the folder is not writable or the journal is damaged.
         seed: The random seed. The run commits to this and all following arguments before its first update.
         data_order: A digest of the order of the training data.
@@ -55,7 +68,7 @@ class Recorder:
         environment: Facts to add to the detected software environment.
 
     Raises:
-        OperatingError: RECORD-06 if ``name``, ``level``, ``every`` or ``seconds`` is invalid.
+        OperatingError: RECORD-06 if ``name``, ``level``, ``every``, ``seconds`` or ``budget`` is invalid.
         ValueError: ``commits`` has an unknown name.
     """
 
@@ -82,34 +95,40 @@ class Recorder:
     ) -> None:
         if not _NAME.fullmatch(name):
             refuse("RECORD-06", f"a run's name may contain letters, digits, '.', '_' and '-', not {name!r:.60}")
-        every, seconds = 100 if every is None else every, 60.0 if seconds is None else seconds
-        self.budget = budget
+        if budget is not None and not 0 < budget <= 100:
+            refuse("RECORD-06", f"a budget is a percentage above 0 and at most 100, not {budget}")
+        usual = _SEGMENT if budget is None else _BUDGETED_SEGMENT
+        every, seconds = usual[0] if every is None else every, usual[1] if seconds is None else seconds
         if every < 1 or not seconds > 0:
             refuse("RECORD-06", f"a segment of {every} records or {seconds} seconds cannot be recorded")
         if level not in list(Level):
             refuse("RECORD-06", f"level {level!r:.20} cannot be recorded")
-        self.level = level = Level(level)  # the command line passes a plain number
-        self._folder, self._name = Path(folder), name
+        self.level = level = Level(level) if budget is None else Level.L0  # the command line passes a plain number
+        self.budget = Budget(budget)
+        environment = {**(environment or {}), **({} if budget is None else {BUDGET: f"{budget:g}"})}
+        self._folder = Path(folder)
         self._saved: tuple[int, State] | None = None
-        self._every, self._seconds, self._strict = every, seconds, strict
+        self.segment_limits, self._strict = (every, seconds), strict
         self._start = RunStart(
             name=name, level=level, commits=_commits(level, commits), salt=secrets.token_bytes(32),
             started=int(time.time()), seed=seed, data_order=data_order, dataset=dataset, world_size=world_size,
-            rank=rank, hyperparameters=dict(hyperparameters or {}), environment=dict(environment or {}),
+            rank=rank, hyperparameters=dict(hyperparameters or {}), environment=environment,
         )  # fmt: skip
         self._writer: Writer | None = None
         self._step = 0
         self._pid = os.getpid()
-        self._began = self._spent = 0.0
         self._warned = self._warned_beside = False
         self._line = ""
         self._last_root: bytes | None = None
         self._state: State | None = None
+        self._unsettled = deque[Draft]()  # steps whose parameters or overflow the writer has yet to learn
+        self._overflows = 0  # steps that turned out to be skips
+        self._unhashed: Iterable[Memory] | None = None  # the last step's parameters, if the budget left them out
+        self._amended = False  # the last step's record lacks something that is now known of its parameters
         self._roots = Roots()  # of the steps that this recorder has seen
         self._path: Path | None = None
         self._counts = Counts()
         self._end: RunEnd | None = None
-        self._changed = False
         self._outside = 0  # calls made before begin or after close
 
     def begin(self, params: Tensors = None, *, first_step: int | None = None, apart_from: Collection[str] = ()) -> Self:
@@ -126,10 +145,11 @@ class Recorder:
         Raises:
             OperatingError: RECORD-01 to RECORD-05, only with ``strict``.
         """
-        self._began = time.perf_counter()
         Recorder.begun_here = True
+        self.budget.begin()
         try:
-            self._begin(self._try_root(params, strict=self._strict), first_step, apart_from)
+            with self.budget.measure(mandatory=True):
+                self._begin(self._try_root(params, strict=self._strict), first_step, apart_from)
         except Exception as error:
             if self._strict:
                 if isinstance(error, OperatingError):
@@ -140,21 +160,25 @@ class Recorder:
 
     def step(  # noqa: PLR0913  what a step commits to, each by its name
         self,
-        params: Tensors = None,
+        params: Later[Tensors] = None,
         *,
-        batch: Tensors = None,
+        batch: Later[Tensors] = None,
         gradients: Tensors = None,
         optimizer: Tensors = None,
         rng: bytes | None = None,
-        values: Mapping[str, float] | None = None,
+        values: Values | None = None,
         tokens: int = 0,
         flop: int = 0,
         epoch: int = 0,
+        overflowed: Callable[[], bool] | None = None,
     ) -> None:
         """Record one update. Call it before the next update, because tensors are hashed during the call.
 
+        ``params``, ``batch`` and each of ``values`` may also be a function, which a background thread calls once.
+
         Args:
-            params: The parameters after the update; required at level ``L2``.
+            params: The parameters after the update; required at level ``L2``. If the budget leaves them out, they are
+                kept until the next step, for ``checkpoint`` and ``close`` to hash.
             batch: The input batch.
             gradients: The gradients that were applied.
             optimizer: The optimizer's state.
@@ -163,15 +187,22 @@ class Recorder:
             tokens: The number of tokens in this step.
             flop: The floating-point operations of this step.
             epoch: The current epoch.
+            overflowed: Tells a background thread whether a device skipped the update, which makes this a skip.
         """
         self._step += 1
+        self._unhashed = None
+        if isinstance(params, Iterable) and not isinstance(params, bytes) and not self.budget.allows_commitment():
+            self._unhashed, params = params, None
         self._put(
             EventKind.STEP, self._step, params=params, batch=batch, gradients=gradients, optimizer=optimizer, rng=rng,
-            values=values, tokens=tokens, flop=flop, epoch=epoch,
+            values=values, tokens=tokens, flop=flop, epoch=epoch, overflowed=overflowed and Deferred(overflowed),
         )  # fmt: skip
+        self.budget.count_step()
+        if params is not None and not self._start.rank and (advice := self.budget.advise()):
+            print_warning(advice)
 
     def skip(
-        self, *, batch: Tensors = None, values: Mapping[str, float] | None = None, reason: str = "", epoch: int = 0
+        self, *, batch: Later[Tensors] = None, values: Values | None = None, reason: str = "", epoch: int = 0
     ) -> None:
         """Record a step that changed nothing, for example after a gradient overflow.
 
@@ -183,19 +214,29 @@ class Recorder:
         """
         self._put(EventKind.SKIP, self._step + 1, batch=batch, values=values, reason=reason, epoch=epoch)
 
-    def checkpoint(self, params: Tensors = None, optimizer: Tensors = None, *, files: bytes | None = None) -> None:
-        """Record that a checkpoint of ``params`` (by default the last step's) and ``optimizer`` state was saved."""
-        saved = self._last_root if params is None else params
-        self._put(EventKind.CHECKPOINT, self._step, params=saved, optimizer=optimizer, rng=files)
+    def checkpoint(
+        self, params: Tensors = None, optimizer: Tensors = None, *, files: bytes | None = None, heads: MergeHeads = None
+    ) -> None:
+        """Record that a checkpoint of ``params`` (by default the last step's) and ``optimizer`` state was saved.
+
+        ``files`` commits to its files. ``heads`` maps this chain's head to the root over the heads of all ranks.
+        """
+        with self.budget.measure(mandatory=True):
+            self._settle()
+            if params is None:
+                params = self._unhashed or self.state or self._last_root
+            self._put(EventKind.CHECKPOINT, self._step, params=params, optimizer=optimizer, rng=files, heads=heads)
 
     def rollback(self, to_step: int, params: Tensors = None, reason: str = "") -> None:
         """Record a rollback to the state after ``to_step``, with the restored ``params`` and a ``reason``."""
+        self._settle()
         count, self._step = self._step - to_step, to_step
         self._put(EventKind.ROLLBACK, to_step + 1, count=count, params=params, reason=reason)
 
     def list_changed(self, params: Iterable[Memory]) -> list[str]:
         """Return the names of the tensors in ``params`` that changed since they were last recorded."""
         with self.measure():
+            self._settle()
             return self._state.list_changed(params) if self._state else []
 
     def declare_change(self, params: Tensors, reason: str) -> None:
@@ -203,17 +244,25 @@ class Recorder:
 
         This is recorded as a rollback if they equal those of a recorded step, otherwise as a gap.
         """
+        self._settle()
         root = self._try_root(params, strict=False)
         known = None if root is None else self._roots.find(root)
         if known is not None:
-            self.rollback(known, root, reason)
+            self.rollback(known, root if params is root else self._state, reason)
         else:
-            self._put(EventKind.GAP, self._step + 1, reason=reason)
+            self.declare_gap(reason)
+
+    def declare_gap(self, reason: str, steps: int = 0) -> None:
+        """Declare that the parameters changed without a record, in ``steps`` updates or outside any."""
+        self._put(EventKind.GAP, self._step + 1, count=steps, reason=reason)
+        self._step += steps
 
     def replace_state(self, state: State) -> None:
-        """Replace the last step's digests with ``state``, which adds bfloat16 digests. Ignored if the roots differ."""
-        if state.root == self._last_root:
-            self._state = state
+        """Take ``state`` as the last step's digests, which the close commits to. Ignored if that has another root."""
+        self._settle()
+        if self._last_root in (None, state.root):
+            self._amended |= self._last_root is None or bool(state.frozen_read)
+            self._state, self._last_root = state, state.root
 
     def save_state(self) -> None:
         """Store the last step's tensor digests beside the journal (C11), as is done at start, checkpoints and close."""
@@ -226,6 +275,29 @@ class Recorder:
         """Store the locations of the run's base model, datasets or outputs beside the journal (C12)."""
         if inputs != RunInputs():
             self.write_beside(lambda path: add_inputs(path, inputs))
+
+    def write_beside(self, write: Callable[[Path], None]) -> None:
+        """Write a file beside the journal in the background. A failure is a warning and leaves the chain complete."""
+        path = self._path
+
+        def task() -> None:
+            try:
+                if path is not None and path.exists():
+                    write(path)
+            except Exception as error:  # noqa: BLE001  no gap: the chain does not depend on the file
+                if not self._warned_beside:
+                    self._warned_beside = True
+                    print_warning(
+                        f"RECORD-05 a file beside {path} was not written: {error}. The journal is not affected."
+                    )
+
+        if self._writer is not None and os.getpid() == self._pid:
+            self._writer.submit(task)
+
+    def report_head(self, report: Callable[[bytes], None]) -> None:
+        """Call ``report`` in the background with the chain's head, once everything recorded so far is written."""
+        if (writer := self._writer) is not None and os.getpid() == self._pid:
+            writer.submit(lambda: report(writer.head))
 
     def flush(self) -> None:
         """Wait at most two seconds until everything recorded so far is written."""
@@ -240,13 +312,15 @@ class Recorder:
 
     def knows(self, root: bytes) -> bool:
         """Return whether ``root`` is the parameters' root at the start or after a step that was not rolled back."""
+        self._settle()
         return self._roots.find(root) is not None
 
-    def close(self, reason: str = "") -> str:
+    def close(self, reason: str = "", *, heads: MergeHeads = None) -> str:
         """End the run, waiting at most ten seconds for the disk.
 
         Args:
             reason: A description of any unrecorded change to the parameters after the last step.
+            heads: As for ``checkpoint``.
 
         Returns:
             A one-line summary of the run.
@@ -255,15 +329,17 @@ class Recorder:
         if writer is None or os.getpid() != self._pid:
             outside = f"; {self._outside:,} calls came when no run was being recorded" if self._outside else ""
             return (self._line or "not recorded") + outside
-        self._put(EventKind.CLOSE, self._step, reason=reason)
-        elapsed = time.perf_counter() - self._began
-        share = 100 * self._spent / elapsed if elapsed else 0.0
+        with self.budget.measure(mandatory=True):
+            self._settle()
+            params = self._unhashed or (self._state if self._amended else None)
+            self._put(EventKind.CLOSE, self._step, params=params, heads=heads, reason=reason)
+        overhead = self.budget.describe()
         done = writer.finish(CLOSE_SECONDS)
         self._writer = None
         self._counts, self._end = writer.counts, writer.end
         if writer.faults:
             self._warn(writer.faults[-1])
-        self._line = f"{describe_counts(writer.counts)}, {share:.1f} % of step time"
+        self._line = f"{describe_counts(writer.counts)}, {overhead}"
         self._line += "" if done else "; the last records are not written"
         return self._line
 
@@ -273,14 +349,9 @@ class Recorder:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    @contextmanager
-    def measure(self) -> Generator[None]:
+    def measure(self) -> AbstractContextManager[None]:
         """Count the time spent in this context as recording overhead."""
-        began = time.perf_counter()
-        try:
-            yield
-        finally:
-            self._spent += time.perf_counter() - began
+        return self.budget.measure()
 
     @property
     def steps(self) -> int:
@@ -290,6 +361,7 @@ class Recorder:
     @property
     def state(self) -> State | None:
         """The tensors' digests after the last step; None if that step did not record them."""
+        self._settle()
         return self._state if self._state is not None and self._state.root == self._last_root else None
 
     @property
@@ -326,17 +398,21 @@ class Recorder:
         self._start = replace(self._start, initial_params=root, environment=environment)
         try:
             self._folder.mkdir(parents=True, exist_ok=True)
-            file, resumed = self._open(root, first_step, apart_from)
+            file, chain, resumed = open_journal(self._folder, self._start, first_step, apart_from, self._on_damage)
         except (OSError, OperatingError) as error:
             if self._strict:
                 raise
             self._warn(str(error))
-            file, resumed = JournalFile(self._folder / f"{self._name}.journal"), None  # retried with each record
-        chain = resumed.chain if resumed else Chain(self._start)
+            file = JournalFile(self._folder / f"{self._start.name}.journal")  # retried with each record
+            chain, resumed = Chain(self._start), None
         self._start = chain.start
+        if chain.start.level is Level.L2 and self.level is not Level.L2:
+            self.level, self.budget.percent = Level.L2, None
+            print_warning(f"glasslog: {file.path} is resumed as it began, with the weights hashed after every step")
         self._roots = deepcopy(chain.known)
         self._path = file.path
-        self._writer = Writer(chain, file, every=self._every, seconds=self._seconds)
+        self._writer = Writer(chain, file, *self.segment_limits, charge=self.budget.charge, warn=self._warn)
+        self._writer.form = None if self._state is None else self._state.form
         if resumed:
             self._writer.counts = resumed.counts
             self._resume(resumed, root, first_step)
@@ -344,93 +420,30 @@ class Recorder:
             self._last_root = root
         self.save_state()
 
-    def write_beside(self, write: Callable[[Path], None]) -> None:
-        """Write a file beside the journal in the background. A failure is a warning and leaves the chain complete."""
-        path = self._path
-
-        def task() -> None:
-            try:
-                if path is not None and path.exists():
-                    write(path)
-            except Exception as error:  # noqa: BLE001  no gap: the chain does not depend on the file
-                if not self._warned_beside:
-                    self._warned_beside = True
-                    _print_warning(
-                        f"RECORD-05 a file beside {path} was not written: {error}. The journal is not affected."
-                    )
-
-        if self._writer is not None and os.getpid() == self._pid:
-            self._writer.submit(task)
-
-    def _open(
-        self, root: bytes | None, first_step: int | None, apart_from: Collection[str]
-    ) -> tuple[JournalFile, Journal | None]:
-        """Open the journal to resume, or a new one under the first name that no other process claims."""
-        while True:
-            path, resumed = self._find(root, first_step, apart_from)
-            if resumed is None:
-                self._start = replace(self._start, name=path.stem)
-            file = JournalFile(path, resumed.size if resumed else 0)
-            with suppress(BlockingIOError, FileExistsError):
-                file.open(resumed.chain.start if resumed else self._start)
-                return file, resumed
+    def _on_damage(self, error: OperatingError) -> None:
+        if self._strict and error.code == "FILE-01":
+            raise OperatingError("RECORD-01", error.fact) from error  # the code that programs expect
+        if self._strict:
+            raise error
+        self._warn(str(error))
 
     def _try_root(self, params: Tensors, *, strict: bool) -> bytes | None:
         try:
-            return self._params_root(params)
+            hashed = self._hash_timed(params)
         except Exception as error:
             if strict:
                 raise
             self._warn(f"{type(error).__name__}: {error}")
             return None
-
-    def _find(
-        self, root: bytes | None, first_step: int | None, apart_from: Collection[str]
-    ) -> tuple[Path, Journal | None]:
-        """Return the journal to resume, or the first unused path."""
-        number = 1
-        while True:
-            stem = self._name if number == 1 else f"{self._name}-{number}"
-            number += 1
-            if stem in apart_from:
-                continue
-            path = self._folder / f"{stem}.journal"
-            if not path.exists():
-                return path, None
-            try:
-                found = path.stat()
-                chain = _read_chain(path, found.st_size, found.st_mtime_ns)
-                if self._is_same(chain, root, first_step) and not _is_locked(path):
-                    return path, read_journal(path)
-            except OperatingError as error:
-                if _is_locked(path):  # another process is creating it
-                    continue
-                if self._strict and error.code == "FILE-01":
-                    raise OperatingError("RECORD-01", error.fact) from error  # the code that programs expect
-                if self._strict:
-                    raise
-                self._warn(str(error))
-
-    def _is_same(self, chain: Chain, root: bytes | None, first_step: int | None) -> bool:
-        """Return whether an existing journal belongs to the run that is starting."""
-        weights = [start.environment.get(WEIGHTS) for start in (self._start, chain.start)]
-        if None not in weights and weights[0] != weights[1]:
-            return False
-        if (datasets := _list_datasets(self._start)) and datasets != _list_datasets(chain.start):
-            return False  # that run did not commit to these datasets
-        if first_step is not None and first_step > 1:
-            return True
-        known = None if root is None else chain.known.find(root)
-        if chain.closed:
-            return bool(known)  # restarting from step 0 is a new run
-        return known is not None or root is None or chain.params is None or chain.step == 0
+        self._state = hashed if isinstance(hashed, State) else self._state
+        return root_of(hashed)
 
     def _resume(self, journal: Journal, root: bytes | None, first_step: int | None) -> None:
         chain = journal.chain
         reason = f"{journal.torn} torn bytes were cut; " if journal.torn else ""
         reason += "after a close" if chain.closed else "the process before it ended without closing"
-        if first_step is None:
-            found = None if root is None else chain.known.find(root)
+        found = None if root is None else chain.known.find(root)
+        if first_step is None or (found and chain.known[first_step - 1] != root):  # a script may also count its skips
             first_step = (chain.step if found is None else found) + 1
             if found is None and root is not None:
                 reason += "; its parameters are none of those recorded"
@@ -438,19 +451,13 @@ class Recorder:
             reason, root = f"{reason}; its parameters differ from those of step {first_step - 1}", None
         if first_step == chain.step + 1 and chain.known[chain.step] not in (None, root):
             root = None
+        if chain.start.level is Level.L0 and root is not None and chain.known[first_step - 1] is None:
+            reason, root = f"{reason}; step {first_step - 1} has no weight commitment", None
         self._step = first_step - 1
         count = max(0, chain.step + 1 - first_step)
         self._put(EventKind.RESUME, first_step, count=count, params=root, reason=reason)
 
-    def _params_root(self, tensors: Tensors) -> bytes | None:
-        if tensors is None or isinstance(tensors, bytes):
-            return tensors
-        state = tensors if isinstance(tensors, State) else read_state(tensors)
-        self._changed = self._state is not None and self._state.form != state.form
-        self._state = state
-        return state.root
-
-    def _put(self, kind: EventKind, step: int, **fields: Any) -> None:  # noqa: ANN401 - as ``_build_event`` takes it
+    def _put(self, kind: EventKind, step: int, **fields: Any) -> None:  # noqa: ANN401 - as ``Event`` takes it
         """Build an event and queue it for the writer. Any failure becomes a gap and a warning."""
         writer = self._writer
         with self.measure():
@@ -463,56 +470,77 @@ class Recorder:
             except Exception as error:  # noqa: BLE001  a training goes on, whatever is wrong with its recorder
                 self._warn(f"{type(error).__name__}: {error}")
 
-    def _build_event(
+    def _enqueue(self, writer: Writer, kind: EventKind, step: int, fields: dict[str, Any]) -> None:
+        try:
+            draft = self._draft(kind, step, **fields)
+        except Exception as error:
+            if kind is EventKind.STEP:  # a missing step shows in the step numbers
+                self._unsettled.append(Draft(Event(kind=kind, step=step + self._overflows)))
+            else:
+                self.declare_gap(f"{type(error).__name__}: {error}")
+            raise
+        if kind in (EventKind.RESUME, EventKind.ROLLBACK):
+            self._roots.forget_after(step - 1)
+        if kind in (EventKind.CHECKPOINT, EventKind.CLOSE):
+            if draft.params is not None:
+                self._note_params(draft)
+            self.save_state()  # first, so that a kill never leaves the record without its list
+        elif kind is not EventKind.SKIP:
+            self._unsettled.append(draft)
+        if kind not in (EventKind.STEP, EventKind.SKIP):
+            self._unhashed = None
+        writer.put(draft)
+        self._settle(wait=False)
+        if writer.faults:
+            self._warn(writer.faults[-1])
+
+    def _draft(
         self,
         kind: EventKind,
         step: int,
         *,
-        params: Tensors = None,
-        batch: Tensors = None,
-        gradients: Tensors = None,
-        optimizer: Tensors = None,
-        values: Mapping[str, float] | None = None,
+        params: Later[Tensors] = None,
+        batch: Later[Tensors] = None,
+        values: Values | None = None,
         reason: str = "",
         **others: Any,  # noqa: ANN401 - as ``Event`` takes it
-    ) -> Event:
-        return Event(
-            kind=kind, step=step, batch=_root(batch() if callable(batch) else batch, batch_digest),
-            gradients=_root(gradients),
-            params=self._params_root(params), optimizer=_root(optimizer), reason=reason[:200],
-            values={name: float(value() if callable(value) else value) for name, value in (values or {}).items()},
-            **others,
+    ) -> Draft:
+        """Hash what is not deferred."""
+        overflowed, heads = others.pop("overflowed", None), others.pop("heads", None)
+        others |= {name: root_of(others.get(name)) for name in ("gradients", "optimizer")}
+        return Draft(
+            Event(kind=kind, step=step + self._overflows, reason=reason[:200], **others),
+            Deferred(params) if callable(params) else self._hash_timed(params),
+            batch if callable(batch) else root_of(batch, batch_digest),
+            {name: value if callable(value) else float(value) for name, value in (values or {}).items()},
+            overflowed, heads,
         )  # fmt: skip
 
-    def _enqueue(self, writer: Writer, kind: EventKind, step: int, fields: dict[str, Any]) -> None:
-        self._changed = False
-        try:
-            event = self._build_event(kind, step, **fields)
-        except Exception as error:
-            if kind is not EventKind.STEP:  # a missing step shows in the step numbers
-                self._put_gap(writer, self._step + 1, f"{type(error).__name__}: {error}")
-            raise
-        if kind in (EventKind.STEP, EventKind.GAP) or event.params is not None:
-            self._last_root = event.params
-        if kind is EventKind.ROLLBACK:
-            self._roots.forget_after(event.step - 1)
-        if kind is EventKind.STEP and event.params is not None:
-            self._roots[event.step] = event.params
-        fact = "the tensors are not those of the step before, so updates of some are not recorded"
-        if self._changed and kind is not EventKind.ROLLBACK:
-            self._put_gap(writer, event.step + (kind is not EventKind.STEP), fact)
-        if kind in (EventKind.CHECKPOINT, EventKind.CLOSE):
-            self.save_state()  # first, so that a kill never leaves the record without its list
-        writer.put(event)
-        if self._changed and kind is EventKind.ROLLBACK:
-            self._put_gap(writer, event.step, fact)
-        if writer.faults:
-            self._warn(writer.faults[-1])
+    def _hash_timed(self, params: Tensors) -> State | bytes | None:
+        began, hashed = time.perf_counter(), hash_tensors(params)
+        if hashed is not params:
+            self.budget.expect(time.perf_counter() - began)
+        return hashed
 
-    def _put_gap(self, writer: Writer, step: int, reason: str) -> None:
-        """Record a gap (an unrecorded change) explicitly, because no step number is missing to reveal it."""
-        writer.put(Event(kind=EventKind.GAP, step=step, count=0, reason=reason[:200]))
-        self._warn(reason)
+    def _settle(self, *, wait: bool = True) -> None:
+        """Note the outcome of queued records, in order; with ``wait``, also of those still being hashed."""
+        while self._unsettled and os.getpid() == self._pid and (wait or self._unsettled[0].is_ready):
+            draft = self._unsettled.popleft()
+            with suppress(Exception):  # the writer reports it
+                if resolve(draft.overflowed):
+                    self._step, self._overflows = self._step - 1, self._overflows + 1
+                else:
+                    self._note_params(draft)
+
+    def _note_params(self, draft: Draft) -> None:
+        self._last_root, self._amended = None, False
+        params = hash_tensors(resolve(draft.params))
+        self._last_root = root = root_of(params)
+        step = draft.event.step - self._overflows
+        if root is not None and draft.event.kind in (EventKind.STEP, EventKind.CHECKPOINT) and not self._roots[step]:
+            self._roots[step] = root
+        if isinstance(params, State):
+            self._state = replace(params, gap="") if params.gap else params
 
     def _warn(self, fact: str) -> None:
         if self._warned:
@@ -524,16 +552,7 @@ class Recorder:
 def warn(fact: str) -> None:
     """Print a RECORD-05 warning, and note it for the final report of ``glasslog record``."""
     note("fault", fact)
-    _print_warning(f"RECORD-05 {fact}. Training continues; lost records become a declared gap.")
-
-
-def _print_warning(line: str) -> None:
-    with suppress(OSError, ValueError):
-        sys.stderr.write(f"{line}\n")
-
-
-def _list_datasets(start: RunStart) -> set[str]:
-    return {*start.environment.get(DATASETS, "").split(), *([start.dataset.hex()] if start.dataset else [])}
+    print_warning(f"RECORD-05 {fact}. Training continues; lost records become a declared gap.")
 
 
 def describe_counts(counts: Counts) -> str:
@@ -550,26 +569,3 @@ def _commits(level: Level, more: Collection[str]) -> tuple[str, ...]:
     if (level is not Level.L2 and STATES[0] in states) or not states <= set(STATES):
         raise ValueError(f"commits may contain {', '.join(STATES[1:])}; parameters are committed only at level L2")
     return tuple(state for state in STATES if state in states)
-
-
-def _root(tensors: Tensors, digest: Callable[[Iterable[Memory]], bytes] = content_root) -> bytes | None:
-    if isinstance(tensors, State):
-        return tensors.root
-    return tensors if tensors is None or isinstance(tensors, bytes) else digest(tensors)
-
-
-@lru_cache(10_000)
-def _read_chain(path: Path, _size: int, _changed: int) -> Chain:
-    """Return a journal's chain, cached because each run of a sweep inspects all earlier journals."""
-    return read_journal(path).chain
-
-
-def _is_locked(path: Path) -> bool:
-    import fcntl
-
-    try:
-        with path.open("rb") as stream:
-            fcntl.flock(stream, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except OSError:
-        return True
-    return False

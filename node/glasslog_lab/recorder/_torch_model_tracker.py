@@ -2,91 +2,85 @@
 
 from __future__ import annotations
 
+import time
 import weakref
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from importlib import import_module
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, suppress
+from dataclasses import replace
+from functools import partial
 from typing import Any
 
-from glasslog_lab.recorder._digests import Memory, State, new_hasher, read_state
-from glasslog_lab.recorder._environment import SAME_RUN, TIED, UNWATCHED, WEIGHTS
+from glasslog_lab.recorder._batches import Inputs
+from glasslog_lab.recorder._checkpoint_files import commit_checkpoint
+from glasslog_lab.recorder._devices import on_host, read_later, rng_digest
+from glasslog_lab.recorder._digests import Deferred, Later, State, read_state, root_of
+from glasslog_lab.recorder._environment import BUDGET, SAME_RUN, TIED, UNWATCHED, WEIGHTS
+from glasslog_lab.recorder._journal_writer import OVERFLOW, MergeHeads
+from glasslog_lab.recorder._ranks import START, Ranks, open_ranks
 from glasslog_lab.recorder._recording import Recorder
 from glasslog_lab.recorder._torch_module_inspection import (
     NOT_GATHERED,
     describe_tied,
     find_sharding,
-    hash_as_bfloat16,
     is_copied,
     list_tensors,
-    rng_digest,
 )
+from glasslog_lab.recorder._weight_hashing import Result, Weights, describe_change
 
 _TIED_MAX = 30_000  # the start record has a size limit
 _GROUPS_MAX = 16
 _STREAK_MAX = 8  # a call made after more steps in a row than this is part of the loop, such as a moving average
-
-
-class Inputs:
-    """A running digest of a module's inputs, covering every micro-batch of an accumulated step."""
-
-    def __init__(self) -> None:
-        self._hasher, self._fed = new_hasher(), False
-
-    def feed(self, inputs: Sequence[Any]) -> None:
-        """Hash the tensor arguments of one forward call."""
-        named = {str(place): tensor for place, tensor in enumerate(inputs) if hasattr(tensor, "data_ptr")}
-        for value in list_tensors(named):
-            self._hasher.update(f"{value.name} {value.dtype} {value.shape}\n".encode())
-            self._hasher.update(value.data)
-            self._fed = True
-
-    def take(self) -> bytes | None:
-        """Return the digest of the inputs since the last call and reset it; None if there were none."""
-        digest = bytes(self._hasher.digest()) if self._fed else None
-        self._hasher.reset()
-        self._fed = False
-        return digest
+_BUDGETED_STREAK_MAX = 2
+_SAVE, _CHANGE, _CLOSE = "checkpoint", "change", "close"  # occasions for hashing, which all ranks name alike
 
 
 class Training:
     """The recording state of one model, or of ``loose`` tensors that belong to no module.
 
-    It holds only weak references, so the training ends when the script frees the model. With ``local``, sharded tensors
-    are recorded as this process's shards.
+    It does not keep the model alive, so the training ends when the script frees it. With ``local``, sharded tensors are
+    recorded as this process's shards. ``options`` are those of its ``Recorder``.
+
+    Attributes:
+        ranks: The other ranks that train the model, if any.
+        earlier: The seconds that recording took before the run began.
     """
 
     def __init__(
-        self, model: Any, loose: Iterable[Any] = (), *, commits: Collection[str], gather: bool, local: bool = False
+        self, model: Any, loose: Iterable[Any] = (), *, options: Mapping[str, Any], gather: bool, local: bool = False
     ) -> None:
         self.recorder: Recorder | None = None
-        self.inputs = Inputs()
-        self._model: Callable[[], Any] | None = None if model is None else weakref.ref(model)
-        self._loose = {f"optimizer.0.group.0.{number}": weakref.ref(tensor) for number, tensor in enumerate(loose)}
-        self._over = False
+        self.inputs, self.weights = Inputs(), Weights(model, loose, local=local)
+        self.ranks: Ranks | None = None
+        self.earlier = 0.0
+        self._options, self._commits, self._gather, self._local = options, options["commits"], gather, local
+        self._over = self._is_watched = False
         self._optimizers = list[Callable[[], Any]]()  # in order of first use, which numbers them in a step's values
-        self._updated = set[int]()  # the ids of the parameters that they update
-        self._commits, self._gather = commits, gather
-        self._first: State | None = None  # before the first forward pass, which may change buffers
+        self._first: Result | None = None  # the state before the first forward pass, which may change buffers
+        self._final: Result | None = None  # the state in which the model was freed
         self._gradient_state: Any = None
-        self._local = local
-        self._casts = dict[tuple[str, bytes], bytes]()  # by type and digest: frozen tensors are cast once
+        self._is_saved = False  # the script saved the weights of a step whose record does not commit to them
+        self._changed_at = -2  # the last step after which the weights changed outside a step
         self._calls = dict[str, tuple[int, int]]()  # by method: the last step it followed, and how many in a row
+        self._finalizer = None if model is None else weakref.finalize(model, self._on_freed)
+        if self._finalizer is not None:
+            self._finalizer.atexit = False
 
     @property
     def model(self) -> Any:
         """The module, or None if there is none or it was freed."""
-        return None if self._model is None else self._model()
+        return None if self.weights.model is None else self.weights.model()
 
     @property
     def alive(self) -> bool:
         """Whether the training has not ended and its weights still exist."""
-        return not self._over and any(
-            reference() is not None for reference in ([self._model] if self._model else self._loose.values())
-        )
+        references = [self.weights.model] if self.weights.model else self.weights.loose.values()
+        return not self._over and any(reference() is not None for reference in references)
 
     @property
     def unwatched(self) -> str:
         """The reason why sharding prevents committing to the weights, or "" if it does not."""
-        return "" if self._gather and self.sharding == NOT_GATHERED else self.sharding
+        sharding = "" if self.weights.ranks is not None else self.sharding
+        return "" if self._gather and sharding == NOT_GATHERED else sharding
 
     @property
     def sharding(self) -> str:
@@ -96,30 +90,35 @@ class Training:
 
     def state(self) -> dict[str, Any]:
         """Return the tensors to hash: the model's state, named as in its checkpoints, or the loose tensors."""
-        if self._model is None:
-            return {name: value for name, reference in self._loose.items() if (value := reference()) is not None}
-        model = self.model
-        state: Mapping[str, Any] = {} if model is None else model.state_dict(keep_vars=True)
-        return {name: value for name, value in state.items() if hasattr(value, "data_ptr")}
+        return dict(self.weights.state())
 
-    def parameters(self) -> dict[str, Any]:
-        """Return the parameters without the buffers, which also change in forward passes."""
-        torch: Any = import_module("torch")
-
-        state = self.state()
-        if self._model is None:
-            return state
-        return {name: value for name, value in state.items() if isinstance(value, torch.nn.Parameter)}
+    def measure(self) -> AbstractContextManager[None]:
+        """Count the time spent in this context as recording overhead."""
+        return self.weights.budget.measure()
 
     def list_ids(self) -> set[int]:
         """Return the ids of the parameters."""
         model = self.model
-        return {id(parameter) for parameter in (self.parameters().values() if model is None else model.parameters())}
+        if model is None:
+            return set(map(id, self.weights.state().values()))
+        sharded = self.weights.parameters().values() if self.ranks is not None and self.ranks.sharded else ()
+        return {*map(id, model.parameters()), *map(id, sharded)}
+
+    def join_ranks(self) -> None:
+        """Find the other ranks that train the model, unless that is done."""
+        if self.ranks is None and not self._local and not (self._gather and self.sharding == NOT_GATHERED):
+            self.ranks = open_ranks(self.model, budgeted=self._options.get("budget") is not None)
+            if self.ranks is not None and self.ranks.splits:
+                self.weights.release()
+                self.weights.ranks, self.weights.is_small, self._first = self.ranks, False, None
 
     def look(self) -> None:
         """Hash the state before the model's first forward pass."""
+        began = time.perf_counter()
+        self.join_ranks()
         if not self.unwatched:
-            self._first = self._read(self.state(), cast=True)
+            self._first = self._read_first()
+        self.earlier += time.perf_counter() - began
 
     def describe(self, rank: int) -> dict[str, str]:
         """Return the description of the weights for the run's start record."""
@@ -127,11 +126,14 @@ class Training:
         kind = "tensors in no module" if model is None else type(model).__name__
         if self.unwatched:  # reading the state would need all ranks to gather it
             return {WEIGHTS: kind, UNWATCHED: self.unwatched, **({SAME_RUN: "rank 0"} if rank else {})}
-        state = self.state()
-        numbers = sum({id(parameter): parameter.numel() for parameter in self.parameters().values()}.values())
-        tied = describe_tied(state)
+        if self.ranks is not None and self.ranks.sharded:
+            count, numbers, tied = self.ranks.describe()
+        else:
+            state = self.weights.state()
+            count, tied = len(state), describe_tied(state)
+            numbers = sum({id(value): value.numel() for value in self.weights.parameters().values()}.values())
         facts = {
-            WEIGHTS: f"{kind} ({len(state):,} tensor{'s' * (len(state) != 1)}, {numbers:,} parameters)",
+            WEIGHTS: f"{kind} ({count:,} tensor{'s' * (count != 1)}, {numbers:,} parameters)",
             TIED: tied if len(tied) <= _TIED_MAX else "",
             SAME_RUN: "rank 0" if rank and model is not None and (self.sharding or is_copied(model)) else "",
         }
@@ -139,54 +141,94 @@ class Training:
 
     def begin(self, recorder: Recorder, first_step: int | None = None, apart_from: Collection[str] = ()) -> None:
         """Begin the run by committing to its initial state."""
-        first, self._first = self._first, None
+        began, first, ranks = time.perf_counter(), None, self.weights.ranks
         if self.unwatched:
             self._commits = ()
-        elif first is None or first.list_changed(self._list_parameters()):
-            first = self._read(self.state(), cast=True)
+        else:
+            is_current = self._first is not None and not self._list_changed_early(by_content=self.weights.is_small)
+            first = (self._first if self._first is not None and is_current else self._read_first())()
+        if ranks is not None and ranks.rank:
+            first_step = ranks.learn_first_step() or first_step
+        recorder.budget.begin(self.earlier + time.perf_counter() - began)
+        self._first, self.weights.budget = None, recorder.budget
         self.recorder = recorder.begin(first, first_step=first_step, apart_from=apart_from)
+        is_asked = recorder.level or recorder.budget.percent or (ranks is not None and self._options.get("level", 2))
+        self._is_watched = bool(is_asked) and not self.unwatched
+        if ranks is not None and not ranks.rank:
+            ranks.tell_first_step(recorder.steps + 1)
+        self._offer_head()
 
     def list_changed(self) -> list[str]:
         """Return the names of the parameters that changed outside a step since the last record."""
-        if self.recorder is None:
-            return [] if self._first is None else self._first.list_changed(self._list_parameters())
-        return self.recorder.list_changed(self._list_parameters()) if self.recorder.level else []
+        recorder, weights = self.recorder, self.weights
+        if recorder is None:
+            return self._list_changed_early(by_content=True)
+        if not self._is_watched:
+            return []
+        moved = weights.list_moved()
+        if recorder.level and (weights.is_small or weights.is_gathered):
+            return recorder.list_changed(weights.list_memories(weights.parameters()))
+        if moved and weights.ranks is None and (last := recorder.state) is not None:
+            parameters = weights.parameters()
+            moved = last.list_changed(weights.list_memories({name: parameters[name] for name in moved}))
+            if not moved:
+                weights.mark()
+        return moved
 
     def declare_change(self, changed: Sequence[str]) -> None:
         """Declare that the named parameters changed outside an optimizer step."""
-        self._get_recorder().declare_change(self._read(self.state()), _describe_change(changed))
+        recorder, weights = self._get_recorder(), self.weights
+        self._record_save()
+        if recorder.budget.percent is not None and self._changed_at == weights.step - 1:
+            recorder.declare_gap(describe_change(changed))  # part of the loop, so no rollback is looked for
+        else:
+            recorder.declare_change(self._read(_CHANGE, reread=False), describe_change(changed))
+        self._changed_at = weights.step
+        weights.mark()
 
     def close(self) -> str:
         """End the run and return its summary line."""
         recorder, reason = self._get_recorder(), ""
         try:
-            reason = self._settle(recorder)
+            with recorder.budget.measure(mandatory=True):
+                reason = self._settle(recorder)
         except Exception as error:  # noqa: BLE001  the run is closed whatever state the program is in
             recorder.fault(error)
-        return f"{recorder.path}: {recorder.close(reason)}; {recorder.claim}" + (f"; then {reason}" if reason else "")
+        line = f"{recorder.path}: {recorder.close(reason, heads=self._merge_heads())}; {recorder.claim}"
+        if self.ranks is not None and (lost := self.ranks.lost):
+            line += f"; {lost:,} weight commitment{' was' if lost == 1 else 's were'} lost: {self.ranks.why}"
+        return line + (f"; then {reason}" if reason else "")
 
     def _settle(self, recorder: Recorder) -> str:
         """Describe any change to the weights after the last step; a return to a recorded state becomes a rollback."""
-        if not self.alive or self.sharding or not recorder.level:
+        if not self._is_watched or self._over or (self.weights.is_gathered and not self._local):
             return ""
-        if not (changed := self.list_changed()):
-            self.add_casts()
+        if self.alive and (changed := self.list_changed()):
+            state = self._read(_CLOSE, reread=True)
+        elif (state := self._read(_CLOSE, reread=True)) is None or (last := recorder.state) is None:
+            changed = []
+        else:  # writes that moved no stamp
+            same = {key.decode() for key, content in state.contents.items() if last.contents.get(key) == content}
+            changed = [name for name in self.weights.parameters() if name not in same]
+        if not changed:
+            if state is not None:
+                recorder.replace_state(state)
             return ""
-        state, reason = self._read(self.state(), cast=True), _describe_change(changed)
-        if recorder.steps and not recorder.knows(state.root):
-            return reason
-        recorder.declare_change(state, reason)
+        if state is None or (recorder.steps and not recorder.knows(state.root)):
+            return describe_change(changed)
+        self._record_save()
+        recorder.declare_change(state, describe_change(changed))
         return ""
 
     def starts_over(self, optimizer: Any) -> bool:
         """Return whether a new optimizer takes over parameters that another optimizer updated."""
         known = any(seen is optimizer for _, seen in self._list_optimizers())
-        return not known and bool(self._updated & find_ids(optimizer))
+        return not known and bool(self.weights.updated & find_ids(optimizer))
 
     def renew(self) -> Training:
         """Return a new tracker for the same model, whose run has not begun."""
-        loose = list[Any]() if self._model else list(self.state().values())
-        following = Training(self.model, loose, commits=self._commits, gather=self._gather)
+        loose = list[Any]() if self.weights.model else list(self.state().values())
+        following = Training(self.model, loose, options=self._options, gather=self._gather)
         following.inputs = self.inputs
         return following
 
@@ -194,115 +236,231 @@ class Training:
         """Register the optimizer and hash the gradients, which may be gone after the step."""
         if not any(seen is optimizer for _, seen in self._list_optimizers()):
             self._optimizers.append(weakref.ref(optimizer))
-        self._updated |= find_ids(optimizer)
+        self.weights.updated |= find_ids(optimizer)
+        self._record_save()
         if "gradients" in self._commits:
-            named = ((name, value.grad) for name, value in self.state().items())
-            with self._get_recorder().measure():
-                self._gradient_state = self._read({name: grad for name, grad in named if grad is not None})
+            named = ((name, value.grad) for name, value in self.weights.state().items())
+            gradients = {name: grad for name, grad in named if grad is not None}
+            self._gradient_state = read_state(self.weights.list_memories(gradients))
 
-    def after_step(self, optimizer: Any, values: Mapping[str, float], **counters: int) -> None:
+    def after_step(self, optimizer: Any, values: Mapping[str, Any], **counters: int) -> None:
         """Record an optimizer step; ``counters`` are tokens, epoch and flop."""
         recorder, facts = self._get_recorder(), dict[str, Any]()
+        overflow = getattr(optimizer, "found_inf", None)  # a fused optimizer is called, and changes nothing
+        if overflow is not None and on_host(overflow) and overflow:
+            self.skip(values, counters["epoch"])
+            self.weights.mark()
+            return
         try:
-            with recorder.measure():
-                place = next(number for number, known in self._list_optimizers() if known is optimizer)
-                groups = enumerate(optimizer.param_groups[:_GROUPS_MAX])
-                rates = {f"lr/{place}/{number}": float(group.get("lr", 0.0)) for number, group in groups}
-                gathered = self._gather and bool(self.sharding)  # later the ranks cannot gather them again
-                facts |= {
-                    "params": self._read(self.state(), cast=gathered) if recorder.level else None,
-                    "batch": self.inputs.take(), "values": {**values, **rates}, "gradients": self._gradient_state,
-                    "optimizer": self._list_states(), "rng": rng_digest(), **counters,
-                }  # fmt: skip
+            facts["params"] = self._commit(recorder)
+            place = next(number for number, known in self._list_optimizers() if known is optimizer)
+            groups = enumerate(optimizer.param_groups[:_GROUPS_MAX])
+            rates = {f"lr/{place}/{number}": group.get("lr", 0.0) for number, group in groups}
+            facts |= {
+                **self._take_inputs({**values, **rates}), "gradients": self._gradient_state, "rng": rng_digest(),
+                "optimizer": self.hash_optimizers() if "optimizer" in self._commits else None, **counters,
+            }  # fmt: skip
+            if overflow is not None and not on_host(overflow):
+                facts["overflowed"] = partial(_call_with, bool, read_later(overflow))
         except Exception as error:  # noqa: BLE001  a fault of ours costs this step's record: it becomes a gap
             recorder.fault(error)
+            facts.clear()
         self._gradient_state = None
         recorder.step(**facts)
+        self._offer_head()
 
-    def skip(self, values: Mapping[str, float], epoch: int) -> None:
+    def skip(self, values: Mapping[str, Any], epoch: int) -> None:
         """Record a step that GradScaler skipped because the gradients overflowed."""
-        reason = "the gradients overflowed"
-        self._get_recorder().skip(batch=self.inputs.take(), values=values, reason=reason, epoch=epoch)
+        self._get_recorder().skip(**self._take_inputs(values), reason=OVERFLOW, epoch=epoch)
 
-    def checkpoint(self) -> None:
-        """Record that a checkpoint of the current state was saved."""
-        state = None if self.unwatched else self._read(self.state(), cast=True)
-        self._get_recorder().checkpoint(state, self._list_states())
+    def miss_step(self, optimizer: Any, reason: str) -> None:
+        """Declare a step that ``optimizer`` is about to take without any hook."""
+        self.weights.updated |= find_ids(optimizer)
+        self._record_save()
+        self.weights.before_update()
+        self.weights.step += 1
+        self._get_recorder().declare_gap(reason, steps=1)
 
-    def checkpoint_if_recorded(self) -> None:
-        """Record a checkpoint that the script saved, unless its weights differ from those of the last step.
+    def checkpoint(self, folder: Any = None, *, if_recorded: bool = False) -> None:
+        """Record that a checkpoint of the current state was saved, in ``folder`` if that is known.
 
-        They differ while averaged weights are swapped in, for example. The next step declares a change that lasts.
+        With ``if_recorded``, weights that differ from those of the last step are no checkpoint. They differ while
+        averaged weights are swapped in, for example. The next step declares a change that lasts.
         """
         recorder = self._get_recorder()
-        with recorder.measure():
-            state = None if self.unwatched else self._read(self.state(), cast=True)
-        if state is None or (last := recorder.state) is None or state.root == last.root:
-            recorder.checkpoint(state, self._list_states())
+        with recorder.budget.measure(mandatory=True):
+            state = None if self.unwatched else self._read(_SAVE, reread=self._may_reread())
+            last = recorder.state
+            if if_recorded and state is not None:
+                differs = self._is_watched and self.weights.list_moved() if last is None else state.root != last.root
+                if differs:
+                    return
+            self._is_saved = False
+            files = commit_checkpoint(recorder, folder)
+            recorder.checkpoint(state, self.hash_optimizers(), files=files, heads=self._merge_heads())
 
-    def add_casts(self) -> None:
-        """Hash the last step's weights cast to bfloat16, unless that is done or the weights have changed since."""
-        recorder = self._get_recorder()
-        if (last := recorder.state) is not None and last.casts is None and not self.sharding:
-            with recorder.measure():
-                recorder.replace_state(self._read(self.state(), cast=True))
+    def complete_state(self, *, is_last: bool) -> None:
+        """Hash the last step's weights and their bfloat16 casts, unless that is done or they have changed since.
+
+        If this ``is_last`` chance, because the script may now cast or merge them, frozen tensors are hashed again too.
+        """
+        recorder, weights = self._get_recorder(), self.weights
+        if not self._is_watched or weights.ranks is not None or (weights.is_gathered and not self._local):
+            return  # only this rank may be saving
+        with recorder.budget.measure(mandatory=True):
+            last = recorder.state
+            is_done = last is not None and last.casts is not None and not (is_last and last.frozen_read is False)
+            if is_done or weights.list_moved():
+                return
+            if (state := self._read(_SAVE, reread=is_last or self._may_reread())) is not None:
+                recorder.replace_state(state)
+                self._is_saved |= last is None and not recorder.level
 
     def before_call(self, method: str, module: Any) -> None:
-        """Compute the bfloat16 digests before the script casts or exports ``module``, and then perhaps frees it."""
-        recorder = self.recorder
-        if recorder is None or (last := recorder.state) is None or last.casts is not None:
-            return
+        """Complete the last step's state before the script casts or exports ``module``, and then perhaps frees it."""
+        recorder, now = self.recorder, self.weights.step
         step, streak = self._calls.get(method, (-1, 0))
-        if step != recorder.steps and not self.list_ids().isdisjoint(map(id, module.parameters())):
-            streak = streak + 1 if step == recorder.steps - 1 else 1
-            self._calls[method] = recorder.steps, streak
-            if streak <= _STREAK_MAX:
-                self.add_casts()
+        if recorder is None or step == now:
+            return
+        with recorder.measure():
+            if any(id(value) in self.weights.updated for value in module.parameters()):
+                streak = streak + 1 if step == now - 1 else 1
+                self._calls[method] = now, streak
+                if streak <= (_STREAK_MAX if recorder.budget.percent is None else _BUDGETED_STREAK_MAX):
+                    self.complete_state(is_last=method == "_apply" and streak == 1)
+
+    def hash_optimizers(self) -> bytes | None:
+        """Return the root of the optimizers' state, as checkpoints commit to it; if sharded, of this rank's part."""
+        found = {
+            f"{place}/{number}/{name}": value
+            for place, optimizer in self._list_optimizers()
+            for number, state in _read_optimizer(optimizer).items()
+            for name, value in state.items()
+            if hasattr(value, "data_ptr")
+        }
+        if self.weights.is_gathered and not self.unwatched:
+            return root_of(self.weights.list_memories(found))
+        return root_of(list_tensors(found))
 
     def end(self) -> None:
         """Mark the training as ended."""
         self._over = True
+
+    def release(self) -> None:
+        """Free what the ended training holds."""
+        if self._finalizer is not None:
+            self._finalizer.detach()
+        if self.ranks is not None:
+            self.ranks.close()
+        self.weights.release()
 
     def _get_recorder(self) -> Recorder:
         if self.recorder is None:
             raise RuntimeError("the run has not begun")
         return self.recorder
 
-    def _list_parameters(self) -> Iterator[Memory]:
-        return list_tensors(self.parameters(), whole=not self._local)
+    def _commit(self, recorder: Recorder) -> Later[State | None]:
+        """Return the weights' state after a step, or None if this step does not commit to them."""
+        weights, budget = self.weights, recorder.budget
+        weights.step += 1
+        if self._is_watched:
+            weights.mark()
+            if weights.step == 1:
+                budget.expect(weights.estimate(frozen=False))
+        due = budget.allows_commitment()
+        if self.ranks is not None:
+            due = self.ranks.count_step(due)
+        if not (due and self._is_watched):
+            return None
+        (every, seconds), (step, trained) = recorder.segment_limits, weights.read_at
+        ends_segment = weights.ranks is None and (weights.step - step >= every or budget.trained - trained >= seconds)
+        reread = BUDGET not in recorder.start.environment or (ends_segment and self._may_reread())
+        state = weights.commit(reread=reread, needed=bool(recorder.level))
+        return partial(_allow_loss, recorder, state) if callable(state) and not recorder.level else state
 
-    def _read(self, named: Mapping[str, Any], *, cast: bool = False) -> State:
-        tensors = list_tensors(named, whole=not self._local)
-        if not cast:
-            return read_state(tensors)
-        earlier, self._casts = self._casts, {}
+    def _may_reread(self) -> bool:
+        recorder, weights = self._get_recorder(), self.weights
+        is_declared = BUDGET in recorder.start.environment  # readers of other runs are not told of reused digests
+        return not is_declared or recorder.budget.allows_reread(weights.estimate(frozen=True), weights.read_at[1])
 
-        def hash_cast(tensor: Memory, content: bytes) -> bytes:
-            key = tensor.dtype, content
-            self._casts[key] = self._casts.get(key) or earlier.get(key) or hash_as_bfloat16(tensor)
-            return self._casts[key]
+    def _read_first(self) -> Result:
+        result = Deferred(self.weights.read(START, reread=True))
+        if self.weights.ranks is None:
+            result()
+        self.weights.mark()
+        return result
 
-        return read_state(tensors, hash_cast)
+    def _list_changed_early(self, *, by_content: bool) -> list[str]:
+        weights = self.weights
+        if self._first is None or weights.ranks is not None or not (by_content or weights.is_gathered):
+            return [] if self._first is None else weights.list_moved()
+        first = self._first()
+        return [] if first is None else first.list_changed(weights.list_memories(weights.parameters()))
+
+    def _read(self, occasion: str, *, reread: bool) -> State | None:
+        recorder = self._get_recorder()
+        _ = recorder.state  # waits for the last step, whose frozen digests come first
+        result = self.weights.read(occasion, reread=reread) if self.alive else self._final
+        if result is None or (state := result()) is None:
+            return None
+        if state.gap:
+            recorder.declare_gap(state.gap)
+        return replace(state, gap="")
+
+    def _on_freed(self) -> None:
+        """Hash the weights for the close while they still exist. Any thread may call this, so it waits for nothing."""
+        recorder, weights = self.recorder, self.weights
+        with suppress(Exception):  # the close then says which step was last committed
+            is_needed = recorder is not None and (not recorder.level or weights.reuses)
+            if recorder is not None and is_needed and self._is_watched and weights.state() and not weights.list_moved():
+                with recorder.budget.measure(mandatory=True):
+                    self._final = weights.read(_CLOSE, reread=True)
+        weights.release()
+
+    def _record_save(self) -> None:
+        if self._is_saved:
+            self._is_saved = False
+            self._get_recorder().checkpoint()
+
+    def _take_inputs(self, values: Mapping[str, Any]) -> dict[str, Any]:
+        batch, found = self.inputs.take(self._get_recorder())
+        return {"batch": batch, "values": {**found, **{name: _read_number(value) for name, value in values.items()}}}
+
+    def _offer_head(self) -> None:
+        if self.ranks is not None and self.ranks.rank:
+            self._get_recorder().report_head(self.ranks.offer_head())
+
+    def _merge_heads(self) -> MergeHeads:
+        return None if self.ranks is None or self.ranks.rank else self.ranks.merge_heads()
 
     def _list_optimizers(self) -> list[tuple[int, Any]]:
         optimizers = [(place, reference()) for place, reference in enumerate(self._optimizers)]
         return [(place, optimizer) for place, optimizer in optimizers if optimizer is not None]
 
-    def _list_states(self) -> State | None:
-        if "optimizer" not in self._commits:
-            return None
-        found = {
-            f"{place}/{number}/{name}": value
-            for place, optimizer in self._list_optimizers()
-            for number, state in optimizer.state_dict()["state"].items()
-            for name, value in state.items()
-        }
-        return self._read({name: value for name, value in found.items() if hasattr(value, "data_ptr")})
+
+def _read_optimizer(optimizer: Any) -> dict[int, Mapping[str, Any]]:
+    """Return an optimizer's state, numbered as by ``state_dict``, which some optimizers gather from all ranks."""
+    values = (value for group in optimizer.param_groups for value in group["params"])
+    return {number: optimizer.state[value] for number, value in enumerate(values) if value in optimizer.state}
 
 
-def _describe_change(changed: Sequence[str]) -> str:
-    more = f" and {len(changed) - 1:,} more" if len(changed) > 1 else ""
-    return f"changed by something other than a recorded step: {changed[0][:100]}{more}"
+def _read_number(value: Any) -> Later[float]:
+    if hasattr(value, "data_ptr") and not on_host(value):
+        return partial(_call_with, float, read_later(value))
+    return float(value)
+
+
+def _call_with(convert: Callable[[Any], Any], read: Callable[[], Any]) -> Any:
+    return convert(read())
+
+
+def _allow_loss(recorder: Recorder, result: Result) -> State | None:
+    """Return None for a failed hash: below level L2, that costs the commitment but not the step."""
+    try:
+        return result()
+    except Exception as error:  # noqa: BLE001  the step is recorded whatever went wrong
+        recorder.fault(error)
+        return None
 
 
 def find_ids(optimizer: Any) -> set[int]:

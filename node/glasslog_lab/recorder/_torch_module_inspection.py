@@ -67,16 +67,6 @@ def hash_as_bfloat16(tensor: Memory) -> bytes:
     return bytes(hasher.digest())
 
 
-def rng_digest() -> bytes:
-    """Return the commitment to the state of torch's CPU generator."""
-    torch: Any = import_module("torch")
-
-    hasher = new_hasher()
-    for tensor in list_tensors({"rng": torch.get_rng_state()}):
-        hasher.update(tensor.data)
-    return bytes(hasher.digest())
-
-
 def skip_in_compiler(hook: Callable[..., None]) -> Callable[..., None]:
     """Wrap a hook so that it does nothing while ``torch.compile`` traces the model."""
     torch: Any = import_module("torch")
@@ -175,14 +165,19 @@ def find_sharding(model: Any) -> str:
     return ""
 
 
-def describe_tied(state: Mapping[str, Any]) -> str:
-    """Return a model's tied tensors as ``first=second`` pairs separated by ``;``."""
-    first, pairs = dict[tuple[Any, ...], str](), list[str]()
+def find_ties(state: Mapping[str, Any]) -> dict[str, str]:
+    """Return, for each tensor that is the same memory as an earlier one, the name of the first."""
+    first, ties = dict[tuple[Any, ...], str](), dict[str, str]()
     for name, value in state.items():
         if value.numel():
             memory = id(value) if hasattr(value, "to_local") else value.data_ptr()  # a DTensor's address is 0
-            place = value.device, memory, value.dtype, tuple(value.shape), value.stride()
-            first_name = first.setdefault(place, name)
-            if first_name != name:
-                pairs.append(f"{first_name.translate(ESCAPES)}={name.translate(ESCAPES)}")
+            place = value.device, memory, value.dtype, value.shape, value.stride()
+            if first.setdefault(place, name) != name:
+                ties[name] = first[place]
+    return ties
+
+
+def describe_tied(state: Mapping[str, Any]) -> str:
+    """Return a model's tied tensors as ``first=second`` pairs separated by ``;``."""
+    pairs = (f"{first.translate(ESCAPES)}={name.translate(ESCAPES)}" for name, first in find_ties(state).items())
     return ";".join(sorted(pairs))

@@ -33,7 +33,8 @@ def wrap(optimizer: Any, recorder: Recorder) -> Any:
 
     Args:
         optimizer: An Optax ``GradientTransformation``.
-        recorder: A recorder that has not begun. Close it after training.
+        recorder: A recorder that has not begun. Close it after training. With a ``budget``, it keeps the last
+            parameters until the next update.
 
     Returns:
         An equivalent transformation. Call its ``init``, which begins the run, outside ``jit``. Its ``update`` requires
@@ -48,7 +49,7 @@ def wrap(optimizer: Any, recorder: Recorder) -> Any:
 
     def record(params: Any) -> None:
         try:
-            recorder.step(list(list_arrays(params)))
+            recorder.step(list_arrays(params))  # read only if the budget allows
         except Exception as error:  # noqa: BLE001  a fault of ours never reaches a training
             recorder.fault(error)
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import threading
+import time
 import warnings
 import weakref
 from collections.abc import Callable, Collection, Mapping
@@ -22,24 +23,27 @@ from typing import Any
 
 from glasslog.custody import Level, RunStart
 from glasslog_lab.recorder._artifact_locations import RunInputs, find_base
+from glasslog_lab.recorder._batches import watch_training
+from glasslog_lab.recorder._devices import is_capturing, rng_digest, watch_graph_replays
 from glasslog_lab.recorder._digests import Memory
-from glasslog_lab.recorder._environment import UNWATCHED, describe_runs
+from glasslog_lab.recorder._environment import BUDGET, UNWATCHED, describe_runs
 from glasslog_lab.recorder._recording import Recorder, warn
 from glasslog_lab.recorder._torch_model_tracker import Training, find_ids
 from glasslog_lab.recorder._torch_module_inspection import (
     find_model,
     find_models,
     list_tensors,
-    rng_digest,
     skip_in_compiler,
     unwrap,
 )
+from glasslog_lab.recorder._torch_step_hooks import HOOKS
 
 __all__ = ["Attached", "attach", "find_model", "gather_roots", "list_tensors", "rng_digest", "unwrap"]
 
 OPEN_MAX = 100  # runs open at once; each holds a file and a thread
 LINES_MAX = 10
 UNSEEN = "its weights changed, and no optimizer's step was seen"
+GRAPH_STEP = "a step was replayed from a CUDA graph, which calls no hook"
 
 
 class Attached:
@@ -54,12 +58,16 @@ class Attached:
         optimizer_state: Also commit to the optimizer's state after each step.
         first_step: The next step's number, when resuming ``model`` from a checkpoint.
         shared_name: A run name for all ranks of a distributed job.
-        gather: Gather sharded weights at each step.
+        gather: Record sharded weights at level L2, with all ranks waiting for each other at each step.
 
     Attributes:
         values: Metrics such as the loss, recorded with the next step and then cleared, like ``tokens`` and ``flop``.
         epoch: The epoch recorded with each step.
         at_fork: Called in a forked child process when it starts training.
+        first_step: The next step's number, if a run that is about to begin resumes from a checkpoint.
+        before_begin: Functions that return further environment keys for each run that begins.
+        after_begin: Functions that are called with the recorder of each run that has begun.
+        trainings: The trackers of the models that are being trained.
 
     Raises:
         TypeError: Neither or both of ``folder`` and ``recorder`` were given.
@@ -91,7 +99,7 @@ class Attached:
         self.before_begin = list[Callable[[], Mapping[str, str]]]()
         self.after_begin = list[Callable[[Recorder], None]]()
         self._given = target if isinstance(target, Recorder) else None
-        self._target, self._options, self._first_step, self._shared_name = target, options, first_step, shared_name
+        self._target, self._options, self.first_step, self._shared_name = target, options, first_step, shared_name
         self._gather = gather
         self._only = None if model is None else self._new_training(model)
         self._undo = list[Callable[[], None]]()
@@ -101,7 +109,7 @@ class Attached:
 
     def _reset(self) -> None:
         self._pid, self._lock = os.getpid(), threading.RLock()  # a program may train in several threads
-        self._trainings = [] if self._only is None else [self._only]
+        self.trainings = [] if self._only is None else [self._only]
         self._owned: Any = weakref.WeakKeyDictionary()  # optimizer -> its parameter ids and their trainings
         self._known: Any = weakref.WeakSet()  # modules that belong to a training
         self._called: Any = weakref.WeakKeyDictionary()  # module called in training mode -> its batch hasher
@@ -120,11 +128,13 @@ class Attached:
         self._undo.append(optimizer.register_optimizer_step_post_hook(self._after).remove)
         self._watch_scaler(torch.amp.GradScaler)
         modules = torch.nn.modules.module  # global hooks: a module's own would be pickled with it
-        after = modules.register_module_forward_hook(skip_in_compiler(self._after_call), with_kwargs=True)
-        self._undo.append(after.remove)
+        before, after = skip_in_compiler(self._before_call), skip_in_compiler(self._after_call)
+        self._undo.append(modules.register_module_forward_hook(after, with_kwargs=True).remove)
+        self._undo.append(watch_training(before, after, self._only and self._only.model))
+        self._undo.append(watch_graph_replays(lambda optimizers: self._guarded(partial(self._miss_steps, optimizers))))
         if self._only is None:
-            before = modules.register_module_forward_pre_hook(skip_in_compiler(self._before_call))
-            self._undo.append(before.remove)
+            self._undo.append(modules.register_module_forward_pre_hook(before).remove)
+        if self._only is None or self._options.get("budget") is not None:
             for method in ("_apply", "state_dict"):  # ``to``, ``half`` and ``bfloat16`` go through the first
                 self._watch_method(torch, method)
         warnings.filterwarnings("ignore", r"Using `torch\.compile\(module\)` when there are global hooks")  # our hooks
@@ -132,13 +142,13 @@ class Attached:
     @property
     def recorder(self) -> Recorder | None:
         """The recorder of the model's run; without a model, of the run that began last."""
-        begun = (training.recorder for training in reversed(self._trainings) if training.recorder is not None)
+        begun = (training.recorder for training in reversed(self.trainings) if training.recorder is not None)
         return next(begun, self._given)
 
     @property
     def used(self) -> bool:
         """Whether any training was seen, so that there is a summary to print."""
-        return bool(self._trainings or self._ended)
+        return bool(self.trainings or self._ended)
 
     def begin(self) -> None:
         """Commit to the model's initial state now, rather than at the first optimizer step."""
@@ -150,14 +160,15 @@ class Attached:
 
         Without a model, these belong to the run that began last; the list is empty before the first step.
         """
-        begun = (training for training in reversed(self._trainings) if training.recorder is not None)
+        begun = (training for training in reversed(self.trainings) if training.recorder is not None)
         training = self._only or next(begun, None)
         return [] if training is None else list(list_tensors(training.state()))
 
     def saved(self, model: Any, folder: Path | str | None = None, *, checkpoint: bool = False) -> None:
         """Note that the script saves ``model`` to ``folder``, and store the tensor list of its last step.
 
-        A ``checkpoint`` also ends the segment; with ``gather`` every rank has to report it.
+        A ``checkpoint`` also ends the segment, and every rank of a sharded model has to report it. A call with neither
+        says that training is over, before the script merges or casts the model.
         """
         if os.getpid() == self._pid:
             self._guarded(lambda: self._do_saved(model, folder, checkpoint=checkpoint))
@@ -165,7 +176,7 @@ class Attached:
     def checkpoint(self) -> None:
         """Record that a checkpoint of the current state was saved."""
         self.begin()
-        for training in self._trainings:
+        for training in self.trainings:
             if training.recorder is not None and training.alive:
                 training.checkpoint()
 
@@ -174,10 +185,10 @@ class Attached:
         for undo in reversed(self._undo):
             undo()
         self._undo.clear()
-        for training in list(self._trainings):
+        for training in list(self.trainings):
             if training.recorder is None and self._given is None:
                 self._guarded(partial(self._declare_unseen, training))
-        for training in list(self._trainings):
+        for training in list(self.trainings):
             self._end(training)
         self._line = self._line or (self._describe() if self._given is None else self._given.close())
         return self._line
@@ -193,14 +204,22 @@ class Attached:
     def _do_before(self, optimizer: Any) -> None:
         trainings = self._find_trainings(optimizer)
         for place, training in enumerate(trainings):
+            training.weights.before_update()
             if training.recorder is None:
                 self._begin(training)
-            elif changed := training.list_changed():
+            elif self._starts_over(training, optimizer):
+                trainings[place] = self._start_over(training)
+            with trainings[place].measure():
+                trainings[place].before_step(optimizer)
+
+    def _starts_over(self, training: Training, optimizer: Any) -> bool:
+        """Declare a change of the weights since the last step, unless it begins a new run; return whether it does."""
+        with training.measure():
+            if changed := training.list_changed():
                 if self._only is None and training.starts_over(optimizer):
-                    trainings[place] = self._start_over(training)
-                else:
-                    training.declare_change(changed)
-            trainings[place].before_step(optimizer)
+                    return True
+                training.declare_change(changed)
+        return False
 
     def _after(self, optimizer: Any, *_: Any) -> None:
         step: tuple[int, set[int]] | None = getattr(self._running, "step", None)
@@ -214,17 +233,27 @@ class Attached:
         self._elsewhere += not trainings
         values = self._take_values()
         for training in trainings:
-            training.after_step(optimizer, values, tokens=self.tokens, flop=self.flop, epoch=self.epoch)
+            with training.measure():
+                training.weights.budget.charge(HOOKS.seconds)
+                HOOKS.seconds = 0.0
+                training.after_step(optimizer, values, tokens=self.tokens, flop=self.flop, epoch=self.epoch)
             self.tokens = self.flop = 0  # counted once, even if several models were updated
 
     def _before_call(self, module: Any, _: Any) -> None:
         if module.training and module not in self._known and self._only is None:
             self._guarded(lambda: self._do_before_call(module))
 
-    def _after_call(self, module: Any, args: Any, kwargs: Any, _: Any) -> None:
-        if self.enabled and module.training and (inputs := self._called.get(module)) is not None:
+    def _after_call(self, module: Any, args: Any, kwargs: Any, output: Any) -> None:
+        if not (self.enabled and module.training):
+            return
+        inputs = self._called.get(module)
+        if inputs is None and type(module).__name__ == "OptimizedModule":  # the calls inside it are not seen
+            inputs = self._called.get(unwrap(module))
+        if inputs is not None:
+            began = time.perf_counter()
             with suppress(Exception):  # the step is still recorded, without its batch
-                inputs.feed([*args, *kwargs.values()])
+                inputs.feed(args, kwargs, output)
+            HOOKS.seconds += time.perf_counter() - began
 
     def _do_before_call(self, module: Any) -> None:
         """Find the model before its first forward pass, which may change its buffers."""
@@ -234,7 +263,7 @@ class Attached:
         model = next(iter(find_models(values)), unwrap(module))
         self._known.update(module.modules())
         self._known.update(model.modules())
-        if all(known.model is not model for known in self._trainings):
+        if all(known.model is not model for known in self.trainings):
             training = self._new_training(model)
             with suppress(Exception):  # a model on the meta device is not training; the first step reports other errors
                 training.look()
@@ -244,16 +273,16 @@ class Attached:
     def _do_saved(self, model: Any, folder: Path | str | None, *, checkpoint: bool) -> None:
         outputs = RunInputs(outputs=() if folder is None else (str(Path(folder).absolute()),))
         ids = {id(value) for value in model.parameters()}
-        for training in self._trainings:
+        for training in self.trainings:
             if (recorder := training.recorder) is None:
                 continue
             recorder.add_inputs(outputs)  # to every run: a merged or reloaded copy shares no tensor with its model
             if not training.alive or (training.model is not unwrap(model) and ids.isdisjoint(training.list_ids())):
                 continue
             if checkpoint:
-                training.checkpoint_if_recorded()
+                training.checkpoint(folder, if_recorded=True)
             else:
-                training.add_casts()
+                training.complete_state(is_last=folder is None)
                 recorder.save_state()
             recorder.flush()
 
@@ -267,9 +296,9 @@ class Attached:
                 return original(module, *args, **kwargs)
             self._running.inside = True  # the method calls itself for each child, and the recorder calls it too
             try:
-                if self.enabled and os.getpid() == self._pid:
+                if self.enabled and os.getpid() == self._pid and not is_capturing():
                     with self._lock, suppress(Exception):  # a failure loses only the bfloat16 list
-                        for training in self._trainings:
+                        for training in self.trainings:
                             training.before_call(method, module)
                 return original(module, *args, **kwargs)
             finally:
@@ -306,7 +335,15 @@ class Attached:
         for training in self._find_trainings(optimizer):
             if training.recorder is None:
                 self._begin(training)
-            training.skip(values, self.epoch)
+            with training.measure():
+                training.skip(values, self.epoch)
+
+    def _miss_steps(self, optimizers: list[Any]) -> None:
+        for optimizer in optimizers:
+            for training in self._find_trainings(optimizer):
+                if training.recorder is None:
+                    self._begin(training)
+                training.miss_step(optimizer, GRAPH_STEP)
 
     def _guarded(self, act: Callable[[], None]) -> None:
         if not self.enabled:
@@ -318,8 +355,9 @@ class Attached:
                     return  # the model belongs to the parent process
                 self._reset()
                 self.at_fork()
-            with self._lock:
-                act()
+            if not is_capturing():
+                with self._lock:
+                    act()
         except Exception as error:  # noqa: BLE001  a fault of ours never reaches a training
             if self.recorder is not None:
                 self.recorder.fault(error)
@@ -347,17 +385,17 @@ class Attached:
         values = [value for group in optimizer.param_groups for value in group["params"]]
         if self._only is None and self._given is not None:
             model = find_model(optimizer)
-            seen = (training for training in self._trainings if model is not None and training.model is model)
+            seen = (training for training in self.trainings if model is not None and training.model is model)
             self._only = next(seen, None) or self._new_training(model, () if model is not None else values)
-            self._trainings = [self._only]
+            self.trainings = [self._only]
         if self._only is not None:
             return [self._only] if ids & self._only.list_ids() else []
-        for candidate in reversed(self._trainings):
+        for candidate in reversed(self.trainings):
             if candidate.alive and ids <= candidate.list_ids():
                 return [candidate]
         found = list[Training]()
         for model in find_models(values):
-            known = (candidate for candidate in self._trainings if candidate.alive and candidate.model is model)
+            known = (candidate for candidate in self.trainings if candidate.alive and candidate.model is model)
             found.append(next(known, None) or self._add(self._new_training(model)))
             ids = ids - found[-1].list_ids()
         if ids:
@@ -366,10 +404,10 @@ class Attached:
 
     def _new_training(self, model: Any, loose: Collection[Any] = ()) -> Training:
         local = self._given is not None and not self._gather
-        return Training(model, loose, commits=self._options["commits"], gather=self._gather, local=local)
+        return Training(model, loose, options=self._options, gather=self._gather, local=local)
 
     def _add(self, training: Training) -> Training:
-        self._trainings.append(training)
+        self.trainings.append(training)
         return training
 
     def _new_recorder(self, training: Training, unwatched: str) -> Recorder:
@@ -380,26 +418,35 @@ class Attached:
         options = {**ranks, **self._options}
         if self._shared_name is not None:
             options["name"] = f"{self._shared_name}-rank{rank}" if rank else self._shared_name
+        training.join_ranks()
         environment = {**options.pop("environment", {}), **training.describe(rank)}
-        for describe in self.before_begin:
+        for describe in (training.inputs.describe, *self.before_begin):
             environment |= describe()
         if unwatched:
             environment[UNWATCHED] = unwatched
         if UNWATCHED in environment:
-            options |= {"level": Level.L0, "commits": ()}
+            options |= {"level": Level.L0, "commits": (), "budget": None}
+        else:
+            environment[BUDGET] = "none"  # the recorder replaces it with a budget
+            if training.weights.ranks is not None:  # a late rank costs a commitment, not a step
+                options["level"] = Level.L0
         return Recorder(self._target, **options, environment=environment)
 
     def _begin(self, training: Training, unwatched: str = "") -> None:
+        began = time.perf_counter()
         recorder = self._new_recorder(training, unwatched)
-        training.begin(recorder, self._first_step if self._only else None, self._names)
-        recorder.add_inputs(replace(self.inputs, base=self.inputs.base or find_base(training.model)))
-        for notify in self.after_begin:
-            notify(recorder)
+        training.earlier += time.perf_counter() - began
+        is_numbered = self._only is not None or not recorder.level  # otherwise the weights identify the step
+        training.begin(recorder, self.first_step if is_numbered else None, self._names)
+        with recorder.budget.measure(mandatory=True):
+            recorder.add_inputs(replace(self.inputs, base=self.inputs.base or find_base(training.model)))
+            for notify in self.after_begin:
+                notify(recorder)
         if recorder.path is not None:
             self._names.add(recorder.path.stem)
-        for known in [known for known in self._trainings if not known.alive]:
+        for known in [known for known in self.trainings if not known.alive]:
             self._end(known)
-        begun = [known.recorder for known in self._trainings if known.recorder is not None]
+        begun = [known.recorder for known in self.trainings if known.recorder is not None]
         for other in begun[:-OPEN_MAX]:
             other.rest()
 
@@ -412,12 +459,13 @@ class Attached:
         return following
 
     def _end(self, training: Training) -> None:
-        self._trainings.remove(training)
+        self.trainings.remove(training)
         recorder = training.recorder
         if recorder is not None and recorder.began:
             self._ended.append((recorder.start, training.close()))
             self._ended.sort(key=lambda ended: (len(ended[0].name), ended[0].name))
         training.end()
+        training.release()
 
     def _declare_unseen(self, training: Training) -> None:
         """Declare at close that weights changed without any optimizer step."""
@@ -455,7 +503,7 @@ def attach(
         first_step: The next step's number, when resuming ``model`` from a checkpoint.
         shared_name: A run name for all ranks of a distributed job; ranks other than 0 append ``-rankN``.
         gather: Gather sharded weights at each step. Every rank must then take the same steps.
-        **options: Passed to ``Recorder``.
+        **options: Passed to ``Recorder``, such as ``budget``.
 
     Returns:
         The installed hooks. Call their ``close`` after training.

@@ -1,0 +1,108 @@
+"""Choose the journal that a starting run resumes or creates (specs/protocol/custody.md, C5)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from dataclasses import replace
+from functools import lru_cache
+from pathlib import Path
+
+from glasslog.custody import Chain, RunStart
+from glasslog_host.errors import OperatingError
+from glasslog_lab.recorder._environment import DATASETS, WEIGHTS
+from glasslog_lab.recorder._journal import Journal, JournalFile, read_journal
+
+
+def open_journal(
+    folder: Path,
+    start: RunStart,
+    first_step: int | None,
+    apart_from: Collection[str],
+    on_damage: Callable[[OperatingError], None],
+) -> tuple[JournalFile, Chain, Journal | None]:
+    """Open the journal to resume, or a new one under the first name that no other process claims.
+
+    Returns:
+        The file, its chain, and the journal's earlier content if it is resumed.
+    """
+    while True:
+        path, resumed = _find(folder, start, None, apart_from, on_damage)  # the journal that has these weights
+        is_known = resumed and start.initial_params and resumed.chain.known.find(start.initial_params)
+        if first_step is not None and first_step > 1 and not is_known:
+            path, resumed = _find(folder, start, first_step, apart_from, on_damage)
+        file = JournalFile(path, resumed.size if resumed else 0)
+        chain = resumed.chain if resumed else Chain(replace(start, name=path.stem))
+        with suppress(BlockingIOError, FileExistsError):
+            file.open(chain.start)
+            return file, chain, resumed
+
+
+def _find(
+    folder: Path,
+    start: RunStart,
+    first_step: int | None,
+    apart_from: Collection[str],
+    on_damage: Callable[[OperatingError], None],
+) -> tuple[Path, Journal | None]:
+    """Return the first journal that can be resumed, or the first unused path."""
+    number = 0
+    while True:
+        number += 1
+        path = folder / (f"{start.name}.journal" if number == 1 else f"{start.name}-{number}.journal")
+        if path.stem in apart_from:
+            continue
+        if not path.exists():
+            return path, None
+        if resumed := _read_if_same(path, start, first_step, on_damage):
+            return path, resumed
+
+
+def _read_if_same(
+    path: Path, start: RunStart, first_step: int | None, on_damage: Callable[[OperatingError], None]
+) -> Journal | None:
+    try:
+        found = path.stat()
+        if _is_same(start, _read_chain(path, found.st_size, found.st_mtime_ns), first_step) and not _is_locked(path):
+            return read_journal(path)
+    except OperatingError as error:
+        if not _is_locked(path):  # otherwise another process is creating it
+            on_damage(error)
+    return None
+
+
+def _is_same(start: RunStart, chain: Chain, first_step: int | None) -> bool:
+    """Return whether an existing journal belongs to the run that is starting."""
+    weights = [either.environment.get(WEIGHTS) for either in (start, chain.start)]
+    if None not in weights and weights[0] != weights[1]:
+        return False
+    if (datasets := _list_datasets(start)) and datasets != _list_datasets(chain.start):
+        return False  # that run did not commit to these datasets
+    if first_step is not None and first_step > 1:
+        return True
+    root = start.initial_params
+    known = None if root is None else chain.known.find(root)
+    if chain.closed:
+        return bool(known)  # restarting from step 0 is a new run
+    return known is not None or root is None or chain.params is None or chain.step == 0
+
+
+def _list_datasets(start: RunStart) -> set[str]:
+    return {*start.environment.get(DATASETS, "").split(), *([start.dataset.hex()] if start.dataset else [])}
+
+
+@lru_cache(10_000)
+def _read_chain(path: Path, _size: int, _changed: int) -> Chain:
+    """Return a journal's chain, cached because each run of a sweep inspects all earlier journals."""
+    return read_journal(path).chain
+
+
+def _is_locked(path: Path) -> bool:
+    import fcntl
+
+    try:
+        with path.open("rb") as stream:
+            fcntl.flock(stream, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError:
+        return True
+    return False
